@@ -64,7 +64,8 @@ public final class ControlExecutor: SQLExecutor {
     guard isInterrupted else {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
-    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of PostgreSQL may call what does.
+    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of PostgreSQL may call a
+    // function that does.
     let isQuery =
       sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
       && (try? ClusterFile.load(from: directory))?.engine != "postgresql"
