@@ -5,7 +5,7 @@ SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
 # Release builds: the simulator and the crash harness do real work. The tests have a build of their own, with the plugins
 # that are behind traits.
 BUILD := -c release --traits Router --scratch-path .build
-TEST_BUILD := -c release -Xswiftc -enable-testing --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests
+TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store
 # Clusters are tasks, and Swift has a thread for each processor: simulator runs, which never suspend, would keep those from them
 # for minutes, and tests of mounts and of the router, whose clients block, for seconds. So each of the four has a process. Of the tests
 # with clusters four run at a time: sixty at once looked like lost instances to each other.
@@ -13,7 +13,7 @@ CLUSTER_TESTS := ClusterTests|ClusterSeamTests|ControlTests|ObservabilityTests|P
 BLOCKING_TESTS := MountTests|RouterTests
 SEEDS ?= 3000
 SIM_MINUTES ?= 0.75
-PACKAGE := Plugins/CommandLine/Package
+PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
 .PHONY: package test-package setup-package setup setup-server tool test sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean

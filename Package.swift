@@ -9,20 +9,23 @@ import PackageDescription
   let (fuse, pq): (String?, String?) = ("fuse3", "libpq")
 #endif
 
-// Arrows point one way: value types <- wire <- seams <- machines <- runtime <- umbrella <- tools and examples.
-// Modules/ depends on nothing but the toolchain; Plugins/ hold what needs more, each on its own.
+/// Modules that programs could import with each of these products when they were released.
+let formerModules = ["BorealisRuntime", "BorealisCoordinator"]
+
+// Arrows point upwards in the list of targets. Modules/ depends on nothing but the toolchain, a plugin on modules alone,
+// and only products put plugins together. Documentation/Architecture.md has the plan of the house.
 let package = Package(
   name: "borealis",
   products: [
     .library(name: "Borealis", targets: ["Borealis"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
-    .library(name: "BorealisConformance", targets: ["BorealisConformance"]),
+    .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
-    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"]),
-    .library(name: "BorealisMount", targets: ["BorealisMount"]),
-    .library(name: "BorealisObservability", targets: ["BorealisObservability"]),
-    .library(name: "BorealisRouter", targets: ["BorealisRouter"]),
-    .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"]),
+    .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
+    .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
+    .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
+    .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
+    .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .executable(name: "borealis", targets: ["BorealisCommandLine"]),
   ],
@@ -52,276 +55,380 @@ let package = Package(
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.8.0"),
   ],
   targets: [
-    .target(name: "CBorealisSystem", path: "Modules/CSystem"),
-    .target(name: "BorealisCore", dependencies: ["CBorealisSystem"], path: "Modules/Core"),
+    // MARK: Foundations, and the seams
+
+    .target(name: "CBorealisSystem", path: "Modules/System/C"),
+    .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/System", exclude: ["C"]),
+    .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Core"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Wire"),
     .target(
-      name: "BorealisStorageBackend", dependencies: ["BorealisCore"], path: "Modules/StorageBackend"),
+      name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/StorageBackend"),
     .target(
       name: "BorealisReplicationPolicy", dependencies: ["BorealisCore", "BorealisWire"],
       path: "Modules/ReplicationPolicy"),
     .target(
-      name: "BorealisTransport", dependencies: ["BorealisCore", "BorealisWire", "CBorealisSystem"],
+      name: "BorealisTransport",
+      dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
       path: "Modules/Transport"),
-    .target(name: "BorealisCoordinator", dependencies: ["BorealisCore"], path: "Modules/Coordinator"),
-    .target(
-      name: "BorealisStorageNode",
-      dependencies: ["BorealisCore", "BorealisWire", "BorealisStorageBackend"],
-      path: "Modules/StorageNode"),
-    .target(
-      name: "BorealisVolume",
-      dependencies: ["BorealisCore", "BorealisWire", "BorealisReplicationPolicy"],
-      path: "Modules/Volume"),
-    .target(
-      name: "BorealisRuntime",
-      dependencies: [
-        "BorealisCore", "BorealisWire", "BorealisStorageBackend", "BorealisReplicationPolicy",
-        "BorealisTransport", "BorealisCoordinator", "BorealisStorageNode", "BorealisVolume", "CBorealisSystem",
-      ], path: "Modules/Runtime"),
-    .target(
-      name: "BorealisFileSystem", dependencies: ["BorealisCore", "BorealisVolume", "BorealisRuntime"],
-      path: "Modules/FileSystem"),
+    .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/MetadataStore"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/ClusterModel"),
     .target(
-      name: "BorealisEndpointResolver", dependencies: ["BorealisCore", "BorealisClusterModel"],
+      name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
       path: "Modules/EndpointResolver"),
     .target(
-      name: "BorealisCapacityScaler", dependencies: ["BorealisCore", "BorealisClusterModel"],
+      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem"],
       path: "Modules/CapacityScaler"),
+
+    // MARK: Pure logic, and the hosts that run it
+
     .target(
-      name: "BorealisComputeEngine", dependencies: ["BorealisCore", "BorealisClusterModel", "BorealisRuntime"],
+      name: "BorealisStorageNode",
+      dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire"],
+      path: "Modules/StorageNode"),
+    .target(
+      name: "BorealisStorageNodeHost",
+      dependencies: [
+        "BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem", "BorealisTransport",
+        "BorealisWire",
+      ], path: "Modules/StorageNodeHost"),
+    .target(
+      name: "BorealisVolume",
+      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisWire"],
+      path: "Modules/Volume"),
+    .target(
+      name: "BorealisVolumeHost",
+      dependencies: [
+        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisTransport",
+        "BorealisVolume", "BorealisWire",
+      ], path: "Modules/VolumeHost"),
+    .target(
+      name: "BorealisStorageFleet",
+      dependencies: [
+        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
+        "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume",
+        "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/StorageFleet"),
+    .target(
+      name: "BorealisFileSystem",
+      dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
+      path: "Modules/FileSystem"),
+
+    // MARK: Instances, the cluster that orders them, and its desk
+
+    .target(
+      name: "BorealisComputeEngine",
+      dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem", "BorealisVolumeHost"],
       path: "Modules/ComputeEngine"),
+    .target(
+      name: "BorealisInstanceHost",
+      dependencies: [
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisMetadataStore", "BorealisSystem",
+        "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/InstanceHost"),
     .target(
       name: "BorealisCluster",
       dependencies: [
-        "BorealisCore", "BorealisClusterModel", "BorealisEndpointResolver", "BorealisCapacityScaler",
-        "BorealisComputeEngine", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisStorageBackend",
-        "BorealisStorageNode", "BorealisCoordinator", "BorealisVolume", "BorealisWire",
+        "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
+        "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisVolume",
+        "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Cluster"),
+    .target(
+      name: "BorealisManagement",
+      dependencies: [
+        "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore", "BorealisEndpointResolver",
+      ], path: "Modules/Management"),
+
+    // MARK: What tests are built of
+
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisCore", "BorealisWire", "BorealisStorageBackend", "BorealisReplicationPolicy",
-        "BorealisStorageNode", "BorealisVolume",
-      ], path: "Modules/Simulation"),
+        "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem",
+        "BorealisVolume", "BorealisWire",
+      ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
       dependencies: [
-        "BorealisCore", "BorealisWire", "BorealisStorageBackend", "BorealisReplicationPolicy", "BorealisClusterModel",
-        "BorealisEndpointResolver", "BorealisCapacityScaler", "BorealisComputeEngine", "BorealisRuntime",
-        "BorealisVolume",
-      ], path: "Modules/Conformance"),
-    .target(name: "CBorealisFlushRing", path: "Plugins/CFlushRing"),
+        "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
+        "BorealisEndpointResolver", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/Testing/Conformance"),
+
+    // MARK: Plugins, by the seam that they serve
+
+    .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
     .target(
       name: "BorealisFileStorageBackend",
       dependencies: [
-        "BorealisCore", "BorealisStorageBackend", "BorealisRuntime", "CBorealisFlushRing", "CBorealisSystem",
-      ], path: "Plugins/FileStorageBackend"),
+        "BorealisCore", "BorealisStorageBackend", "BorealisSystem", "CBorealisFlushRing", "CBorealisSystem",
+      ], path: "Plugins/StorageBackend/Files", exclude: ["C"]),
+    .target(
+      name: "BorealisFileMetadataStore", dependencies: ["BorealisCore", "BorealisMetadataStore", "BorealisSystem"],
+      path: "Plugins/MetadataStore/File"),
     .systemLibrary(
-      name: "CBorealisSQLite", path: "Plugins/CSQLite", pkgConfig: "sqlite3",
+      name: "CBorealisSQLite", path: "Plugins/ComputeEngine/SQLite/C", pkgConfig: "sqlite3",
       providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite3"])]),
     .target(
       name: "BorealisSQLite",
       dependencies: [
-        "BorealisCore", "BorealisVolume", "BorealisRuntime", "BorealisFileSystem", "BorealisClusterModel",
-        "BorealisComputeEngine", "CBorealisSQLite",
-      ], path: "Plugins/SQLite"),
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
+        "BorealisVolume", "BorealisVolumeHost", "CBorealisSQLite",
+      ], path: "Plugins/ComputeEngine/SQLite", exclude: ["C"]),
+    .systemLibrary(
+      name: "CBorealisPQ", path: "Plugins/ComputeEngine/PostgreSQL/C", pkgConfig: pq,
+      providers: [.apt(["libpq-dev"]), .brew(["libpq"])]),
+    .target(
+      name: "BorealisPostgreSQL",
+      dependencies: [
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
+        "BorealisVolume", "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+      ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"]),
+    .systemLibrary(
+      name: "CBorealisFUSE", path: "Plugins/FileSystemMounter/FUSE/C", pkgConfig: fuse,
+      providers: [.apt(["libfuse3-dev"])]),
+    .target(
+      name: "BorealisMount",
+      dependencies: [
+        "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "CBorealisFUSE", "CBorealisSystem",
+      ], path: "Plugins/FileSystemMounter/FUSE", exclude: ["C"]),
+    .target(name: "CBorealisSocketLookup", path: "Plugins/EndpointResolver/Router/C"),
+    .target(
+      name: "BorealisRouter",
+      dependencies: [
+        "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisEndpointResolver",
+        "BorealisSystem", "CBorealisSocketLookup",
+        .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
+        .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
+      ], path: "Plugins/EndpointResolver/Router", exclude: ["C"]),
+
+    // MARK: Integrations with other libraries
+
+    .target(
+      name: "BorealisFoundation", dependencies: ["BorealisCluster", "BorealisComputeEngine"],
+      path: "Plugins/Integrations/Foundation"),
     .target(
       name: "BorealisGRDB",
       dependencies: [
         "BorealisSQLite", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
-      ], path: "Plugins/GRDB"),
-    .systemLibrary(
-      name: "CBorealisFUSE", path: "Plugins/CFUSE", pkgConfig: fuse, providers: [.apt(["libfuse3-dev"])]),
+      ], path: "Plugins/Integrations/GRDB"),
     .target(
-      name: "BorealisMount",
+      name: "BorealisObservability",
       dependencies: [
-        "BorealisCore", "BorealisVolume", "BorealisRuntime", "BorealisFileSystem", "CBorealisFUSE", "CBorealisSystem",
-      ], path: "Plugins/Mount"),
-    .target(name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/SQLShell"),
-    .target(
-      name: "Borealis",
-      dependencies: [
-        "BorealisCore", "BorealisWire", "BorealisStorageBackend", "BorealisReplicationPolicy", "BorealisTransport",
-        "BorealisCoordinator", "BorealisStorageNode", "BorealisVolume", "BorealisRuntime",
-        "BorealisFileSystem", "BorealisFileStorageBackend", "BorealisSQLite", "BorealisClusterModel",
-        "BorealisEndpointResolver", "BorealisCapacityScaler", "BorealisComputeEngine", "BorealisCluster",
-      ], path: "Modules/Borealis"),
-    .target(
-      name: "BorealisControl",
-      dependencies: ["Borealis", "BorealisComputeEngine", "BorealisRuntime", "BorealisSQLite", "BorealisSQLShell"],
-      path: "Plugins/Control"),
-    .target(
-      name: "BorealisFoundation", dependencies: ["BorealisCluster", "BorealisComputeEngine"], path: "Plugins/Foundation"
-    ),
+        "BorealisCluster", "BorealisClusterModel", "BorealisVolume",
+        .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
+        .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
+      ], path: "Plugins/Integrations/Observability"),
     .target(
       name: "BorealisServiceLifecycle",
       dependencies: [
         "BorealisCluster",
         .product(
           name: "ServiceLifecycle", package: "swift-service-lifecycle", condition: .when(traits: ["ServiceLifecycle"])),
-      ], path: "Plugins/ServiceLifecycle"),
+      ], path: "Plugins/Integrations/ServiceLifecycle"),
+
+    // MARK: Products: what people get, put together from modules and plugins
+
     .target(
-      name: "BorealisObservability",
+      name: "Borealis",
       dependencies: [
-        "BorealisCluster", "BorealisClusterModel", "BorealisVolume",
-        .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
-        .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
-      ], path: "Plugins/Observability"),
-    .target(name: "CBorealisSocketLookup", path: "Plugins/CSocketLookup"),
+        "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine",
+        "BorealisCoordinator", "BorealisCore", "BorealisEndpointResolver", "BorealisFileMetadataStore",
+        "BorealisFileStorageBackend", "BorealisFileSystem", "BorealisManagement", "BorealisMetadataStore",
+        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend",
+        "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport",
+        "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+      ], path: "Plugins/Products/Borealis"),
     .target(
-      name: "BorealisRouter",
+      name: "BorealisRuntime",
       dependencies: [
-        "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisEndpointResolver",
-        "BorealisRuntime", "CBorealisSocketLookup",
-        .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
-        .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
-      ], path: "Plugins/Router"),
-    .systemLibrary(
-      name: "CBorealisPQ", path: "Plugins/CPQ", pkgConfig: pq,
-      providers: [.apt(["libpq-dev"]), .brew(["libpq"])]),
+        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
+        "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisVolumeHost",
+      ], path: "Plugins/Products/Deprecated/Runtime"),
     .target(
-      name: "BorealisPostgreSQL",
+      name: "BorealisCoordinator", dependencies: ["BorealisFileMetadataStore", "BorealisMetadataStore"],
+      path: "Plugins/Products/Deprecated/Coordinator"),
+    .target(
+      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
+    .target(
+      name: "BorealisClusterDirectory", dependencies: ["Borealis", "BorealisSQLShell", "BorealisSystem"],
+      path: "Plugins/Products/ClusterDirectory"),
+    .target(
+      name: "BorealisControl",
       dependencies: [
-        "BorealisCore", "BorealisVolume", "BorealisRuntime", "BorealisFileSystem", "BorealisClusterModel",
-        "BorealisComputeEngine", "CBorealisPQ", "CBorealisSystem",
-      ], path: "Plugins/PostgreSQL"),
-    .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisRuntime"], path: "Plugins/Demo"),
-    .target(name: "CBorealisBench", path: "Plugins/CommandLineSupport"),
+        "Borealis", "BorealisClusterDirectory", "BorealisComputeEngine", "BorealisSQLShell", "BorealisSystem",
+      ], path: "Plugins/Products/Control"),
+    .target(
+      name: "BorealisService",
+      dependencies: [
+        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisMount", "BorealisPostgreSQL",
+        "BorealisRouter", "BorealisSystem",
+      ], path: "Plugins/Products/Service"),
+    .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
+    .target(name: "CBorealisBench", path: "Plugins/Products/Laboratory/C"),
+    .target(
+      name: "BorealisLaboratory",
+      dependencies: [
+        "Borealis", "BorealisControl", "BorealisDemo", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter",
+        "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench",
+        "CBorealisSQLite",
+        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+      ], path: "Plugins/Products/Laboratory", exclude: ["C"]),
+    .target(name: "CBorealisStandardFiles", path: "Plugins/Products/CommandLine/C"),
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter",
-        "BorealisRuntime", "BorealisSimulation",
-        "BorealisSQLite",
-        "BorealisSQLShell", "CBorealisBench",
-        "CBorealisSQLite",
-        .product(
-          name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
-      ], path: "Plugins/CommandLine", exclude: ["Package"]),
-    .executableTarget(name: "Quickstart", dependencies: ["Borealis"], path: "Examples/Quickstart"),
-    .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
-    .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
-    .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),
-    .executableTarget(name: "TestYourApp", dependencies: ["Borealis"], path: "Examples/TestYourApp"),
+        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory", "BorealisMount",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem",
+        "CBorealisStandardFiles",
+        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+      ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),
+
+    // MARK: Examples
+
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
+    .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
     .executableTarget(
       name: "PostgresFirstHour", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
       path: "Examples/PostgresFirstHour"),
+    .executableTarget(name: "Quickstart", dependencies: ["Borealis"], path: "Examples/Quickstart"),
+    .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
+    .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),
+    .executableTarget(name: "TestYourApp", dependencies: ["Borealis"], path: "Examples/TestYourApp"),
     .executableTarget(name: "VolumeQuickstart", dependencies: ["Borealis"], path: "Examples/VolumeQuickstart"),
-    .testTarget(
-      name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/FoundationTests"),
-    .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
-    .testTarget(
-      name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
-    .testTarget(
-      name: "WireTests", dependencies: ["BorealisCore", "BorealisWire"], path: "Tests/WireTests",
-      resources: [.copy("Fixtures")]),
-    .testTarget(
-      name: "StorageBackendTests",
-      dependencies: [
-        "BorealisCore", "BorealisStorageBackend", "BorealisFileStorageBackend", "BorealisConformance",
-        "BorealisRuntime", "CBorealisSystem",
-      ], path: "Tests/StorageBackendTests"),
-    .testTarget(
-      name: "ReplicationPolicyTests",
-      dependencies: ["BorealisCore", "BorealisWire", "BorealisReplicationPolicy", "BorealisConformance"],
-      path: "Tests/ReplicationPolicyTests"),
-    .testTarget(
-      name: "StorageNodeTests",
-      dependencies: ["BorealisCore", "BorealisWire", "BorealisStorageBackend", "BorealisStorageNode"],
-      path: "Tests/StorageNodeTests"),
-    .testTarget(
-      name: "VolumeTests",
-      dependencies: ["BorealisCore", "BorealisWire", "BorealisReplicationPolicy", "BorealisVolume"],
-      path: "Tests/VolumeTests"),
+
+    // MARK: Tests
+
     .target(name: "CBorealisAllocationCounter", path: "Tests/AllocationCounter"),
-    .testTarget(
-      name: "RuntimeTests",
-      dependencies: [
-        "Borealis", "BorealisCoordinator", "BorealisCore", "BorealisRuntime", "BorealisStorageNode",
-        "BorealisTransport", "BorealisWire",
-        "CBorealisAllocationCounter",
-      ],
-      path: "Tests/RuntimeTests"),
-    .testTarget(
-      name: "FileSystemTests",
-      dependencies: ["Borealis", "BorealisFileSystem", "BorealisRuntime", "BorealisVolume", "BorealisCore"],
-      path: "Tests/FileSystemTests"),
-    .testTarget(
-      name: "MountTests",
-      dependencies: [
-        "Borealis", "BorealisMount", "BorealisCommandLine", "BorealisFileSystem", "BorealisRuntime", "BorealisVolume",
-        "BorealisCore",
-      ], path: "Tests/MountTests"),
     // A program of its own, which the tests start: whoever serves a mount must not wait for it.
     .executableTarget(name: "CBorealisMountProbe", path: "Tests/MountProbe"),
     .testTarget(
-      name: "SQLiteTests",
-      dependencies: [
-        "Borealis", "BorealisSQLite", "BorealisFileSystem", "BorealisRuntime", "BorealisVolume", "BorealisCore",
-        "CBorealisSQLite",
-      ], path: "Tests/SQLiteTests"),
-    .testTarget(name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster"], path: "Tests/ClusterTests"),
-    .testTarget(name: "ControlTests", dependencies: ["Borealis", "BorealisControl"], path: "Tests/ControlTests"),
+      name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
+      path: "Tests/AllocationTests"),
     .testTarget(
-      name: "ShellTests",
-      dependencies: [
-        "Borealis", "BorealisCommandLine", "BorealisControl", "BorealisSQLite", "BorealisSQLShell", "BorealisRuntime",
-        "BorealisVolume", "BorealisCore", "CBorealisSQLite",
-      ], path: "Tests/ShellTests"),
+      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance", "BorealisSystem"],
+      path: "Tests/ClusterSeamTests"),
+    .testTarget(
+      name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem"], path: "Tests/ClusterTests"),
+    .testTarget(
+      name: "ControlTests",
+      dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
+      path: "Tests/ControlTests"),
+    .testTarget(name: "CoreTests", dependencies: ["BorealisCore", "BorealisSystem"], path: "Tests/CoreTests"),
+    .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
+    .testTarget(
+      name: "FileSystemTests",
+      dependencies: ["Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume"],
+      path: "Tests/FileSystemTests"),
+    .testTarget(
+      name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/FoundationTests"),
     .testTarget(
       name: "GRDBTests",
       dependencies: [
-        "Borealis", "BorealisGRDB", "BorealisSQLite", "BorealisFileSystem", "BorealisRuntime", "BorealisVolume",
-        "BorealisCore", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
+        "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisGRDB", "BorealisSQLite", "BorealisSystem",
+        "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/GRDBTests"),
     .testTarget(
-      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance"], path: "Tests/ClusterSeamTests"),
+      name: "MountTests",
+      dependencies: ["Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMount", "BorealisService"],
+      path: "Tests/MountTests"),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: [
         "Borealis", "BorealisObservability",
-        .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
         .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
+        .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
         .product(name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Observability"])),
       ], path: "Tests/ObservabilityTests"),
     .testTarget(
+      name: "PostgreSQLTests",
+      dependencies: [
+        "Borealis", "BorealisClusterDirectory", "BorealisClusterModel", "BorealisCommandLine", "BorealisComputeEngine",
+        "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem", "BorealisLaboratory",
+        "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+      ], path: "Tests/PostgreSQLTests"),
+    .testTarget(
+      name: "ReplicationPolicyTests",
+      dependencies: ["BorealisConformance", "BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
+      path: "Tests/ReplicationPolicyTests"),
+    .testTarget(
       name: "RouterTests",
       dependencies: [
-        "Borealis", "BorealisCore", "BorealisRouter",
+        "Borealis", "BorealisRouter",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Tests/RouterTests"),
     .testTarget(
-      name: "PostgreSQLTests",
+      name: "SQLiteTests",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisPostgreSQL", "BorealisMount", "BorealisCommandLine",
-        "BorealisComputeEngine",
-        "BorealisClusterModel", "BorealisRuntime", "BorealisFileSystem", "BorealisConformance", "BorealisCore",
-      ], path: "Tests/PostgreSQLTests"),
+        "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSQLite", "BorealisSystem", "BorealisVolume",
+        "CBorealisSQLite",
+      ], path: "Tests/SQLiteTests"),
+    .testTarget(
+      name: "ShellTests",
+      dependencies: [
+        "Borealis", "BorealisClusterDirectory", "BorealisCommandLine", "BorealisControl", "BorealisCore",
+        "BorealisLaboratory", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
+        "CBorealisSQLite",
+      ], path: "Tests/ShellTests"),
     .testTarget(
       name: "SimulationTests",
       dependencies: [
-        "BorealisCore", "BorealisSimulation", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageNode", "BorealisVolume",
+        "BorealisCore", "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend", "BorealisSystem",
       ], path: "Tests/SimulationTests"),
     .testTarget(
-      name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
+      name: "StorageBackendTests",
+      dependencies: [
+        "BorealisConformance", "BorealisCore", "BorealisFileStorageBackend", "BorealisStorageBackend", "BorealisSystem",
+        "CBorealisSystem",
+      ], path: "Tests/StorageBackendTests"),
+    .testTarget(
+      name: "StorageNodeTests",
+      dependencies: [
+        "BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem", "BorealisWire",
+      ], path: "Tests/StorageNodeTests"),
+    .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
+    .testTarget(
+      name: "VolumeHostTests",
+      dependencies: [
+        "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisWire",
+      ], path: "Tests/VolumeHostTests"),
+    .testTarget(
+      name: "VolumeTests",
+      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisVolume", "BorealisWire"],
+      path: "Tests/VolumeTests"),
+    .testTarget(
+      name: "WireTests", dependencies: ["BorealisCore", "BorealisWire"], path: "Tests/WireTests",
+      resources: [.copy("Fixtures")]),
   ],
   cLanguageStandard: .c11
 )
 
-for target in package.targets where target.type != .system && !target.name.hasPrefix("CBorealis") {
+// MARK: - How the targets are built
+
+/// `make test` builds without optimisation, and sets this to have the package's own libraries and its tool optimised all
+/// the same: the simulator and the crash harness do real work, and other packages, examples and tests only call them.
+let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
+/// `make test-only SUITES=…` names the test targets that are built, with commas between them.
+if let suites = Context.environment["BOREALIS_SUITES"]?.split(separator: ",").map(String.init), !suites.isEmpty {
+  package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
+}
+
+for target in package.targets where target.type != .system {
+  let isOptimised = isTestBuild && target.path?.hasPrefix("Examples/") == false && target.type != .test
+  guard !target.name.hasPrefix("CBorealis") else {
+    if isOptimised { target.cSettings = [.unsafeFlags(["-O2"])] }
+    continue
+  }
   target.swiftSettings = [
     .swiftLanguageMode(.v6),
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
   ]
-  // Tests of a release build are there for what they test: to optimise them, too, takes a third of the build's time.
-  // Those that count heap allocations are part of what they measure.
-  if target.type == .test, target.name != "RuntimeTests" {
-    target.swiftSettings?.append(.unsafeFlags(["-Onone"], .when(configuration: .release)))
+  // Tests that count heap allocations are part of what they measure.
+  if isOptimised || isTestBuild && target.name == "AllocationTests" {
+    target.swiftSettings?.append(
+      .unsafeFlags(["-O", "-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]))
   }
 }

@@ -19,7 +19,7 @@ print("durable on 4 of 6 copies at LSN \(lsn)")
 
 fleet.stopZone(ZoneID(2))
 try volume.waitUntilDurable(try volume.write { $0.write(page, at: 5, Array(" from the reader".utf8)) })
-let reader = try VolumeReaderInstance(of: volume)
+let reader = try VolumeReaderHost(of: volume)
 let image = try await reader.read(page)
 print("after losing zone c: \(String(decoding: image.bytes.prefix(21), as: UTF8.self))")
 fleet.stop()

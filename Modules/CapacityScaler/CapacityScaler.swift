@@ -1,5 +1,6 @@
 public import BorealisClusterModel
 public import BorealisCore
+import BorealisSystem
 
 /// Decides how big an instance is.
 ///

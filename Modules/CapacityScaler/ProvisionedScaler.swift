@@ -1,5 +1,6 @@
 public import BorealisClusterModel
-public import BorealisCore
+import BorealisCore
+import BorealisSystem
 
 /// An instance of one class: its size changes when somebody changes the class.
 public struct ProvisionedScaler: CapacityScaler, Hashable {

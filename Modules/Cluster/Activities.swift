@@ -1,6 +1,6 @@
 import BorealisClusterModel
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// What is under way in a cluster, and what it waits for: for those who wait for it in turn.

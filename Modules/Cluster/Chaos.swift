@@ -2,9 +2,11 @@ import BorealisEndpointResolver
 public import BorealisClusterModel
 import BorealisComputeEngine
 public import BorealisCore
+import BorealisInstanceHost
 import BorealisReplicationPolicy
-import BorealisRuntime
 import BorealisStorageBackend
+import BorealisStorageFleet
+import BorealisSystem
 
 /// Breaks parts of a running cluster, for drills and tests.
 ///
@@ -13,24 +15,26 @@ public struct Chaos: Sendable {
   let cluster: Cluster
 
   /// Ends an instance as kill -9 would.
-  public func kill(_ instance: InstanceIdentifier) async throws(ClusterError) { try engine(instance).terminate() }
+  public func kill(_ instance: InstanceIdentifier) async throws(ClusterError) {
+    cluster.host.terminate(try run(instance))
+  }
   /// Ends the writer as kill -9 would; its name.
   @discardableResult
   public func killWriter() async throws(ClusterError) -> InstanceIdentifier {
     let name = try writer()
-    try engine(name).terminate()
+    cluster.host.terminate(try run(name))
     return name
   }
   /// Ends the writer in the middle of its next commit: submitted, and nobody told.
   @discardableResult
   public func killWriterDuringNextCommit() async throws(ClusterError) -> InstanceIdentifier {
     let name = try writer()
-    try engine(name).inject(.terminateDuringNextCommit)
+    cluster.host.inject(.terminateDuringNextCommit, into: try run(name))
     return name
   }
   /// Cuts an instance off from the cluster's checks; it goes on running, and the cluster cannot know.
   public func isolate(_ instance: InstanceIdentifier) async throws(ClusterError) {
-    try engine(instance).inject(.isolate)
+    cluster.host.inject(.isolate, into: try run(instance))
   }
   /// Stops a storage node as kill -9 would.
   public func stopNode(_ node: NodeID) async throws(ClusterError) {
@@ -79,8 +83,9 @@ public struct Chaos: Sendable {
     }
     return name
   }
-  private func engine(_ instance: InstanceIdentifier) throws(ClusterError) -> any EngineInstance {
-    if let found = cluster.directory.engine(of: instance) { return found }
+  private func run(_ instance: InstanceIdentifier) throws(ClusterError) -> InstanceRun {
+    // One that has not started yet has no engine to break.
+    if let found = cluster.directory.entry(of: instance) { return found.run ?? InstanceRun(unstarted: instance) }
     let names = cluster.directory.members.map(\.instance.name).joined(separator: ", ")
     throw .notFound("instance '\(instance)'; there are: \(names)")
   }
@@ -100,8 +105,8 @@ extension Cluster {
     for i in members.indices where members[i].zone == zone {
       members[i].isHeld = isLost
       if isLost {
-        joins[members[i].identifier]?.handle.cancel()
-        members[i].engine.terminate()
+        cancelJoin(members[i].identifier)
+        terminate(members[i])
         if members[i].state == .changing { members[i].needsStart = true }
       } else {
         members[i].retryAt = .zero

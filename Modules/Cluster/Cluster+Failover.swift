@@ -1,7 +1,8 @@
 import BorealisCore
 public import BorealisClusterModel
 import BorealisComputeEngine
-import BorealisRuntime
+import BorealisInstanceHost
+import BorealisSystem
 import BorealisVolume
 
 extension Cluster {
@@ -26,7 +27,7 @@ extension Cluster {
       // Others may change the cluster meanwhile, and a writer that fails is replaced.
       if let old {
         _ = activities.begin(old.identifier, "its last changes to be written, before the failover")
-        await old.engine.prepareHandover()
+        await perform(.prepareHandover, on: old)
         activities.end(old.identifier)
       }
     }
@@ -66,7 +67,7 @@ extension Cluster {
   var candidates: [InstanceIdentifier] {
     let able = members.filter { member in
       guard member.role == .reader, !member.isHeld else { return false }
-      return member.state == .available || member.state == .changing && !(member.engine is UnstartedInstance)
+      return member.state == .available || member.state == .changing && member.run != nil
     }
     // Of an engine that is being changed that has to be ended first, and it is started anew.
     func distance(_ member: Member) -> Int {
@@ -91,15 +92,15 @@ extension Cluster {
       // What readers do to follow it would be for nothing.
       cancelJoins()
       activities.change = "a failover from \(old.identifier), whose transactions end"
-      let isDrained = await old.engine.drain(timeoutMilliseconds: configuration.healthChecks.drainMilliseconds)
+      let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
       directory.setAvailable(old.identifier, false)
       log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
-      await old.engine.finishHandover(timeoutMilliseconds: configuration.healthChecks.drainMilliseconds)
-    } else if old.silence > 0 {
+      await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+    } else if old.silence > 0, let run = old.run {
       // It may still run, and the cluster cannot reach it: the epoch alone keeps it from committing.
-      abandoned.append((old.engine, 0))
+      abandoned.append((run, 0))
     } else {
-      old.engine.terminate()
+      terminate(old)
     }
     var tried: [InstanceIdentifier] = []
     while true {
@@ -138,38 +139,25 @@ extension Cluster {
     await endJoin(name)
     let i = try index(of: name)
     let member = members[i]
-    // Of the one that is started again in its place, unless it may still run where nobody can reach it.
-    if isRestart, !abandoned.contains(where: { $0.engine === member.engine }) { member.engine.terminate() }
-    // It fences the nodes for a reader, too: what a check says of one meanwhile is no failure of its own.
+    // A writer that is started again in its own place ends first, unless it may still run where nobody can reach it.
+    if isRestart, !abandoned.contains(where: { $0.run == member.run }) { terminate(member) }
+    // The opening fences readers, too: what a check says of this one meanwhile is no failure of its own.
     if !isRestart { change(name) { $0.state = .changing } }
-    let new = try await openVolume(for: member, isRestart: isRestart)
+    let epoch = try await takeVolume(for: member, isRestart: isRestart)
     let fencedAt = SystemClock.wallClock
-    adopt(new)
     _ = withdrawReaders()
     for i in members.indices where members[i].role == .reader && members[i].state == .available {
-      members[i].state = .changing
-      members[i].generation += 1
-      members[i].isBeingChecked = false
+      members[i].become(.changing)
     }
-    change(name) { member in
-      member.state = isRestart ? .failed : .changing
-      member.generation += 1
-    }
+    change(name) { $0.become(isRestart ? .failed : .changing) }
     activities.change = "a failover to \(name), which becomes the writer"
     defer { activities.end(name) }
-    let promoted: any EngineInstance
     do throws(ClusterError) {
-      promoted = try await whileWanted(.writer(new)) { () async throws(ClusterError) in
-        if isRestart || member.needsStart {
-          if !isRestart { member.engine.terminate() }
-          return try await startEngine(name, member.zone, member.capacity, .writer(new))
-        }
-        do throws(EngineError) { try await member.engine.attach(.writer(new)) } catch { throw .engine(error) }
-        return member.engine
-      }
+      if !isRestart, member.needsStart { terminate(member) }
+      let run = try await makeWriter(member, at: epoch, from: isRestart || member.needsStart ? nil : member.run)
+      change(name) { $0.begin(run, as: .writer) }
     } catch {
-      new.close()
-      volume = nil
+      hasVolume = false
       if case .engine(let failure) = error, failure.code == .terminated, !isRestart, !member.needsStart, !isStopped {
         // It had ended, and no check had told so yet. Its storage went with it, and nothing else speaks against it.
         change(name) { $0.needsStart = true }
@@ -178,33 +166,16 @@ extension Cluster {
       fail(name, "it could not be promoted: \(error)")
       throw error
     }
-    change(name) { member in
-      member.engine = promoted
-      member.role = .writer
-      member.state = .available
-      member.storage = .writer(new)
-      member.generation += 1
-      member.needsStart = false
-      member.silence = 0
-      member.isBeingChecked = false
-      member.lastSeen = SystemClock.wallClock
-    }
     return fencedAt
   }
   /// Opens the volume for the next writer, and lets nobody be led to readers of the one before.
-  private func openVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> Volume {
+  private func takeVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
     activities.change = "a failover to \(next.identifier), for which the volume is opened"
     // Without a quorum it may take for ever, and what they have in memory is all that can be read.
-    let withdrawn = former?.hasWriteQuorum == true ? withdrawReaders() : []
-    do throws(ClusterError) { return try await openVolume(cacheOf: next.capacity) } catch {
+    let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
+    do throws(ClusterError) { return try await takeVolume(for: next.capacity) } catch {
       // The readers go on as ones, and can be asked again.
-      if !isRestart {
-        change(next.identifier) { member in
-          member.state = next.state
-          member.generation += 1
-          member.isBeingChecked = false
-        }
-      }
+      if !isRestart { change(next.identifier) { $0.become(next.state) } }
       for name in withdrawn { publish(name) }
       throw error
     }

@@ -2,7 +2,8 @@ import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
+import BorealisInstanceHost
+import BorealisSystem
 import BorealisVolume
 
 // Watching instances, and starting again what has ended.
@@ -22,14 +23,13 @@ extension Cluster {
   func tick() async -> Bool {
     guard !isStopped else { return false }
     for i in members.indices where members[i].state == .available && !members[i].isBeingChecked {
+      guard let run = members[i].run else { continue }
       members[i].isBeingChecked = true
-      let (name, generation, engine) = (members[i].identifier, members[i].generation, members[i].engine)
-      let timeout = configuration.healthChecks.timeoutMilliseconds
-      // Ends within the time limit (contract 5 of ComputeEngine).
-      Task { [weak self] in
-        var failure: EngineError?
-        do throws(EngineError) { try await engine.checkHealth(timeoutMilliseconds: timeout) } catch { failure = error }
-        await self?.checked(name, generation, failure)
+      let (generation, timeout) = (members[i].generation, configuration.healthChecks.timeoutMilliseconds)
+      // The check ends within its time limit (contract 5 of ComputeEngine).
+      Task { [weak self, host] in
+        let failure = await host.checkHealth(of: run, timeoutMilliseconds: timeout)
+        await self?.checked(run.instance, generation, failure)
       }
     }
     noteLag()
@@ -96,9 +96,7 @@ extension Cluster {
   /// An instance has failed: it leaves its endpoints at once.
   func fail(_ name: InstanceIdentifier, _ reason: String) {
     guard let i = members.firstIndex(where: { $0.identifier == name }), members[i].state != .failed else { return }
-    members[i].state = .failed
-    members[i].generation += 1
-    members[i].isBeingChecked = false
+    members[i].become(.failed)
     members[i].retryAt = .zero
     directory.setAvailable(name, false)
     log.add(.instanceFailed(name, members[i].role, reason: reason))
@@ -120,7 +118,7 @@ extension Cluster {
   /// Ends former writers that were out of reach, once they cannot do harm or have had their time.
   private func endAbandoned() {
     for i in abandoned.indices { abandoned[i].ticks += 1 }
-    for entry in abandoned where entry.ticks > Cluster.abandonedTicksMax { entry.engine.terminate() }
+    for entry in abandoned where entry.ticks > Cluster.abandonedTicksMax { host.terminate(entry.run) }
     abandoned.removeAll { $0.ticks > Cluster.abandonedTicksMax }
   }
 
@@ -131,7 +129,7 @@ extension Cluster {
     let sorted = members.filter { $0.role == .writer } + members.filter { $0.role == .reader }
     return ClusterLoad(
       instances: sorted.map { member in
-        let statistics = member.engine.statistics
+        let statistics = report(of: member).statistics
         return InstanceLoad(
           instance: member.identifier, role: member.role, tier: member.tier, capacity: member.capacity,
           connections: statistics.connections,
@@ -147,14 +145,14 @@ extension Cluster {
       guard capacity != members[i].capacity else { continue }
       members[i].capacity = capacity
       log.add(.capacityChanged(instance.instance, capacity))
-      await members[i].engine.resize(to: capacity)
+      await perform(.resize(capacity), on: members[i])
     }
   }
   private func noteLag() {
     guard let vdl = volume?.vdl else { return }
     let now = SystemClock.wallClock
     for i in members.indices {
-      guard case .reader(let reader, _)? = members[i].storage, reader.appliedVDL >= vdl else { continue }
+      guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }
       members[i].caughtUpAt = now
     }
   }
@@ -163,12 +161,11 @@ extension Cluster {
   /// The age of the last mini-transaction that it shows, as long as it does not show all; never more than the time
   /// since it was seen to show all.
   func lagMilliseconds(_ member: Member, vdl: LSN) -> Double? {
-    guard case .reader(let reader, _)? = member.storage else { return nil }
-    if let lag = member.engine.lagMilliseconds { return lag }
-    guard reader.appliedVDL < vdl else { return 0 }
+    guard let position = member.run.flatMap(host.position) else { return nil }
+    if let lag = report(of: member).lagMilliseconds { return lag }
+    guard position.applied < vdl else { return 0 }
     let now = SystemClock.wallClock
-    let statistics = reader.statistics
-    let age = now &- min(now, max(statistics.lastTimestamp, member.caughtUpAt))
+    let age = now &- min(now, max(position.timestamp, member.caughtUpAt))
     return Double(age) / 1_000_000
   }
 }

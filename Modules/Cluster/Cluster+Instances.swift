@@ -1,9 +1,9 @@
+import BorealisInstanceHost
 import BorealisVolume
 public import BorealisCapacityScaler
 public import BorealisClusterModel
 import BorealisComputeEngine
 public import BorealisEndpointResolver
-import BorealisRuntime
 
 // Changing a cluster while it runs.
 extension Cluster {
@@ -27,13 +27,7 @@ extension Cluster {
       guard hasWriter else { throw .refused("there is no writer at the moment; try again after the failover") }
       return (identifier, enter(described, isKept: false))
     }
-    let storage = try await arrival.outcome().get()
-    var bytes: UInt64 = 0
-    if case .reader(let reader, _) = storage {
-      // A page that was waited for while it came ahead is in both: never too few.
-      let statistics = reader.statistics
-      bytes = (statistics.cacheMisses + statistics.pagesAhead) * UInt64(reader.pageSize)
-    }
+    let bytes = host.position(of: try await arrival.outcome().get())?.bytesRead ?? 0
     log.add(.instanceAdded(identifier, bytesCopied: bytes))
     return identifier
   }
@@ -76,7 +70,7 @@ extension Cluster {
     try await alone("\(name) is removed") { () async throws(ClusterError) in
       let i = try index(of: name)
       guard members[i].role == .reader else { throw .refused("'\(name)' has become the writer again; try once more") }
-      let engine = members[i].engine
+      let removed = members[i]
       // Who is gone is in no list: the description of the cluster would be refused at its next start.
       directory.setCustomEndpoints(try customEndpoints(without: name))
       members.remove(at: i).arrival?.finish(.failure(.refused("'\(name)' was removed before it had started")))
@@ -84,7 +78,7 @@ extension Cluster {
       directory.drain(name)
       log.add(.instanceRemovalBegan(name))
       await endJoin(name)
-      await engine.stop()
+      await perform(.stop, on: removed)
       directory.remove(name)
       log.add(.instanceRemoved(name))
     }
@@ -123,7 +117,7 @@ extension Cluster {
       members[i].scaler = capacity
       members[i].capacity = capacity.initial
       log.add(.capacityChanged(name, capacity.initial))
-      await members[i].engine.resize(to: capacity.initial)
+      await perform(.resize(capacity.initial), on: members[i])
     }
   }
 

@@ -3,7 +3,8 @@ import BorealisCore
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisEndpointResolver
-import BorealisRuntime
+import BorealisInstanceHost
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 
@@ -31,68 +32,59 @@ extension Cluster {
     // Those come first that a failure would promote: the next failover needs one.
     for name in FailoverChoice.order(waiting.map(\.candidate)).map(\.instance) {
       guard joins.keys.count(where: { activities.reason(of: $0) == nil }) < Cluster.joinsMax else { return }
-      let join = ReaderJoin()
-      joins[name] = (join, Task { await self.join(name, join) })
+      joins[name] = ReaderJoin(task: Task { await self.join(name) })
     }
   }
 
   /// Starts a reader on the writer's volume, or gives it that one's stream.
-  private func join(_ name: InstanceIdentifier, _ join: ReaderJoin) async {
+  private func join(_ name: InstanceIdentifier) async {
     guard let member = members.first(where: { $0.identifier == name }) else {
       joins[name] = nil
       return
     }
     let isStart = member.state == .failed || member.needsStart
     // One that was silent may still run where nobody can reach it: it ends when there is another.
-    if isStart, member.silence == 0 { member.engine.terminate() }
-    var engine = member.engine
-    var isTouched = false
+    if isStart, member.silence == 0 { terminate(member) }
     do throws(ClusterError) {
-      let storage = try await attachReader(member.capacity)
-      guard join.use(storage) else { throw .refused("its writer has ended") }
-      isTouched = true
-      if isStart {
-        engine = try await startEngine(name, member.zone, member.capacity, storage)
-      } else {
-        do throws(EngineError) { try await engine.attach(storage) } catch { throw .engine(error) }
-      }
-      hasJoined(name, engine, storage, join)
+      guard let volume, hasWriter, joins[name]?.isCancelled == false,
+        let writer = members.first(where: { $0.role == .writer })
+      else { throw .refused("there is no writer at the moment; try again after the failover") }
+      let order = order(member, to: .follow(volume.epoch, upTo: volume.vdl, writer: report(of: writer).address))
+      joins[name]?.order = order.number
+      hasJoined(try await give(order, to: isStart ? nil : member.run), insteadOf: member.run)
     } catch {
-      if isTouched { change(name) { $0.needsStart = true } }
-      hasNotJoined(name, error, join)
+      if case .engine = error { change(name) { $0.needsStart = true } }
+      hasNotJoined(name, error)
     }
     joins[name] = nil
     activities.end(name)
     joinReaders()
   }
 
-  private func hasJoined(
-    _ name: InstanceIdentifier, _ engine: any EngineInstance, _ storage: EngineStorage, _ join: ReaderJoin
-  ) {
-    guard let member = members.first(where: { $0.identifier == name }) else { return engine.terminate() }
-    if engine !== member.engine { member.engine.terminate() }
-    // Its writer was replaced in the last moment: it begins again.
-    let isCurrent = !join.isCancelled
+  private func hasJoined(_ run: InstanceRun, insteadOf former: InstanceRun?) {
+    let name = run.instance
+    guard members.contains(where: { $0.identifier == name }) else {
+      // It was removed meanwhile, and who removes it stops the engine that it had.
+      if run != former { host.terminate(run) }
+      return
+    }
+    if let former, former != run { host.terminate(former) }
+    // Where its writer was replaced in the last moment, it begins again.
+    let isCurrent = joins[name]?.isCancelled == false
     change(name) { member in
-      member.engine = engine
-      member.storage = storage
-      member.state = isCurrent ? .available : .changing
-      member.generation += 1
-      member.isBeingChecked = false
-      member.needsStart = false
-      member.silence = 0
-      member.retries = 0
-      member.lastSeen = SystemClock.wallClock
-      member.caughtUpAt = SystemClock.wallClock
+      member.begin(run, as: .reader)
+      if !isCurrent { member.state = .changing }
     }
     publish(name)
     guard isCurrent else { return }
-    log.add(engine === member.engine ? .readerFollows(name) : .instanceStarted(name, .reader))
-    arrived(name, .success(storage))
+    log.add(run == former ? .readerFollows(name) : .instanceStarted(name, .reader))
+    arrived(name, .success(run))
   }
 
-  private func hasNotJoined(_ name: InstanceIdentifier, _ error: ClusterError, _ join: ReaderJoin) {
-    guard !join.isCancelled, let member = members.first(where: { $0.identifier == name }) else { return }
+  private func hasNotJoined(_ name: InstanceIdentifier, _ error: ClusterError) {
+    guard joins[name]?.isCancelled == false, let member = members.first(where: { $0.identifier == name }) else {
+      return
+    }
     // It begins again with the next writer, and nothing has failed. While the cluster starts there will be no other
     // one.
     if member.arrival?.isKept != true, !hasWriter || volume?.hasEnded != false { return }
@@ -117,7 +109,7 @@ extension Cluster {
       fail(name, "it could not follow the new writer: \(error)")
     }
   }
-  private func arrived(_ name: InstanceIdentifier, _ outcome: Result<EngineStorage, ClusterError>) {
+  private func arrived(_ name: InstanceIdentifier, _ outcome: Result<InstanceRun, ClusterError>) {
     guard let arrival = members.first(where: { $0.identifier == name })?.arrival else { return }
     change(name) { $0.arrival = nil }
     arrival.finish(outcome)
@@ -130,17 +122,11 @@ extension Cluster {
   /// - Parameter isKept: also where its engine cannot be started: then it has failed, and is tried further.
   /// - Returns: where its first start ends.
   func enter(_ described: InstanceConfiguration, isKept: Bool) -> ReaderArrival {
-    let name = described.identifier ?? InstanceIdentifier("\(identifier)-\(nextNumber)")
     let arrival = ReaderArrival(isKept: isKept)
-    let now = SystemClock.wallClock
-    var member = Member(
-      identifier: name, role: .reader, zone: zone(named: described.zone), tier: described.tier,
-      scaler: described.capacity, capacity: described.capacity.initial, state: .changing,
-      engine: UnstartedInstance(name), lastSeen: now, caughtUpAt: now, storage: nil)
-    member.needsStart = true
+    var member = newMember(described, as: .reader)
     member.arrival = arrival
     members.append(member)
-    publish(name)
+    publish(member.identifier)
     joinReaders()
     return arrival
   }
@@ -148,12 +134,15 @@ extension Cluster {
   // MARK: Its end
 
   /// Ends what readers do to follow the writer of until now; they begin again with the next one.
-  func cancelJoins() { for join in joins.values { join.handle.cancel() } }
+  func cancelJoins() { for name in joins.keys { cancelJoin(name) } }
+  func cancelJoin(_ name: InstanceIdentifier) {
+    joins[name]?.isCancelled = true
+    if let order = joins[name]?.order { host.withdraw(order: order) }
+  }
   /// Ends what one reader does, and waits until nothing of it runs: soon, by contract 1 of `ComputeEngine`.
   func endJoin(_ name: InstanceIdentifier) async {
-    guard let join = joins[name] else { return }
-    join.handle.cancel()
-    await join.task.value
+    cancelJoin(name)
+    await joins[name]?.task.value
   }
   /// Lets nobody be led to readers of the writer that is being replaced: storage refuses them what they do not have in
   /// memory.
@@ -169,32 +158,16 @@ extension Cluster {
 }
 
 /// One reader's way to its writer, which may end before it is there.
-final class ReaderJoin: Sendable {
-  private let state = Mutex<(storage: EngineStorage?, isCancelled: Bool)>((nil, false))
-
-  var isCancelled: Bool { state.withLock { $0.isCancelled } }
-  /// The engine is given `storage` next; false: nobody needs that any more, and it was closed.
-  func use(_ storage: EngineStorage) -> Bool {
-    let isCancelled = state.withLock { state in
-      state.storage = storage
-      return state.isCancelled
-    }
-    if isCancelled { storage.close() }
-    return !isCancelled
-  }
-  /// An engine whose storage is closed gives up soon.
-  func cancel() {
-    let storage = state.withLock { state in
-      state.isCancelled = true
-      return state.storage
-    }
-    storage?.close()
-  }
+struct ReaderJoin: Sendable {
+  let task: Task<Void, Never>
+  /// The number of its order, once the host has one.
+  var order: UInt64?
+  var isCancelled = false
 }
 
 /// The end of a new reader's first start, for the one who waits for it.
 final class ReaderArrival: Sendable {
-  typealias Outcome = Result<EngineStorage, ClusterError>
+  typealias Outcome = Result<InstanceRun, ClusterError>
   /// Whether it stays a member where its engine cannot be started.
   let isKept: Bool
   private let state = Mutex<(outcome: Outcome?, waiting: CheckedContinuation<Outcome, Never>?)>((nil, nil))

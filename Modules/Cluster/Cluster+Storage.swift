@@ -1,8 +1,9 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisRuntime
 import BorealisStorageBackend
+import BorealisStorageFleet
 import BorealisStorageNode
+import BorealisSystem
 import Synchronization
 
 // What is wrong with the storage, for those who operate the cluster.

@@ -1,12 +1,15 @@
+import BorealisInstanceHost
 import BorealisStorageBackend
 import BorealisCapacityScaler
-import BorealisCoordinator
+import BorealisMetadataStore
 public import BorealisClusterModel
 public import BorealisComputeEngine
 import BorealisCore
 public import BorealisEndpointResolver
-public import BorealisRuntime
+import BorealisStorageFleet
+import BorealisSystem
 import BorealisVolume
+import BorealisVolumeHost
 
 /// A running cluster: one volume shared by one writer and up to fifteen readers, with endpoints that follow them.
 ///
@@ -36,14 +39,14 @@ public actor Cluster {
   nonisolated let servers = History<ServerLogEntry>()
   nonisolated let activities = Activities()
   nonisolated let engine: any ComputeEngine
-  /// What of the volume's events is told.
-  private let news = NewsFilter()
+  /// Opens the volume and runs the engines.
+  nonisolated let host: any InstanceHost
 
   var members: [Member] = []
-  /// The volume, as the writer of now has it; nil while there is no writer.
-  var volume: Volume?
-  /// The one that was opened last, whether there is a writer or not: the next one takes its cache.
-  var former: Volume?
+  /// Whether the volume that was opened last has a writer, or is about to get one.
+  var hasVolume = false
+  /// The number of the last order to the host.
+  var lastOrder: UInt64 = 0
   var lastEpoch: UInt64 = 0
   var monitor: Task<Void, Never>?
   var isStopped = false
@@ -51,16 +54,16 @@ public actor Cluster {
   /// Somebody else took the volume: writes would only take it back and forth.
   var isTaken = false
   /// Former writers that did not answer: they may still run, until they are seen to be fenced.
-  var abandoned: [(engine: any EngineInstance, ticks: Int)] = []
+  var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
   /// When the next try of a failover that could not be completed may be made, and the next look at sizes.
   var nextFailover = Instant.zero
   var nextScaling = Instant.zero
   var nextNumber = 0
   /// Readers that are started, or given other storage, now.
-  var joins: [InstanceIdentifier: (handle: ReaderJoin, task: Task<Void, Never>)] = [:]
-  /// The storage of a writer that is being started: closing it ends the start.
-  private var starting: EngineStorage?
+  var joins: [InstanceIdentifier: ReaderJoin] = [:]
+  /// The order that makes an instance the writer, while it is under way.
+  var writerOrder: UInt64?
   private var isBusy = false
   private var queue: [CheckedContinuation<Void, Never>] = []
 
@@ -73,6 +76,11 @@ public actor Cluster {
     self.configuration = configuration
     self.engine = engine
     self.fleet = fleet
+    var options = configuration.storage.volume
+    options.policy = configuration.storage.replication
+    host = LocalInstanceHost(
+      cluster: configuration.identifier, engine: engine, access: fleet.access, options: options,
+      onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration)
     writer = ClusterEndpoint(.cluster, directory)
     reader = ClusterEndpoint(.reader, directory)
@@ -132,9 +140,7 @@ public actor Cluster {
     let all = configuration.resolvedInstances
     nextNumber = all.count
     guard let first = all.first(where: { $0.role == .writer }) else { return }
-    let volume = try await openVolume(cacheOf: first.capacity.initial, canCreate: true)
-    adopt(volume)
-    try await startWriter(first, volume)
+    try await startWriter(first)
     if isStopped { throw .stopped }
     // All of them first: they are started side by side.
     let arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
@@ -157,6 +163,25 @@ public actor Cluster {
     }
   }
 
+  /// Starts the first writer, on a new volume where there is none.
+  private func startWriter(_ described: InstanceConfiguration) async throws(ClusterError) {
+    var member = newMember(described, as: .writer)
+    let epoch = try await takeVolume(for: member.capacity, mayCreate: true)
+    member.begin(try await makeWriter(member, at: epoch, from: nil), as: .writer)
+    activities.end(member.identifier)
+    members.append(member)
+    publish(member.identifier)
+    log.add(.instanceStarted(member.identifier, .writer))
+  }
+  /// An instance whose engine has not run yet.
+  func newMember(_ described: InstanceConfiguration, as role: InstanceRole) -> Member {
+    let now = SystemClock.wallClock
+    return Member(
+      identifier: described.identifier ?? InstanceIdentifier("\(identifier)-\(nextNumber)"), role: role,
+      zone: zone(named: described.zone), tier: described.tier, scaler: described.capacity,
+      capacity: described.capacity.initial, lastSeen: now, caughtUpAt: now)
+  }
+
   /// Ends the cluster in good order: transactions under way end, a second at most.
   ///
   /// What is acknowledged is durable anyway.
@@ -170,7 +195,7 @@ public actor Cluster {
     monitor?.cancel()
     directory.close()
     // A change under way finds out and ends; it may be waiting for storage, half a minute at most.
-    starting?.close()
+    if let writerOrder { host.withdraw(order: writerOrder) }
     cancelJoins()
     // Who starts the cluster waits for them.
     for member in members { member.arrival?.finish(.failure(.stopped)) }
@@ -181,14 +206,10 @@ public actor Cluster {
     }
     for join in joins.values { await join.task.value }
     for member in members { member.arrival?.finish(.failure(.stopped)) }
-    let engines = members.map(\.engine) + abandoned.map(\.engine)
-    await withTaskGroup(of: Void.self) { group in
-      for engine in engines { group.addTask { await engine.stop() } }
-    }
+    await host.stop()
     members = []
     abandoned = []
-    volume = nil
-    former = nil
+    hasVolume = false
     let fleet = fleet
     await onThread { fleet.stop() }
     log.add(.clusterStopped)
@@ -262,134 +283,4 @@ public actor Cluster {
   /// Whether a change is under way.
   var isChanging: Bool { isBusy }
 
-  // MARK: The volume and instances
-
-  /// Becomes the volume's one writer, on a thread of its own.
-  func openVolume(cacheOf capacity: InstanceCapacity, canCreate: Bool = false) async throws(ClusterError) -> Volume {
-    var options = configuration.storage.volume
-    options.policy = configuration.storage.replication
-    options.cacheBytes = cacheBytes(of: capacity)
-    options.cacheSurvives = true
-    let (fleet, final, former) = (fleet, options, former)
-    let opened: Result<Volume, VolumeError> = await onThread {
-      // A disk that hangs must not keep the cluster from going on.
-      WorkerThread.serveOthers()
-      do throws(VolumeError) {
-        if canCreate, try Cluster.isNew(fleet) { return .success(try Volume.create(on: fleet, options: final)) }
-        return .success(try Volume.open(on: fleet, options: final, succeeding: former))
-      } catch { return .failure(error) }
-    }
-    do throws(VolumeError) { return try opened.get() } catch { throw .volume(error) }
-  }
-  private static func isNew(_ fleet: StorageFleet) throws(VolumeError) -> Bool {
-    do { return try Volume.isMissing(on: fleet) } catch { throw VolumeError(error, operation: "open") }
-  }
-  /// A page cache as the capacity says, within a quarter of the machine's memory: instances share the machine here.
-  func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
-    min(capacity.cacheBytes, ByteCount(max(64 << 20, Machine.memoryBytes / 4)))
-  }
-  /// The volume is this one from now on.
-  func adopt(_ new: Volume) {
-    volume = new
-    former = new
-    lastEpoch = UInt64(new.epoch.value)
-    let (log, filter) = (log, news)
-    new.onEvent { event in
-      switch event {
-      // Told once by themselves, and as often as they are over.
-      case .nodeTrouble, .nodeTroubleEnded: log.add(.volume(event))
-      default: if filter.isNews("\(event)") { log.add(.volume(event)) }
-      }
-    }
-  }
-  /// Whether there is a writer that takes connections.
-  var hasWriter: Bool { members.contains { $0.role == .writer && $0.state == .available } }
-  /// A reader instance on the volume of now.
-  func attachReader(_ capacity: InstanceCapacity) async throws(ClusterError) -> EngineStorage {
-    guard let volume, hasWriter else {
-      throw .refused("there is no writer at the moment; try again after the failover")
-    }
-    let cacheBytes = cacheBytes(of: capacity)
-    let vdl = volume.vdl
-    let opened: Result<VolumeReaderInstance, VolumeError> = await onThread {
-      WorkerThread.serveOthers()
-      do throws(VolumeError) {
-        let reader = try VolumeReaderInstance(of: volume, cacheBytes: cacheBytes)
-        // It shows at least what was durable when it was asked for, and is waited for while it comes nearer to that. A
-        // writer that ends meanwhile is not waited for: no failover begins before this is over.
-        var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: 10_000))
-        while !reader.waitUntilApplied(vdl, timeoutMilliseconds: 20) {
-          if reader.appliedVDL > applied {
-            (applied, deadline) = (reader.appliedVDL, SystemClock.now.advanced(byMilliseconds: 10_000))
-          }
-          guard volume.hasEnded || SystemClock.now >= deadline else { continue }
-          reader.close()
-          throw VolumeError(.unavailable, operation: "attach", lsn: vdl, detail: "the stream did not reach this LSN")
-        }
-        return .success(reader)
-      } catch { return .failure(error) }
-    }
-    let address = members.first { $0.role == .writer }?.engine.address
-    do throws(VolumeError) { return .reader(try opened.get(), writer: address) } catch { throw .volume(error) }
-  }
-  /// Starts the first writer.
-  private func startWriter(_ described: InstanceConfiguration, _ volume: Volume) async throws(ClusterError) {
-    let name = described.identifier ?? InstanceIdentifier("\(identifier)-\(nextNumber)")
-    let (zone, capacity) = (zone(named: described.zone), described.capacity.initial)
-    let storage = EngineStorage.writer(volume)
-    let running = try await whileWanted(storage) { () async throws(ClusterError) in
-      try await startEngine(name, zone, capacity, storage)
-    }
-    activities.end(name)
-    let now = SystemClock.wallClock
-    members.append(
-      Member(
-        identifier: name, role: .writer, zone: zone, tier: described.tier, scaler: described.capacity,
-        capacity: capacity, state: .available, engine: running, lastSeen: now, caughtUpAt: now, storage: storage))
-    publish(name)
-    log.add(.instanceStarted(name, .writer))
-  }
-  func startEngine(
-    _ name: InstanceIdentifier, _ zone: ZoneID, _ capacity: InstanceCapacity, _ storage: EngineStorage
-  ) async throws(ClusterError) -> any EngineInstance {
-    beginning.enterInstance("starting \(storage.role) \(name)")
-    let start = InstanceStart(
-      cluster: identifier, instance: name, zone: zone, capacity: capacity, storage: storage,
-      onLog: { [servers] level, line in servers.add(ServerLogEntry(name, level, line)) },
-      onWait: { [activities, log, beginning] reason in
-        if reason.isEmpty { return activities.end(name) }
-        beginning.enter("\(name) waits for \(reason)")
-        if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
-      })
-    do throws(EngineError) { return try await engine.start(start) } catch { throw .engine(error) }
-  }
-  /// Has an engine become the writer on storage that is closed when the cluster is stopped meanwhile.
-  func whileWanted<T: Sendable>(
-    _ storage: EngineStorage, _ body: () async throws(ClusterError) -> T
-  ) async throws(ClusterError) -> T {
-    guard !isStopped else {
-      storage.close()
-      throw .stopped
-    }
-    starting = storage
-    defer { starting = nil }
-    return try await body()
-  }
-  /// Tells the endpoints what an instance is now.
-  func publish(_ name: InstanceIdentifier) {
-    guard let member = members.first(where: { $0.identifier == name }) else { return directory.remove(name) }
-    directory.set(
-      EndpointDirectory.Entry(
-        instance: name, role: member.role, zone: member.zone, isAvailable: member.state == .available,
-        engine: member.engine))
-  }
-  func index(of name: InstanceIdentifier) throws(ClusterError) -> Int {
-    if let i = members.firstIndex(where: { $0.identifier == name }) { return i }
-    throw .notFound("instance '\(name)'; there are: \(members.map(\.identifier.name).joined(separator: ", "))")
-  }
-  func zone(named name: String?) -> ZoneID {
-    ZoneID(
-      UInt8(
-        clamping: name.flatMap { configuration.zones.firstIndex(of: $0) } ?? members.count % configuration.zones.count))
-  }
 }

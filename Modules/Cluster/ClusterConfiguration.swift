@@ -3,9 +3,10 @@ public import BorealisClusterModel
 public import BorealisComputeEngine
 public import BorealisEndpointResolver
 public import BorealisReplicationPolicy
-public import BorealisRuntime
 public import BorealisStorageBackend
+import BorealisStorageFleet
 public import BorealisStorageNode
+import BorealisVolumeHost
 
 /// A cluster, described: one volume, one writer, up to fifteen readers, endpoints.
 ///

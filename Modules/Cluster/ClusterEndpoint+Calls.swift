@@ -1,4 +1,3 @@
-public import BorealisClusterModel
 public import BorealisComputeEngine
 
 // The same calls as applications like to write them.

@@ -2,7 +2,7 @@ import BorealisClusterModel
 public import BorealisComputeEngine
 public import BorealisCore
 public import BorealisEndpointResolver
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// One of a cluster's endpoints, to connect to or to run statements on.

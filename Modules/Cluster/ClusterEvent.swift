@@ -1,6 +1,7 @@
 public import BorealisClusterModel
 import BorealisReplicationPolicy
-public import BorealisRuntime
+import BorealisStorageFleet
+import BorealisSystem
 public import BorealisVolume
 
 /// Something that happened in a cluster.

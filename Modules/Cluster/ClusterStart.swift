@@ -1,5 +1,5 @@
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// A start of a cluster, for whoever waits for it: what is being done, what has happened, and how to give it up.

@@ -1,11 +1,12 @@
 import BorealisCapacityScaler
+import BorealisInstanceHost
+import BorealisStorageFleet
 import BorealisWire
 import BorealisReplicationPolicy
 import BorealisClusterModel
 public import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
-import BorealisRuntime
 import BorealisStorageNode
 import BorealisVolume
 
@@ -124,12 +125,13 @@ extension Cluster {
   package var volumeStatistics: VolumeWriterStatistics? { volume?.statistics }
   /// The cluster now.
   public func status() -> ClusterStatus {
-    let vdl = volume?.vdl ?? .zero
+    let volume = volume
+    let (vdl, groups) = (volume?.vdl ?? .zero, volume?.groups ?? [])
     let sorted = members.filter { $0.role == .writer } + members.filter { $0.role == .reader }
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
-      epoch: lastEpoch, vdl: vdl.value, groups: volume?.configurations.count ?? 0,
-      instances: sorted.map { describe($0, vdl) }, nodes: describeNodes(),
+      epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
+      instances: sorted.map { describe($0, vdl) }, nodes: describeNodes(groups),
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay)
   }
@@ -137,13 +139,9 @@ extension Cluster {
     configuration.zones.indices.contains(Int(zone.value)) ? configuration.zones[Int(zone.value)] : "\(zone)"
   }
   private func describe(_ member: Member, _ vdl: LSN) -> ClusterStatus.Instance {
-    let statistics = member.engine.statistics
-    var (lag, point): (UInt64?, LSN?)
-    if case .reader(let reader, _)? = member.storage {
-      let applied = reader.appliedVDL
-      lag = vdl > applied ? vdl.value - applied.value : 0
-      point = reader.lowestReadPoint
-    }
+    let (report, position) = (report(of: member), member.run.flatMap(host.position))
+    let (statistics, point) = (report.statistics, position?.lowestReadPoint)
+    let lag = position.map { vdl > $0.applied ? vdl.value - $0.applied.value : 0 }
     return ClusterStatus.Instance(
       identifier: member.identifier.name, role: member.role.rawValue, state: member.state.rawValue,
       zone: zoneName(member.zone),
@@ -153,25 +151,22 @@ extension Cluster {
       commits: statistics.commits, commitNanoseconds: statistics.commitNanoseconds, queries: statistics.queries,
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
-      address: member.engine.address?.description)
+      address: report.address?.description)
   }
-  private func describeNodes() -> [ClusterStatus.Node] {
-    let groups = volume?.configurations ?? []
-    return fleet.topology.map { place in
-      let host = fleet.host(place.node)
-      var (segments, used, lag): (Int, UInt64, UInt64) = (0, 0, 0)
-      for group in groups where group.members.contains(where: { $0.node == place.node }) {
-        segments += 1
-        guard let status = host?.status(of: group.group) else { continue }
+  private func describeNodes(_ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
+    let reports = fleet.reports(on: groups)
+    return reports.map { report in
+      let (place, statistics) = (report.place, report.statistics)
+      var (used, lag): (UInt64, UInt64) = (0, 0)
+      for (group, status) in report.segments {
         used += status.usedBytes
-        let best = group.members.compactMap { fleet.host($0.node)?.status(of: group.group)?.scl }.max() ?? .zero
-        lag = max(lag, best > status.scl ? best.value - status.scl.value : 0)
+        let best = reports.compactMap { $0.segments[group]?.scl }.max() ?? status.scl
+        lag = max(lag, best.value - status.scl.value)
       }
-      let statistics = host?.statistics
       return ClusterStatus.Node(
-        identifier: "\(place.node)", zone: zoneName(place.zone), isRunning: host != nil, segments: segments,
-        usedBytes: used, lagRecords: lag, damageFound: statistics?.damageFound,
-        damageRepaired: statistics?.damageRepaired,
+        identifier: "\(place.node)", zone: zoneName(place.zone), isRunning: statistics != nil,
+        segments: groups.count { $0.index(of: place.node) != nil }, usedBytes: used, lagRecords: lag,
+        damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
         trouble: trouble(of: place.node, statistics))
     }
   }

@@ -2,7 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
-import BorealisRuntime
+import BorealisInstanceHost
 import Synchronization
 
 /// Who can be connected to now: changed by the cluster, asked at each connect without going through it.
@@ -12,6 +12,8 @@ final class EndpointDirectory: Sendable {
     var role: InstanceRole
     var zone: ZoneID
     var isAvailable: Bool
+    var run: InstanceRun?
+    /// What clients of this process connect to.
     var engine: any EngineInstance
     /// Whether transactions that were begun may end there, though nobody is led there any more.
     var isDraining = false
@@ -91,10 +93,6 @@ final class EndpointDirectory: Sendable {
   var isOver: Bool { state.withLock { $0.isOver } }
   var members: [EndpointMember] { state.withLock { $0.entries }.map(\.member) }
   var customEndpoints: [CustomEndpoint] { state.withLock { $0.customEndpoints } }
-  func engine(of instance: InstanceIdentifier) -> (any EngineInstance)? {
-    state.withLock { $0.entries.first { $0.instance == instance }?.engine }
-  }
-
   func entry(of instance: InstanceIdentifier) -> Entry? {
     state.withLock { $0.entries.first { $0.instance == instance } }
   }

@@ -1,7 +1,8 @@
 import BorealisCapacityScaler
 import BorealisClusterModel
-import BorealisComputeEngine
 import BorealisCore
+import BorealisInstanceHost
+import BorealisSystem
 
 /// An instance as the cluster keeps it.
 struct Member: Sendable {
@@ -20,9 +21,9 @@ struct Member: Sendable {
   var tier: PromotionTier
   var scaler: any CapacityScaler
   var capacity: InstanceCapacity
-  var state: State
-  /// The running engine; the last one, where the instance has failed.
-  var engine: any EngineInstance
+  var state = State.changing
+  /// Its engine; the last one where the instance has failed, and nil before its first start.
+  var run: InstanceRun?
   /// Counts the engines: answers that concern an earlier one are dropped.
   var generation: UInt64 = 0
   /// Nanoseconds of the wall clock at which it last gave a sign of life.
@@ -37,14 +38,27 @@ struct Member: Sendable {
   var retries: UInt64 = 0
   /// When the reader was last seen to have everything, in nanoseconds of the wall clock.
   var caughtUpAt: UInt64
-  /// The reader's storage, for its lag; nil before its first start.
-  var storage: EngineStorage?
   /// Its zone is down: it is not started before that is back.
   var isHeld = false
   /// Whether its engine has never run, or has ended: it is started anew, and not given other storage.
-  var needsStart = false
+  var needsStart = true
   /// Who waits for its first start.
   var arrival: ReaderArrival?
+
+  /// Changes its state. Answers to checks that are under way no longer count.
+  mutating func become(_ new: State) {
+    state = new
+    generation += 1
+    isBeingChecked = false
+  }
+  /// An engine has taken up a role for it, and takes connections.
+  mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
+    become(.available)
+    (self.run, self.role) = (run, role)
+    (needsStart, silence, retries) = (false, 0, 0)
+    lastSeen = SystemClock.wallClock
+    caughtUpAt = lastSeen
+  }
 
   var candidate: FailoverChoice.Candidate { FailoverChoice.Candidate(identifier, tier: tier, capacity: capacity) }
 }

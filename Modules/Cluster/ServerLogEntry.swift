@@ -1,5 +1,5 @@
 public import BorealisClusterModel
-import BorealisRuntime
+import BorealisSystem
 
 /// A line of an instance's own log, where its engine is a server.
 public struct ServerLogEntry: Sendable {

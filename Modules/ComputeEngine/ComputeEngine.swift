@@ -1,6 +1,6 @@
 public import BorealisClusterModel
 public import BorealisCore
-public import BorealisRuntime
+import BorealisVolumeHost
 
 /// A SQL engine: runs the instances of a cluster on its shared volume.
 ///
@@ -85,7 +85,7 @@ public enum EngineStorage: Sendable {
   /// Open for writing: this is the one writer.
   case writer(Volume)
   /// A reader instance on it, and where the writer's engine listens, for engines that stream from it.
-  case reader(VolumeReaderInstance, writer: EngineAddress?)
+  case reader(VolumeReaderHost, writer: EngineAddress?)
 
   /// The role that goes with it.
   public var role: InstanceRole {

@@ -1,4 +1,4 @@
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// Ends what runs on a connection's thread for a task, once that task is cancelled: nobody wants the answer any more.

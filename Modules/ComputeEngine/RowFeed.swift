@@ -1,4 +1,4 @@
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// Carries rows from a connection's thread to one task, some at a time, and holds the thread up while nobody asks.

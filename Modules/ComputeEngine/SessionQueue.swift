@@ -1,4 +1,4 @@
-import BorealisRuntime
+import BorealisSystem
 import Synchronization
 
 /// The thread of an engine's connection: what tasks ask for runs there, one thing after the other.

@@ -1,12 +1,5 @@
 public import BorealisVolume
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 /// Why an operation of the file system failed.
 public struct FileSystemError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
 public import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 
 /// How a file system is mounted.
 public struct FileSystemOptions: Sendable {

@@ -1,6 +1,6 @@
 public import BorealisCore
-public import BorealisRuntime
 public import BorealisVolume
+import BorealisVolumeHost
 
 /// Pages to read: the head of a volume, a reader instance, a read point.
 ///
@@ -84,7 +84,7 @@ extension Volume: WritablePageSpace {
   }
 }
 
-extension VolumeReaderInstance: PageSpace {
+extension VolumeReaderHost: PageSpace {
   /// False: the pages follow the writer.
   public var isStill: Bool { false }
   /// Reads a page at the applied VDL.

@@ -1,6 +1,6 @@
 public import BorealisCore
-public import BorealisRuntime
 public import BorealisVolume
+import BorealisVolumeHost
 
 /// A volume as it was at one LSN, held readable for as long as this object lives, or until half of the nodes'
 /// `logLimit` was written since (`.readPointTooOld`).
@@ -10,7 +10,7 @@ public import BorealisVolume
 public final class ReadPointSpace: PageSpace {
   private enum Source: Sendable {
     case volume(Volume)
-    case reader(VolumeReaderInstance)
+    case reader(VolumeReaderHost)
   }
   /// The LSN at which the volume is shown.
   public let readPoint: LSN
@@ -25,7 +25,7 @@ public final class ReadPointSpace: PageSpace {
     readPoint = volume.openReadPoint()
   }
   /// The volume as a reader instance shows it now.
-  public init(_ reader: VolumeReaderInstance) {
+  public init(_ reader: VolumeReaderHost) {
     source = .reader(reader)
     pageSize = reader.pageSize
     readPoint = reader.openReadPoint()

@@ -1,5 +1,5 @@
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import BorealisVolume
 import Synchronization
 

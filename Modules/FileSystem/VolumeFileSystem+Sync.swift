@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisRuntime
 import BorealisVolume
 import Synchronization
 

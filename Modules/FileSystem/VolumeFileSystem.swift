@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisRuntime
 import BorealisVolume
 import Synchronization
 

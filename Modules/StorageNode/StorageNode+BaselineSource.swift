@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 // Copies of pages: the segment that gives them.

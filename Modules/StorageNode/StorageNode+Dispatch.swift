@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 // What comes in, who may say it, and what goes out.

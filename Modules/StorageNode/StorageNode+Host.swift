@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 // What a node's host asks and tells it, besides messages, jobs and time.

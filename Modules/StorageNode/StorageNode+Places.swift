@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisSystem
 import BorealisWire
 
 /// Bytes on a node's disk.

@@ -1,5 +1,7 @@
 public import BorealisCore
+import BorealisSystem
 public import BorealisWire
+import BorealisStorageBackend
 import CBorealisSystem
 import Synchronization
 
@@ -14,6 +16,7 @@ public final class InProcessTransport: Transport {
   }
   // A handful of peers: a linear search in a small array beats hashing, and keeps a fixed order.
   private let entries = Guarded<[Entry]>([])
+  private let sharedFlush = Guarded<(any FlushLeadership)?>(nil)
   private let messages = Atomic<UInt64>(0)
   private let bytesSent = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
@@ -52,6 +55,22 @@ public final class InProcessTransport: Transport {
         entries.append(Entry(peer: peer, receiver: nil, isReachable: isReachable))
       }
     }
+  }
+
+  /// Whether a receiver is registered for `peer`, cut off or not.
+  public func isListening(_ peer: PeerID) -> Bool {
+    entries.withLock { $0.contains { $0.peer == peer && $0.receiver != nil } }
+  }
+
+  /// Names the one queue in which all nodes flush their logs; nil where they have several, or none.
+  ///
+  /// Nobody must wait for one device where a quorum of others suffices.
+  package func share(_ flush: (any FlushLeadership)?) { sharedFlush.withLock { $0 = flush } }
+  /// Calls `body`, and then flushes what it has sent, where the nodes share a queue and nobody else is at it.
+  public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T {
+    guard let flush = sharedFlush.withLock({ $0 }), flush.take() else { return try body() }
+    defer { flush.lead() }
+    return try body()
   }
 
   /// Answers within answers on one thread: what comes beyond these is delivered when the innermost one has returned.

@@ -40,9 +40,20 @@ public protocol Transport: Sendable {
   func send(_ messages: [Outgoing])
   /// What has been sent so far.
   var statistics: TransportStatistics { get }
+  /// False where `peer` is known not to run; one that hangs or cannot be reached counts as listening. Never waits.
+  func isListening(_ peer: PeerID) -> Bool
+  /// Calls `body`, which sends records, on a thread that has nothing to do but wait until they are durable.
+  ///
+  /// Where the nodes share one disk in this process and nobody is flushing, the thread then writes and flushes their
+  /// logs itself before this returns: a client that is alone wakes nobody. By default only `body` is called.
+  func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T
 }
 
 extension Transport {
+  /// True: nothing is known of peers.
+  public func isListening(_ peer: PeerID) -> Bool { true }
+  /// Calls `body`; the nodes flush their logs themselves.
+  public func flushingOnThisThread<T, Failure>(_ body: () throws(Failure) -> T) throws(Failure) -> T { try body() }
   /// Sends one after the other.
   public func send(_ messages: [Outgoing]) {
     for message in messages { send(message.bytes, to: message.to) }

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 
 /// Group commit: how long open batches wait for the clients that were just woken.
 ///

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisReplicationPolicy
+import BorealisSystem
 import BorealisWire
 
 /// Where a change of a group's members stands.

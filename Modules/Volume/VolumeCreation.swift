@@ -1,4 +1,5 @@
 public import BorealisCore
+import BorealisSystem
 public import BorealisWire
 
 /// Creates a volume: gives its first groups their members.

@@ -1,4 +1,5 @@
-public import BorealisCore
+import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 // As for the writer (VolumeWriter+ReadAhead): pending pages, at the applied VDL; the stream's records are queued for

@@ -1,4 +1,5 @@
-public import BorealisCore
+import BorealisCore
+import BorealisSystem
 package import BorealisWire
 
 extension VolumeReader {

@@ -1,5 +1,6 @@
 public import BorealisCore
 public import BorealisReplicationPolicy
+import BorealisSystem
 import BorealisWire
 
 extension VolumeWriter {

@@ -1,4 +1,5 @@
-public import BorealisCore
+import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 // Pages are asked for before anybody wants them, in runs: each is registered as pending like any other page on its way,

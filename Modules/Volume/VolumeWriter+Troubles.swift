@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisWire
 
 /// A node whose disk takes nothing, as it says at each request.

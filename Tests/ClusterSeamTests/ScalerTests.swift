@@ -1,5 +1,6 @@
 import Borealis
 import BorealisConformance
+import BorealisSystem
 import Synchronization
 import Testing
 

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisSystem
 import Testing
 
 @Suite("Cluster: configuration")

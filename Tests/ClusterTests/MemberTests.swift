@@ -94,10 +94,10 @@ struct MemberTests {
 
   @Test("what a reader fails at while the volume is opened for it does not keep it from being promoted the next time")
   func candidate() async throws {
-    let coordinator = HeldCoordinator()
+    let metadataStore = HeldMetadataStore()
     let place = StoragePlace("held") { storage throws(StorageBackendError) in
       try StorageFleet(
-        volume: VolumeID(1), topology: StorageFleet.topology(for: storage.replication), coordinator: coordinator
+        volume: VolumeID(1), topology: StorageFleet.topology(for: storage.replication), metadataStore: metadataStore
       ) { _ in InMemoryStorageBackend() }
     }
     let isCut = Flag(false)
@@ -108,15 +108,15 @@ struct MemberTests {
       if name == "orders-2", isCut.isOn { throw EngineError(.terminated, name, "its storage was fenced") }
     }
     let cluster = try await makeCluster(engine, readers: 2, Storage(place))
-    coordinator.isHeld.isOn = true
+    metadataStore.isHeld.isOn = true
     try await cluster.chaos.killWriter()
-    try await eventually("the volume is being opened") { coordinator.wasAsked.isOn }
+    try await eventually("the volume is being opened") { metadataStore.wasAsked.isOn }
     isCut.isOn = true
     let before = checks.value
     try await eventually("there were some checks") { checks.value > before + 3 }
     isCut.isOn = false
     // This opening fails, and the next one does not.
-    coordinator.isHeld.isOn = false
+    metadataStore.isHeld.isOn = false
     try await eventually("a failover") { await cluster.failoverReports.count == 1 }
     #expect(await cluster.failoverReports.first?.newWriter == "orders-2")
     await cluster.stop()
@@ -124,18 +124,18 @@ struct MemberTests {
 }
 
 /// Metadata in memory; while it is held, whoever wants to write waits, and then fails.
-private final class HeldCoordinator: Coordinator {
+private final class HeldMetadataStore: MetadataStore {
   let isHeld = Flag(false)
   let wasAsked = Flag(false)
-  private let inner = InMemoryCoordinator()
+  private let inner = InMemoryMetadataStore()
 
-  func load() throws(CoordinatorError) -> VolumeMetadata? { try inner.load() }
-  func create(_ metadata: VolumeMetadata) throws(CoordinatorError) { try inner.create(metadata) }
-  func finishCreation(at epoch: VolumeEpoch) throws(CoordinatorError) { try inner.finishCreation(at: epoch) }
-  func advanceEpoch(from: VolumeEpoch) throws(CoordinatorError) -> VolumeEpoch {
+  func load() throws(MetadataStoreError) -> VolumeMetadata? { try inner.load() }
+  func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { try inner.create(metadata) }
+  func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { try inner.finishCreation(at: epoch) }
+  func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     guard isHeld.isOn else { return try inner.advanceEpoch(from: from) }
     wasAsked.isOn = true
     while isHeld.isOn { usleep(1000) }
-    throw CoordinatorError(.unavailable, "it was held")
+    throw MetadataStoreError(.unavailable, "it was held")
   }
 }

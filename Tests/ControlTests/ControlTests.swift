@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import Foundation
 import Synchronization
@@ -12,7 +13,8 @@ struct ControlTests {
   /// A cluster with a server, in a directory that is removed.
   func withServer(
     readers: Int = 1, engine: any ComputeEngine = SQLiteEngine(),
-    onEndpoints: @escaping @Sendable ([String: UInt16]) async throws -> Void = ControlServer.noPorts,
+    onEndpoints: @escaping @Sendable ([String: UInt16]) async throws -> Void = ManagementDesk.Surroundings()
+      .onEndpoints,
     onChange: @escaping @Sendable () async throws -> Void = {},
     _ body: (Cluster, String) async throws -> Void
   ) async throws {
@@ -32,7 +34,9 @@ struct ControlTests {
         Readers(readers)
         patient
       })
-    let server = try ControlServer(cluster, directory: directory, onChange: onChange, onEndpoints: onEndpoints)
+    var surroundings = ManagementDesk.Surroundings()
+    (surroundings.onChange, surroundings.onEndpoints) = (onChange, onEndpoints)
+    let server = try ControlServer(ManagementDesk(cluster, surroundings), directory: directory)
     try await body(cluster, directory)
     server.stop()
     await cluster.stop()
@@ -410,17 +414,17 @@ struct ControlTests {
   func oneServer() async throws {
     try await withServer { cluster, directory in
       #expect(ControlClient.isRunning(directory))
-      #expect(throws: ControlError.self) { try ControlServer(cluster, directory: directory) }
+      #expect(throws: ControlError.self) { try ControlServer(ManagementDesk(cluster), directory: directory) }
     }
     let directory = FileManager.default.temporaryDirectory.appendingPathComponent("b-\(UUID().uuidString)").path
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: directory) }
-    #expect(FileManager.default.createFile(atPath: ControlServer.socketPath(in: directory), contents: nil))
+    #expect(FileManager.default.createFile(atPath: ClusterDirectory.socketPath(in: directory), contents: nil))
     #expect(!ControlClient.isRunning(directory))
     let cluster = try await Cluster.inMemory("orders", readers: 0)
-    let server = try ControlServer(cluster, directory: directory)
+    let server = try ControlServer(ManagementDesk(cluster), directory: directory)
     #expect(ControlClient.isRunning(directory))
-    let attributes = try FileManager.default.attributesOfItem(atPath: ControlServer.socketPath(in: directory))
+    let attributes = try FileManager.default.attributesOfItem(atPath: ClusterDirectory.socketPath(in: directory))
     #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o600)
     server.stop()
     await cluster.stop()

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import Foundation
 import Testing
@@ -11,15 +12,15 @@ struct DeletedSocketTests {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let cluster = try await Cluster.inMemory("socket", readers: 0)
-    let server = try ControlServer(cluster, directory: directory)
-    try FileManager.default.removeItem(atPath: ControlServer.socketPath(in: directory))
+    let server = try ControlServer(ManagementDesk(cluster), directory: directory)
+    try FileManager.default.removeItem(atPath: ClusterDirectory.socketPath(in: directory))
     func isMade() -> Bool {
       cluster.recentEvents.contains { $0.description.contains("control.sock was gone, and was written anew") }
     }
     while !isMade() { try await Task.sleep(for: .milliseconds(20)) }
     #expect(ControlClient.isRunning(directory))
     server.stop()
-    #expect(!FileManager.default.fileExists(atPath: ControlServer.socketPath(in: directory)))
+    #expect(!FileManager.default.fileExists(atPath: ClusterDirectory.socketPath(in: directory)))
     await cluster.stop()
   }
 }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import Foundation
 import Testing

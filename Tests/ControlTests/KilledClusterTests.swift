@@ -1,5 +1,6 @@
 #if canImport(Glibc)
   import Borealis
+  import BorealisClusterDirectory
   import BorealisControl
   import Foundation
   import Glibc

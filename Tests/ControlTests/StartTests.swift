@@ -1,4 +1,5 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import Foundation
 import Synchronization
@@ -81,7 +82,7 @@ struct StartTests {
   @Test("a process that listens and gives no answer is named, and not waited for without end")
   func silence() async throws {
     try await withDirectory { directory in
-      let listener = try #require(Listener(ControlServer.socketPath(in: directory)))
+      let listener = try #require(Listener(ClusterDirectory.socketPath(in: directory)))
       let error = refusal(directory, seconds: 1)
       #expect(
         error?.description.contains("process \(getpid()), which runs the cluster in \(directory), does not answer")
@@ -116,7 +117,7 @@ struct StartTests {
       try client.ask(ControlRequest("stop"))
       #expect(isStopWanted.withLock { $0 })
 
-      server.serve(cluster)
+      server.serve(ManagementDesk(cluster))
       // Who came during the start goes on.
       try client.ask(ControlRequest("status"))
       #expect(refusal(directory) == nil)

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import Testing
 
 @Suite struct IdentifierTests {

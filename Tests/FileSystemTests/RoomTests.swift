@@ -1,5 +1,5 @@
 import Borealis
-import BorealisRuntime
+import BorealisSystem
 import BorealisVolume
 import Foundation
 import Synchronization

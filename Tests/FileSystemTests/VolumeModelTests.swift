@@ -60,7 +60,7 @@ struct VolumeModelTests {
     let file = try files.file(at: "/f", .exclusive)
     for i in 0..<200 { try files.create(FileName("before \(i)"), in: .root) }
     try files.syncAll()
-    let reader = try VolumeReaderInstance(of: volume)
+    let reader = try VolumeReaderHost(of: volume)
     defer { reader.close() }
     #expect(reader.waitUntilApplied(volume.vdl))
     let view = try VolumeFileSystem.readOnly(on: reader)

@@ -1,8 +1,8 @@
 #if GRDB
   import Borealis
   import BorealisGRDB
-  import BorealisRuntime
   import BorealisSQLite
+  import BorealisSystem
   import Dispatch
   import GRDB
   import Synchronization

@@ -3,7 +3,6 @@
   import BorealisCore
   import BorealisFileSystem
   import BorealisGRDB
-  import BorealisRuntime
   import BorealisSQLite
   import BorealisVolume
   import Foundation
@@ -23,8 +22,8 @@
       files = try VolumeFileSystem.format(on: volume)
       vfs = try SQLiteVFS(writer: files)
     }
-    func reader() throws -> (instance: VolumeReaderInstance, vfs: SQLiteVFS) {
-      let instance = try VolumeReaderInstance(of: volume)
+    func reader() throws -> (instance: VolumeReaderHost, vfs: SQLiteVFS) {
+      let instance = try VolumeReaderHost(of: volume)
       return (instance, SQLiteVFS(reader: instance))
     }
   }

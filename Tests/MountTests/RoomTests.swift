@@ -1,6 +1,7 @@
 import Borealis
 import BorealisFileSystem
 import BorealisMount
+import BorealisService
 import Foundation
 import Synchronization
 import Testing

@@ -36,7 +36,7 @@ struct ViewTests {
     let mounted = try Mounted()
     try mounted.check("synced-mark")
     let mark = mounted.path("mark")
-    let reader = try VolumeReaderInstance(of: mounted.volume)
+    let reader = try VolumeReaderHost(of: mounted.volume)
     defer { reader.close() }
     let point = try mounted.directory.make("reader")
     var options = MountOptions()

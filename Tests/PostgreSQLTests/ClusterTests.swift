@@ -3,7 +3,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisMount
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing

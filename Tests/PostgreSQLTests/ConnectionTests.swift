@@ -1,7 +1,6 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
 import Foundation
 import Testing
 

@@ -5,7 +5,7 @@ import BorealisConformance
 import BorealisCore
 import BorealisFileSystem
 import BorealisMount
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Testing
 
@@ -55,7 +55,7 @@ extension PostgreSQLTests {
         func start(_ options: PostgreSQLOptions, in directory: String) async throws -> PostgreSQLEngineInstance {
           let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter(), options: options)
           let volume = try await blocking {
-            try fleet.coordinator.load() == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
+            try fleet.metadataStore.load() == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
           }
           let started = try await engine.start(
             InstanceStart(

@@ -2,7 +2,6 @@ import Borealis
 import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
-import BorealisRuntime
 import Foundation
 import Synchronization
 import Testing

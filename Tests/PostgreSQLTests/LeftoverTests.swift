@@ -1,6 +1,7 @@
 import BorealisClusterModel
 import BorealisFileSystem
 import BorealisMount
+import BorealisSystem
 import Foundation
 import Glibc
 import Testing

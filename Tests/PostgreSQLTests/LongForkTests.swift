@@ -1,7 +1,7 @@
 import Borealis
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing

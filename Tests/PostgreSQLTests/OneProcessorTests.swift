@@ -1,4 +1,4 @@
-import BorealisRuntime
+import BorealisSystem
 import Glibc
 import Synchronization
 import Testing

@@ -1,6 +1,6 @@
 import Borealis
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Testing
 

@@ -1,7 +1,7 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Testing
 

@@ -1,10 +1,11 @@
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import BorealisPostgreSQL
 import Foundation
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisService
 
 /// What `borealis status` shows.
 @Suite struct StatusPictureTests {

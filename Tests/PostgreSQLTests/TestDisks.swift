@@ -3,7 +3,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisMount
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Testing
 
@@ -12,7 +12,7 @@ import Testing
 /// The disks of six storage nodes, in memory, which lose power and fill up; they outlast the nodes that use them.
 final class TestDisks: Sendable {
   private let disks: [FaultyStorageBackend<InMemoryStorageBackend>]
-  private let coordinator = InMemoryCoordinator()
+  private let metadataStore = InMemoryMetadataStore()
   private let volume = VolumeID(SystemClock.wallClock)
 
   init() {
@@ -26,7 +26,7 @@ final class TestDisks: Sendable {
   func start() throws -> StorageFleet {
     // Small chunks: they are sealed, folded into pages and used again while a test runs.
     try StorageFleet(
-      volume: volume, topology: StorageFleet.topology(for: AuroraPolicy()), coordinator: coordinator,
+      volume: volume, topology: StorageFleet.topology(for: AuroraPolicy()), metadataStore: metadataStore,
       configuration: StorageNodeConfiguration(chunkSize: 4 << 20)
     ) { [disks] (placement) throws(StorageBackendError) in
       let disk = disks[Int(placement.node.value)]
@@ -36,7 +36,7 @@ final class TestDisks: Sendable {
   }
   /// Opens the volume, or makes it.
   func open(on fleet: StorageFleet) throws -> Volume {
-    try coordinator.load() == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
+    try metadataStore.load() == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
   }
 
   /// Cuts the power of all nodes: from now on nothing is written and nothing is synced.

@@ -1,8 +1,8 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
 import Borealis
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing

@@ -3,7 +3,7 @@ import BorealisPostgreSQL
 import Foundation
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisLaboratory
 
 extension PostgreSQLTests {
   /// The load whose word `borealis soak` and the failovers of `borealis bench postgresql` take for it that nothing is

@@ -1,6 +1,6 @@
 import BorealisComputeEngine
 import BorealisCore
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing

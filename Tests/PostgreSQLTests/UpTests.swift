@@ -1,6 +1,6 @@
 import Borealis
 import BorealisComputeEngine
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Glibc
 import Testing

@@ -4,7 +4,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
 import BorealisMount
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing
@@ -34,7 +34,7 @@ extension PostgreSQLTests {
       }
       func reader(_ name: InstanceIdentifier = "view-2") async throws -> PostgreSQLEngineInstance {
         let volume = volume
-        let reader = try await blocking { try VolumeReaderInstance(of: volume) }
+        let reader = try await blocking { try VolumeReaderHost(of: volume) }
         let start = InstanceStart(
           cluster: "view", instance: name, zone: ZoneID(0), capacity: capacity,
           storage: .reader(reader, writer: writer.address))

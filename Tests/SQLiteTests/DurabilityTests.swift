@@ -1,19 +1,11 @@
 import Borealis
 import BorealisCore
-import BorealisRuntime
 import BorealisSQLite
 import BorealisVolume
 import CBorealisSQLite
 import Synchronization
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 @Suite("SQLite on a volume: what COMMIT promises", .timeLimit(.minutes(20)))
 struct DurabilityTests {
@@ -179,7 +171,7 @@ struct DurabilityTests {
     defer { one.fleet.stop() }
     let session = try one.session()
     try session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
-    let instance = try VolumeReaderInstance(of: one.volume)
+    let instance = try VolumeReaderHost(of: one.volume)
     let reader = try SQLiteSession(SQLiteVFS(reader: instance), "/test.db")
     let commits = one.volume.statistics.commits
     let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 16000) "

@@ -1,19 +1,11 @@
 import Borealis
 import BorealisCore
 import BorealisFileSystem
-import BorealisRuntime
 import BorealisSQLite
 import CBorealisSQLite
 import Synchronization
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 /// How a transaction may come to its end: what is done before storage holds its acknowledgements back, and what
 /// commits.

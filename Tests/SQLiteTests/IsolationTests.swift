@@ -1,6 +1,6 @@
 import Borealis
-import BorealisRuntime
 import BorealisSQLite
+import BorealisSystem
 import CBorealisSQLite
 import Synchronization
 import Testing
@@ -146,7 +146,7 @@ struct IsolationTests {
     try session.execute("CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER, pad BLOB)")
     let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) "
     try session.execute(fill + "INSERT INTO account SELECT i, 100, randomblob(2000) FROM n")
-    let instances = try (0..<2).map { _ in try VolumeReaderInstance(of: one.volume, cacheBytes: .mebibytes(1)) }
+    let instances = try (0..<2).map { _ in try VolumeReaderHost(of: one.volume, cacheBytes: .mebibytes(1)) }
     for instance in instances { #expect(instance.waitUntilApplied(one.volume.vdl)) }
     let isOver = Atomic<Bool>(false)
     let failures = Mutex<[String]>([])

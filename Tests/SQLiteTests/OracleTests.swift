@@ -3,12 +3,7 @@ import BorealisCore
 import BorealisSQLite
 import CBorealisSQLite
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 @Suite("SQLite on a volume: against a local file, with the same library", .timeLimit(.minutes(20)))
 struct OracleTests {

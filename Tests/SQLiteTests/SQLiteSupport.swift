@@ -1,18 +1,10 @@
 import Borealis
 import BorealisCore
 import BorealisFileSystem
-import BorealisRuntime
 import BorealisSQLite
 import CBorealisSQLite
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 /// A volume in memory with a file system, and SQLite on it.
 final class Instance {

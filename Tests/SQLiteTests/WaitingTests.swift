@@ -1,20 +1,12 @@
 import Borealis
 import BorealisCore
 import BorealisFileSystem
-import BorealisRuntime
 import BorealisSQLite
 import BorealisVolume
 import CBorealisSQLite
 import Synchronization
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#elseif canImport(Darwin)
-  import Darwin
-#endif
+import BorealisSystem
 
 @Suite("SQLite on a volume: who waits for whom", .timeLimit(.minutes(20)))
 struct WaitingTests {

@@ -1,7 +1,8 @@
 import Borealis
+import BorealisSystem
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisLaboratory
 
 /// What the figures of `borealis bench postgresql` say.
 @Suite struct BenchFigureTests {

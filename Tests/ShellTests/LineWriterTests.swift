@@ -1,8 +1,8 @@
-import BorealisRuntime
+import BorealisSystem
 import Foundation
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisService
 
 /// What a cluster says, and to whom it does not listen.
 @Suite struct LineWriterTests {

@@ -1,6 +1,6 @@
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisLaboratory
 
 /// What `borealis bench postgresql` reads of pgbench.
 @Suite struct PGBenchTests {

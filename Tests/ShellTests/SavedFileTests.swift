@@ -1,3 +1,4 @@
+import BorealisClusterDirectory
 import BorealisControl
 import BorealisSQLShell
 import BorealisSQLite

@@ -1,7 +1,7 @@
 import Foundation
 import Testing
 
-@testable import BorealisCommandLine
+@testable import BorealisLaboratory
 
 /// What `borealis soak` tells of memory.
 @Suite struct SoakResultTests {

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisSimulation
+import BorealisSystem
 import Testing
 
 @Suite struct PartsTests {

@@ -1,6 +1,6 @@
 import BorealisCore
-import BorealisRuntime
 import BorealisStorageBackend
+import BorealisSystem
 import Glibc
 import Synchronization
 import Testing

@@ -1,6 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
 import BorealisStorageNode
+import BorealisSystem
 import BorealisWire
 import Testing
 

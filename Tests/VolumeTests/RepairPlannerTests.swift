@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisReplicationPolicy
+import BorealisSystem
 import BorealisVolume
 import BorealisWire
 import Testing

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisSystem
 import BorealisWire
 import Testing
 

@@ -1,0 +1,106 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisInstanceHost
+import BorealisVolume
+
+// What the cluster has its host do, and what it hears from there.
+extension Cluster {
+  /// The volume as the writer of now has it; nil while there is no writer.
+  var volume: VolumeReport? { hasVolume ? host.volume : nil }
+  /// Whether there is a writer that takes connections.
+  var hasWriter: Bool { members.contains { $0.role == .writer && $0.state == .available } }
+
+  /// Has the volume opened for the next writer, which fences the one before.
+  func takeVolume(for capacity: InstanceCapacity, mayCreate: Bool = false) async throws(ClusterError) -> VolumeEpoch {
+    do throws(InstanceError) {
+      let epoch = try await host.takeVolume(for: capacity, mayCreate: mayCreate)
+      (hasVolume, lastEpoch) = (true, UInt64(epoch.value))
+      return epoch
+    } catch { throw ClusterError(error) }
+  }
+  func order(_ member: Member, to duty: InstanceOrder.Duty) -> InstanceOrder {
+    lastOrder += 1
+    return InstanceOrder(
+      number: lastOrder, instance: member.identifier, zone: member.zone, capacity: member.capacity, duty: duty)
+  }
+  /// Gives an order to the engine that runs, or to a new one where `run` is nil.
+  func give(_ order: InstanceOrder, to run: InstanceRun?) async throws(ClusterError) -> InstanceRun {
+    do throws(InstanceError) {
+      guard let run else { return try await host.start(order) }
+      try await host.reassign(run, order)
+      return run
+    } catch { throw ClusterError(error) }
+  }
+  /// Has an engine become the writer; the end of the cluster withdraws that order.
+  func makeWriter(_ member: Member, at epoch: VolumeEpoch, from run: InstanceRun?) async throws(ClusterError)
+    -> InstanceRun
+  {
+    guard !isStopped else { throw .stopped }
+    let order = order(member, to: .write(epoch))
+    writerOrder = order.number
+    defer { writerOrder = nil }
+    return try await give(order, to: run)
+  }
+  /// Has a member's engine take a step, where it has one; false where the step's time was over first.
+  @discardableResult
+  func perform(_ step: InstanceStep, on member: Member) async -> Bool {
+    guard let run = member.run else { return true }
+    return await host.perform(step, on: run)
+  }
+  /// Ends a member's engine as kill -9 would, where it has one.
+  func terminate(_ member: Member) { if let run = member.run { host.terminate(run) } }
+  func report(of member: Member) -> InstanceReport { member.run.map(host.report) ?? InstanceReport() }
+
+  /// Takes what the host tells to those who operate the cluster.
+  static func listener(
+    _ beginning: ClusterStart, _ servers: History<ServerLogEntry>, _ activities: Activities
+  ) -> @Sendable (InstanceNotice) -> Void {
+    let (log, filter) = (beginning.log, NewsFilter())
+    return { notice in
+      switch notice {
+      case .starting(let name, let role): beginning.enterInstance("starting \(role) \(name)")
+      case .log(let name, let level, let line): servers.add(ServerLogEntry(name, level, line))
+      case .waits(let name, ""): activities.end(name)
+      case .waits(let name, let reason):
+        beginning.enter("\(name) waits for \(reason)")
+        if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
+      case .volume(let event):
+        switch event {
+        // The writer tells these once each time that they begin or end.
+        case .nodeTrouble, .nodeTroubleEnded: log.add(.volume(event))
+        default: if filter.isNews("\(event)") { log.add(.volume(event)) }
+        }
+      }
+    }
+  }
+
+  /// Tells the endpoints what an instance is now.
+  func publish(_ name: InstanceIdentifier) {
+    guard let member = members.first(where: { $0.identifier == name }) else { return directory.remove(name) }
+    directory.set(
+      EndpointDirectory.Entry(
+        instance: name, role: member.role, zone: member.zone, isAvailable: member.state == .available,
+        run: member.run, engine: member.run.flatMap(host.engine) ?? UnstartedInstance(name)))
+  }
+  func index(of name: InstanceIdentifier) throws(ClusterError) -> Int {
+    if let i = members.firstIndex(where: { $0.identifier == name }) { return i }
+    throw .notFound("instance '\(name)'; there are: \(members.map(\.identifier.name).joined(separator: ", "))")
+  }
+  func zone(named name: String?) -> ZoneID {
+    ZoneID(
+      UInt8(
+        clamping: name.flatMap { configuration.zones.firstIndex(of: $0) } ?? members.count % configuration.zones.count))
+  }
+}
+
+extension ClusterError {
+  init(_ error: InstanceError) {
+    switch error {
+    case .volume(let failure): self = .volume(failure)
+    case .engine(let failure): self = .engine(failure)
+    case .withdrawn: self = .refused("its writer has ended")
+    }
+  }
+}

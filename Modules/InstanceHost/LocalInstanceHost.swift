@@ -1,0 +1,199 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisVolume
+import BorealisVolumeHost
+import Synchronization
+
+/// Runs instances in this process, or as its children where the engine is a server.
+package final class LocalInstanceHost: InstanceHost {
+  private struct Running: Sendable {
+    let run: InstanceRun
+    let engine: any EngineInstance
+    var storage: EngineStorage
+    var isTerminated = false
+  }
+  private struct State: Sendable {
+    /// The engines, the oldest first. One that was terminated stays until its instance has another.
+    var running: [Running] = []
+    /// The orders under way, with their storage once that is open.
+    var orders: [UInt64: EngineStorage?] = [:]
+    /// The volume that was opened last, in use or closed: the next writer takes over its cache.
+    var writer: Volume?
+
+    mutating func forgetReplaced() {
+      let all = running
+      running.removeAll { old in
+        old.isTerminated && all.contains { $0.run.instance == old.run.instance && $0.run.number > old.run.number }
+      }
+    }
+  }
+  private let cluster: String
+  private let engine: any ComputeEngine
+  private let storage: InstanceStorage
+  private let tell: @Sendable (InstanceNotice) -> Void
+  private let state = Mutex(State())
+
+  /// Makes a host that runs nothing yet.
+  ///
+  /// - Parameters:
+  ///   - options: those of a writer; the size of its cache comes from its capacity.
+  ///   - onNotice: called on any thread; it must not block.
+  package init(
+    cluster: String, engine: any ComputeEngine, access: VolumeAccess, options: VolumeOptions,
+    onNotice: @escaping @Sendable (InstanceNotice) -> Void
+  ) {
+    self.cluster = cluster
+    self.engine = engine
+    storage = InstanceStorage(access: access, options: options)
+    tell = onNotice
+  }
+
+  // MARK: Orders
+
+  package func takeVolume(for capacity: InstanceCapacity, mayCreate: Bool) async throws(InstanceError) -> VolumeEpoch {
+    let new = try await storage.openWriter(capacity, mayCreate: mayCreate, succeeding: state.withLock { $0.writer })
+    state.withLock { $0.writer = new }
+    new.onEvent { [tell] in tell(.volume($0)) }
+    return new.epoch
+  }
+
+  package func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun {
+    let (name, tell) = (order.instance, tell)
+    let run = InstanceRun(instance: name, number: order.number)
+    try await carryOut(order) { storage async throws(EngineError) in
+      tell(.starting(name, storage.role))
+      let started = try await engine.start(
+        InstanceStart(
+          cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
+          onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) }))
+      state.withLock { state in
+        state.running.append(Running(run: run, engine: started, storage: storage))
+        state.forgetReplaced()
+      }
+    }
+    return run
+  }
+
+  package func reassign(_ run: InstanceRun, _ order: InstanceOrder) async throws(InstanceError) {
+    try await carryOut(order) { storage async throws(EngineError) in
+      guard let engine = engine(of: run) else { throw Self.forgotten(run) }
+      try await engine.attach(storage)
+      state.withLock { state in
+        if let i = state.running.firstIndex(where: { $0.run == run }) { state.running[i].storage = storage }
+      }
+    }
+  }
+
+  /// Opens the storage that an order names, and has `body` give it to an engine.
+  private func carryOut(
+    _ order: InstanceOrder, _ body: (EngineStorage) async throws(EngineError) -> Void
+  ) async throws(InstanceError) {
+    let number = order.number
+    state.withLock { $0.orders[number] = .some(nil) }
+    defer { state.withLock { $0.orders[number] = nil } }
+    let opened = try await open(order)
+    let isWanted = state.withLock { $0.orders[number] != nil && $0.orders.updateValue(opened, forKey: number) != nil }
+    guard isWanted else {
+      opened.close()
+      throw .withdrawn
+    }
+    do throws(EngineError) { try await body(opened) } catch {
+      opened.close()
+      throw .engine(error)
+    }
+  }
+  private func open(_ order: InstanceOrder) async throws(InstanceError) -> EngineStorage {
+    switch order.duty {
+    case .write(let epoch):
+      guard let writer = state.withLock({ $0.writer }), writer.epoch == epoch else {
+        throw .volume(VolumeError(.fenced, operation: "open", detail: "this host has no volume at epoch \(epoch)"))
+      }
+      return .writer(writer)
+    case .follow(let epoch, let lsn, let address):
+      return .reader(try await storage.openReader(order.capacity, following: epoch, upTo: lsn), writer: address)
+    }
+  }
+
+  package func withdraw(order number: UInt64) {
+    // An engine whose storage is closed gives up soon (contract 1 of `ComputeEngine`).
+    state.withLock { $0.orders.removeValue(forKey: number) }??.close()
+  }
+
+  package func perform(_ step: InstanceStep, on run: InstanceRun) async -> Bool {
+    guard let engine = engine(of: run) else { return true }
+    switch step {
+    case .prepareHandover: await engine.prepareHandover()
+    case .drain(let milliseconds): return await engine.drain(timeoutMilliseconds: milliseconds)
+    case .finishHandover(let milliseconds): await engine.finishHandover(timeoutMilliseconds: milliseconds)
+    case .resize(let capacity): await engine.resize(to: capacity)
+    case .stop:
+      await engine.stop()
+      state.withLock { $0.running.removeAll { $0.run == run || $0.run.instance == run.instance && $0.isTerminated } }
+    }
+    return true
+  }
+
+  package func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError? {
+    guard let engine = engine(of: run) else { return Self.forgotten(run) }
+    do throws(EngineError) { try await engine.checkHealth(timeoutMilliseconds: timeoutMilliseconds) } catch {
+      return error
+    }
+    return nil
+  }
+  private static func forgotten(_ run: InstanceRun) -> EngineError {
+    EngineError(.terminated, run.instance, "the instance has ended")
+  }
+
+  package func terminate(_ run: InstanceRun) {
+    engine(of: run)?.terminate()
+    state.withLock { state in
+      if let i = state.running.firstIndex(where: { $0.run == run }) { state.running[i].isTerminated = true }
+      state.forgetReplaced()
+    }
+  }
+
+  package func inject(_ fault: EngineFault, into run: InstanceRun) { engine(of: run)?.inject(fault) }
+
+  package func stop() async {
+    let last = state.withLock { state in
+      defer { state = State() }
+      return state
+    }
+    await withTaskGroup(of: Void.self) { group in
+      for running in last.running { group.addTask { await running.engine.stop() } }
+    }
+    last.writer?.close()
+  }
+
+  // MARK: Reports
+
+  package var volume: VolumeReport? {
+    state.withLock { $0.writer }.map {
+      VolumeReport(
+        epoch: $0.epoch, vdl: $0.vdl, hasEnded: $0.hasEnded, hasWriteQuorum: $0.hasWriteQuorum,
+        groups: $0.configurations, statistics: $0.statistics)
+    }
+  }
+
+  package func report(of run: InstanceRun) -> InstanceReport {
+    var report = InstanceReport()
+    guard let engine = engine(of: run) else { return report }
+    (report.address, report.statistics, report.lagMilliseconds) = (
+      engine.address, engine.statistics, engine.lagMilliseconds
+    )
+    return report
+  }
+
+  package func position(of run: InstanceRun) -> ReaderPosition? {
+    guard case .reader(let reader, _)? = running(run)?.storage else { return nil }
+    let statistics = reader.statistics
+    // A page that was waited for while it came ahead is counted twice.
+    return ReaderPosition(
+      applied: reader.appliedVDL, lowestReadPoint: reader.lowestReadPoint, timestamp: statistics.lastTimestamp,
+      bytesRead: (statistics.cacheMisses + statistics.pagesAhead) * UInt64(reader.pageSize))
+  }
+
+  package func engine(of run: InstanceRun) -> (any EngineInstance)? { running(run)?.engine }
+  private func running(_ run: InstanceRun) -> Running? { state.withLock { $0.running.first { $0.run == run } } }
+}

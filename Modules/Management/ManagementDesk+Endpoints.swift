@@ -1,0 +1,51 @@
+import BorealisCluster
+import BorealisClusterModel
+import BorealisEndpointResolver
+
+// Custom endpoints, by Aurora's terms (Source: `CreateDBClusterEndpoint`, `ModifyDBClusterEndpoint`). Each changes
+// together with what listens for it, or not at all.
+extension ManagementDesk {
+  func addEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule, port: UInt16?) async throws {
+    if cluster.customEndpoints.contains(where: { $0.name == name }) {
+      throw ManagementError(.refused, "there is an endpoint '\(name)' already; `endpoint modify` changes it")
+    }
+    if port == 0 { throw ManagementError(.invalidArgument, "'0' is no port; give 1 to 65535") }
+    try await cluster.setEndpoint(CustomEndpoint(name, rule.kind ?? .any, try members(rule) ?? .allExcept([])))
+    do { try await surroundings.onEndpoints(port.map { [name: $0] } ?? [:]) } catch {
+      try await cluster.removeEndpoint(name)
+      throw error
+    }
+  }
+  func modifyEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule) async throws {
+    let known = try endpoint(name)
+    try await cluster.setEndpoint(CustomEndpoint(name, rule.kind ?? known.kind, try members(rule) ?? known.members))
+    do { try await surroundings.onEndpoints([:]) } catch {
+      try await cluster.setEndpoint(known)
+      throw error
+    }
+  }
+  func removeEndpoint(_ name: String) async throws {
+    try await cluster.removeEndpoint(try endpoint(name).name)
+    try await surroundings.onEndpoints([:])
+  }
+
+  private func endpoint(_ name: String) throws -> CustomEndpoint {
+    if let found = cluster.customEndpoints.first(where: { $0.name == name }) { return found }
+    let names = cluster.customEndpoints.map(\.name).joined(separator: ", ")
+    throw ManagementError(
+      .notFound, "there is no custom endpoint '\(name)'; there are: \(names.isEmpty ? "none" : names)")
+  }
+  private func members(_ rule: ManagementRequest.EndpointRule) throws -> CustomEndpoint.Members? {
+    func identifiers(_ names: [String]) -> [InstanceIdentifier] {
+      var seen: Set<String> = []
+      return names.filter { seen.insert($0).inserted }.map { InstanceIdentifier($0) }
+    }
+    switch (rule.staticMembers, rule.excludedMembers) {
+    case (nil, nil): return nil
+    case (let list?, nil): return .only(identifiers(list))
+    case (nil, let list?): return .allExcept(identifiers(list))
+    case (_?, _?):
+      throw ManagementError(.invalidArgument, "an endpoint has static members or excluded members, not both")
+    }
+  }
+}

@@ -1,0 +1,207 @@
+import BorealisCore
+import BorealisMetadataStore
+import BorealisReplicationPolicy
+import BorealisStorageBackend
+import BorealisStorageNode
+import BorealisStorageNodeHost
+import BorealisSystem
+import BorealisTransport
+import BorealisVolumeHost
+import BorealisWire
+import Synchronization
+
+/// The storage nodes of one volume, running in this process, with the transport and metadata store that reach them.
+///
+/// Nodes can be stopped (as after kill -9), started again on what their backends kept, and cut off.
+public final class StorageFleet: Sendable {
+  /// Opens the backend of a node; called at each start of the node.
+  public typealias OpenBackend = @Sendable (NodePlacement) throws(StorageBackendError) -> any StorageBackend
+
+  /// The volume whose segments the nodes hold.
+  public let volume: VolumeID
+  /// All nodes and their zones, spares included.
+  public let topology: [NodePlacement]
+  /// How messages travel.
+  public let transport: InProcessTransport
+  /// Where the volume's metadata lives.
+  public let metadataStore: any MetadataStore
+  /// Limits and intervals of the nodes.
+  public let configuration: StorageNodeConfiguration
+  let openBackend: OpenBackend
+  private let hosts = Mutex<[StorageNodeHost?]>([])
+  private let failures = Mutex<[StorageBackendError?]>([])
+  let disks = Mutex<[DiskState]>([])
+  /// The disks that the nodes are known by, by node.
+  let knownDisks = Mutex<[NodeDisk]>([])
+  /// Each held while a node is started or stopped.
+  let turns: [Guarded<Void>]
+  let news = FleetNews()
+  let keeper = FleetKeeper()
+  /// Held by whoever decides about a node that has lost its files.
+  let losing = Guarded(())
+  /// The way to the nodes, without what only this object knows.
+  private let plainAccess: VolumeAccess
+
+  /// Starts every node of `topology`; of a volume that exists, those whose place can be opened.
+  ///
+  /// - Throws: the first backend error, naming the file; nodes that were started are stopped again.
+  public init(
+    volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
+    configuration: StorageNodeConfiguration = StorageNodeConfiguration(), openBackend: @escaping OpenBackend
+  ) throws(StorageBackendError) {
+    self.volume = volume
+    self.topology = topology
+    self.metadataStore = metadataStore
+    self.configuration = configuration
+    self.openBackend = openBackend
+    transport = InProcessTransport()
+    plainAccess = VolumeAccess(
+      volume: volume, topology: topology, transport: transport, metadataStore: metadataStore,
+      limits: .init(
+        pageSize: configuration.pageSize, logBytes: configuration.logLimit, stagedBytes: configuration.stagedLimit))
+    turns = topology.map { _ in Guarded(()) }
+    hosts.withLock { $0 = Array(repeating: nil, count: topology.count) }
+    failures.withLock { $0 = Array(repeating: nil, count: topology.count) }
+    disks.withLock { $0 = Array(repeating: DiskState(), count: topology.count) }
+    disks.withLock { for i in $0.indices { $0[i].isWanted = true } }
+    do throws(StorageBackendError) {
+      try startAll { (i, error) throws(StorageBackendError) in
+        // A volume that exists goes on without a node whose disk is gone, or holds what cannot be read. Who has another
+        // process in its place must not.
+        guard error.code != .locked, self.exists else { throw error }
+        self.failures.withLock { $0[i] = error }
+      }
+    } catch {
+      stop()
+      throw error
+    }
+  }
+  /// Whether the volume was created, by its metadata.
+  var exists: Bool { (try? metadataStore.load())?.isBeingCreated == false }
+
+  /// Six nodes (or what `policy` asks for) in memory: everything ends with the process.
+  public static func inMemory(
+    policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
+    configuration: StorageNodeConfiguration = StorageNodeConfiguration()
+  ) throws(StorageBackendError) -> StorageFleet {
+    let topology = StorageFleet.topology(for: policy, spares: spares)
+    // Closed at first: a node opens its backend when it starts, and again when it starts anew.
+    let backends = topology.map { _ in InMemoryStorageBackend() }
+    for backend in backends { backend.close() }
+    return try StorageFleet(
+      volume: VolumeID(SystemClock.wallClock), topology: topology, metadataStore: InMemoryMetadataStore(),
+      configuration: configuration
+    ) { (placement) throws(StorageBackendError) in
+      let backend = backends[Int(placement.node.value)]
+      try backend.reopen()
+      return backend
+    }
+  }
+
+  /// One node for each copy of `policy`, zone by zone, and `spares` more in turn over the zones.
+  public static func topology(for policy: any ReplicationPolicy, spares: Int = 0) -> [NodePlacement] {
+    (0..<(policy.copies + spares)).map { i in
+      NodePlacement(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(i % policy.zones)))
+    }
+  }
+
+  /// Starts a node that is stopped, on what its backend kept.
+  ///
+  /// Nothing happens when it runs.
+  ///
+  /// - Throws: what the backend throws; `.cannotOpen` where the node has come back empty, or with another disk.
+  public func start(_ node: NodeID) throws(StorageBackendError) {
+    guard let i = topology.firstIndex(where: { $0.node == node }) else { return }
+    disks.withLock { $0[i].isWanted = true }
+    try turns[i].withLock { _ throws(StorageBackendError) in try begin(i) }
+  }
+  /// Starts node `i` unless it runs. The caller holds `turns[i]`.
+  func begin(_ i: Int) throws(StorageBackendError) {
+    if hosts.withLock({ $0[i] != nil }) { return }
+    let backend = try openBackend(topology[i])
+    try check(try disk(of: i, on: backend), i, backend)
+    let host = try open(i, on: backend)
+    run(host, i)
+    tellDisks()
+  }
+  /// Opens a node of which nobody hears before it runs.
+  func open(_ i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> StorageNodeHost {
+    try StorageNodeHost(
+      unconnected: topology[i].node, volume: volume, backend: backend, transport: transport,
+      configuration: configuration, onDiskFailure: { [weak self] in self?.diskHasFailed(i) },
+      onFinding: { [weak self] in self?.found($0, at: i) })
+  }
+  func run(_ host: StorageNodeHost, _ i: Int) {
+    setFailure(nil, of: i)
+    disks.withLock { $0[i].loss = nil }
+    // Before it hears of any configuration: whoever knows a member knows its disk.
+    learnDisks([host])
+    host.remember(knownDisks.withLock { $0 })
+    host.connect()
+    let running = hosts.withLock { hosts in
+      hosts[i] = host
+      return hosts.compactMap { $0 }
+    }
+    let first = running.first?.leadership
+    let isShared = running.allSatisfy { $0.leadership === first }
+    transport.share(isShared ? first : nil)
+  }
+
+  /// The nodes that run.
+  var running: [StorageNodeHost] { hosts.withLock { $0.compactMap { $0 } } }
+
+  /// Stops a node at once, as kill -9 would: what was not flushed is not flushed.
+  public func stop(_ node: NodeID) {
+    guard let i = topology.firstIndex(where: { $0.node == node }) else { return }
+    disks.withLock { $0[i].isWanted = false }
+    // One that is being started again on a disk that hangs is not waited for.
+    if turns[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
+  }
+  func halt(_ i: Int) {
+    let host = hosts.withLock { hosts in
+      defer { hosts[i] = nil }
+      return hosts[i]
+    }
+    host?.stop()
+  }
+
+  /// Stops every node of a zone.
+  public func stopZone(_ zone: ZoneID) { for node in topology where node.zone == zone { stop(node.node) } }
+
+  /// Starts every node of a zone.
+  public func startZone(_ zone: ZoneID) throws(StorageBackendError) {
+    for node in topology where node.zone == zone { try start(node.node) }
+  }
+
+  /// Stops every node.
+  public func stop() {
+    for node in topology { stop(node.node) }
+    keeper.settle()
+  }
+
+  /// The running node, or nil.
+  public func host(_ node: NodeID) -> StorageNodeHost? {
+    guard let i = topology.firstIndex(where: { $0.node == node }) else { return nil }
+    return hosts.withLock { $0[i] }
+  }
+
+  /// Hands what happens to the nodes' disks to `handler`, on any thread.
+  ///
+  /// The last handler counts. What happened before anybody listened is told at once.
+  public func onEvent(_ handler: (@Sendable (StorageFleetEvent) -> Void)?) { news.listen(handler) }
+  /// Why a node is down that nobody has stopped: it could not be opened with the fleet, or has lost its files since;
+  /// nil for all others.
+  public func startFailure(of node: NodeID) -> StorageBackendError? {
+    guard let i = topology.firstIndex(where: { $0.node == node }) else { return nil }
+    return failures.withLock { $0[i] }
+  }
+
+  func setFailure(_ error: StorageBackendError?, of i: Int) { failures.withLock { $0[i] = error } }
+
+  /// How writers and readers reach these nodes. Whoever holds it keeps the fleet alive.
+  public var access: VolumeAccess {
+    var access = plainAccess
+    access.whyDown = { [self] in startFailure(of: $0)?.detail }
+    return access
+  }
+}

@@ -1,0 +1,232 @@
+import CBorealisSystem
+import Synchronization
+
+/// A program to run.
+package struct Program: Sendable {
+  /// Its path.
+  package let path: String
+  /// Its arguments, without its name.
+  package let arguments: [String]
+  /// As whom; nil: as this process.
+  package var user: ServiceUser?
+  /// Its working directory.
+  package var directory = "/"
+  /// More of its environment, as `NAME=value`; it inherits nothing else, so that nobody's settings reach it.
+  package var environment: [String] = []
+  /// What it is sent when this process dies (Linux only).
+  package var signalAtDeath = SIGKILL
+
+  package init(
+    path: String, arguments: [String], user: ServiceUser? = nil, directory: String = "/", environment: [String] = []
+  ) {
+    (self.path, self.arguments, self.user) = (path, arguments, user)
+    (self.directory, self.environment) = (directory, environment)
+  }
+  /// The last part of the path.
+  package var name: String { path.split(separator: "/").last.map(String.init) ?? path }
+}
+
+/// A program that runs.
+///
+/// A thread of its own starts it, waits for its end and reaps it: on Linux the program dies with that thread, and so
+/// with this process, whatever ends it.
+package final class ChildProcess: Sendable {
+  /// How it ended.
+  package enum Ending: Hashable, Sendable, CustomStringConvertible {
+    case exited(Int32)
+    case killed(Int32)
+    package var description: String {
+      switch self {
+      case .exited(let code): "it ended with code \(code)"
+      case .killed(let signal): "it was ended by signal \(signal)"
+      }
+    }
+  }
+  private struct State: Sendable {
+    var pid: pid_t = 0
+    var failure: Int32 = 0
+    var isStarted = false
+    var ending: Ending?
+    var isOutputOver = false
+  }
+  private let state = Mutex(State())
+  private let started = ThreadSignal()
+  private let changed = ThreadSignal()
+
+  /// The number of the process.
+  package var pid: pid_t { state.withLock { $0.pid } }
+  /// How it ended; nil while it runs.
+  package var ending: Ending? { state.withLock { $0.ending } }
+
+  /// Starts a program; blocks for as long as that takes.
+  ///
+  /// - Parameters:
+  ///   - onLine: called with each line that it writes to its output or its errors, on a thread of this object.
+  ///   - onEnd: called once when it has ended and before `ending` tells it, on a thread of this object.
+  package init<Failure: SystemFailure>(
+    _ program: Program, failing: Failure.Type, onLine: @escaping @Sendable (String) -> Void,
+    onEnd: @escaping @Sendable (pid_t, Ending) -> Void = { _, _ in }
+  ) throws(Failure) {
+    var ends: [Int32] = [-1, -1]
+    guard borealis_pipe(&ends) == 0 else {
+      throw Failure(SystemError(.program, program.path, "no pipe for its output: \(Files.reason())"))
+    }
+    let (output, input) = (ends[0], ends[1])
+    _ = WorkerThread { [self] in guardProgram(program, input, onEnd) }
+    started.wait()
+    let code = state.withLock { $0.failure }
+    guard code == 0 else {
+      close(output)
+      throw Failure(SystemError(.program, program.path, "cannot be started: \(Files.reason(code))"))
+    }
+    _ = WorkerThread { [self] in
+      ChildProcess.readLines(output, onLine)
+      state.withLock { $0.isOutputOver = true }
+      changed.raise()
+    }
+  }
+
+  private func guardProgram(_ program: Program, _ output: Int32, _ onEnd: (pid_t, Ending) -> Void) {
+    var pid: pid_t = 0
+    let code = ChildProcess.spawn(program, output, &pid)
+    close(output)
+    state.withLock { state in
+      state.pid = pid
+      state.failure = code
+      state.isStarted = code == 0
+    }
+    started.raise()
+    guard code == 0 else { return }
+    _ = borealis_await_end(pid)
+    state.withLock { $0.isStarted = false }
+    // Reaped after `signal` can send nothing any more: the number may be another process's from now on.
+    let status = borealis_reap(pid)
+    let ending: Ending = status >= 256 ? .killed(status - 256) : .exited(status)
+    onEnd(pid, ending)
+    state.withLock { $0.ending = ending }
+    changed.raise()
+  }
+
+  private static func spawn(_ program: Program, _ output: Int32, _ pid: inout pid_t) -> Int32 {
+    let nothing = open("/dev/null", O_RDONLY | O_CLOEXEC)
+    guard nothing >= 0 else { return errno }
+    defer { close(nothing) }
+    // The path of the system, and texts in English: lines of the log are read by programs, too.
+    let environment = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"] + program.environment
+    return withCStrings([program.path] + program.arguments) { arguments in
+      withCStrings(environment) { environment in
+        program.path.withCString { path in
+          program.directory.withCString { directory in
+            var child = borealis_child()
+            child.path = path
+            child.arguments = arguments
+            child.environment = environment
+            child.directory = directory
+            (child.input, child.output, child.error) = (nothing, output, output)
+            if let user = program.user {
+              child.changes_user = 1
+              (child.user, child.group) = (user.user, user.group)
+            }
+            child.dies_with_thread = program.signalAtDeath
+            return borealis_spawn(&child, &pid)
+          }
+        }
+      }
+    }
+  }
+  private static func withCStrings<T>(
+    _ strings: [String], _ body: (UnsafePointer<UnsafeMutablePointer<CChar>?>) -> T
+  ) -> T {
+    var pointers = strings.map { strdup($0) }
+    pointers.append(nil)
+    defer { for pointer in pointers { free(pointer) } }
+    return pointers.withUnsafeBufferPointer { buffer in
+      guard let base = buffer.baseAddress else { preconditionFailure("an array with an element has an address") }
+      return body(base)
+    }
+  }
+
+  /// The longest line handed over as one: what is longer comes in parts.
+  private static let lineMax = 64 << 10
+
+  private static func readLines(_ output: Int32, _ onLine: (String) -> Void) {
+    defer { close(output) }
+    var rest: [UInt8] = []
+    var buffer = [UInt8](repeating: 0, count: 16 << 10)
+    while true {
+      let count = read(output, &buffer, buffer.count)
+      if count < 0, errno == EINTR { continue }
+      guard count > 0 else { break }
+      rest += buffer[..<count]
+      while let end = rest.firstIndex(of: 10) {
+        onLine(String(decoding: rest[..<end], as: UTF8.self))
+        rest.removeSubrange(...end)
+      }
+      if rest.count > lineMax {
+        onLine(String(decoding: rest, as: UTF8.self))
+        // With a tab, as lines that continue others: clients choose what this one says.
+        rest = [9]
+      }
+    }
+    if !rest.isEmpty { onLine(String(decoding: rest, as: UTF8.self)) }
+  }
+
+  /// Sends a signal; whether it was still there.
+  @discardableResult
+  package func signal(_ number: Int32) -> Bool { state.withLock { $0.isStarted && kill($0.pid, number) == 0 } }
+
+  /// Calls `body` with its number while that can be nobody else's; false where it has ended.
+  package func whileThere(_ body: (pid_t) -> Void) -> Bool {
+    state.withLock { state in
+      if state.isStarted { body(state.pid) }
+      return state.isStarted
+    }
+  }
+
+  /// Blocks until it has ended, and its output with it, or the time is over; how it ended.
+  package func waitForEnd(milliseconds: UInt64) -> Ending? {
+    let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
+    while true {
+      let (ending, isOutputOver) = state.withLock { ($0.ending, $0.isOutputOver) }
+      if ending != nil, isOutputOver { return ending }
+      // A program that it has left behind may hold the output open.
+      if SystemClock.now >= deadline { return ending }
+      changed.wait(until: min(deadline, SystemClock.now.advanced(byMilliseconds: 20)))
+    }
+  }
+
+  /// How often a program that works gets its time.
+  private static let patience = 10
+
+  /// Runs a program to its end; what it wrote.
+  ///
+  /// - Parameter milliseconds: the longest that it may do nothing; on a busy machine one that works takes up to ten
+  ///   times as long.
+  /// - Throws: `.program` where it ended with another code than 0, with its last lines; `.timedOut`.
+  package static func run<Failure: SystemFailure>(_ program: Program, milliseconds: UInt64, failing: Failure.Type)
+    throws(Failure) -> [String]
+  {
+    let lines = Mutex<[String]>([])
+    let child = try ChildProcess(program, failing: failing, onLine: { line in lines.withLock { $0.append(line) } })
+    var (ending, ticks) = (child.waitForEnd(milliseconds: milliseconds), UInt64(0))
+    for _ in 1..<patience where ending == nil {
+      let now = ProcessTree.descendants(of: child.pid).reduce(ProcessTree.processorTicks(of: child.pid)) {
+        $0 + ProcessTree.processorTicks(of: $1)
+      }
+      if now == ticks { break }
+      ticks = now
+      ending = child.waitForEnd(milliseconds: milliseconds)
+    }
+    guard let ending else {
+      child.signal(SIGKILL)
+      _ = child.waitForEnd(milliseconds: 1000)
+      throw Failure(SystemError(.timedOut, program.name, "did not end in time (\(milliseconds) ms) and was killed"))
+    }
+    let written = lines.withLock { $0 }
+    guard ending == .exited(0) else {
+      let last = written.suffix(8).map { "\n  " + $0 }.joined()
+      throw Failure(SystemError(.program, program.path, "\(ending)\(last)"))
+    }
+    return written
+  }
+}

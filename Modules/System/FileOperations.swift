@@ -1,0 +1,259 @@
+/// Files and directories, for callers that take the system's errors as they are.
+package typealias Files = FileOperations<SystemError>
+
+/// Small files that are replaced durably, and directories whose owner and mode matter. All calls block.
+package enum FileOperations<Failure: SystemFailure> {
+  /// What the system said last.
+  package static func reason(_ code: Int32 = errno) -> String { String(cString: strerror(code)) }
+  private static func failed(_ path: String, _ what: String) -> Failure {
+    let number = errno
+    return Failure(SystemError(.file, path, "\(what): \(reason(number))", number: number))
+  }
+
+  /// Whether there is anything at the path.
+  package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+  /// Whether there is a program at the path that this user may run.
+  package static func isExecutable(_ path: String) -> Bool { access(path, X_OK) == 0 }
+
+  /// The user whom a file belongs to, or the link that is there; nil where there is none.
+  package static func owner(of path: String) -> uid_t? {
+    var status = stat()
+    return lstat(path, &status) == 0 ? status.st_uid : nil
+  }
+  /// Seconds since a file was written; nil where there is none.
+  package static func age(of path: String) -> Int? {
+    var status = stat()
+    return stat(path, &status) == 0 ? time(nil) - Int(modified(status).tv_sec) : nil
+  }
+  /// What tells one version of a file from another.
+  package struct Version: Hashable, Sendable {
+    var inode: UInt64
+    var size: Int64
+    var seconds: Int
+    var nanoseconds: Int
+  }
+  package static func version(of path: String) -> Version? {
+    var status = stat()
+    guard stat(path, &status) == 0 else { return nil }
+    let time = modified(status)
+    return Version(
+      inode: UInt64(status.st_ino), size: Int64(status.st_size), seconds: Int(time.tv_sec),
+      nanoseconds: Int(time.tv_nsec))
+  }
+  private static func modified(_ status: stat) -> timespec {
+    #if canImport(Darwin)
+      status.st_mtimespec
+    #else
+      status.st_mtim
+    #endif
+  }
+
+  /// The whole of a small file; nil where there is none that can be read.
+  package static func text(of path: String, bytesMax: Int = 1 << 20) -> String? {
+    contents(of: path, bytesMax).map { String(decoding: $0, as: UTF8.self) }
+  }
+  /// The bytes of a small file; none where there is none that can be read.
+  package static func bytes(of path: String, bytesMax: Int = 1 << 20) -> [UInt8] { contents(of: path, bytesMax) ?? [] }
+  private static func contents(of path: String, _ bytesMax: Int) -> [UInt8]? {
+    let file = open(path, O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { return nil }
+    defer { close(file) }
+    var bytes: [UInt8] = []
+    var buffer = [UInt8](repeating: 0, count: 16 << 10)
+    while bytes.count < bytesMax {
+      let count = read(file, &buffer, buffer.count)
+      if count < 0, errno == EINTR { continue }
+      guard count > 0 else { break }
+      bytes += buffer[..<count]
+    }
+    return bytes
+  }
+
+  /// Where a symbolic link leads; nil where it cannot be read.
+  package static func target(of link: String) -> String? {
+    var buffer = [CChar](repeating: 0, count: 4096)
+    let count = readlink(link, &buffer, buffer.count)
+    return count > 0 ? String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self) : nil
+  }
+  /// Names in a directory, sorted; none where it is not there.
+  package static func names(in directory: String) -> [String] {
+    guard let stream = opendir(directory) else { return [] }
+    defer { closedir(stream) }
+    var names: [String] = []
+    while let entry = readdir(stream) {
+      let name = withUnsafePointer(to: &entry.pointee.d_name) {
+        $0.withMemoryRebound(to: CChar.self, capacity: MemoryLayout.size(ofValue: $0.pointee)) { String(cString: $0) }
+      }
+      if name != ".", name != ".." { names.append(name) }
+    }
+    return names.sorted()
+  }
+
+  /// Makes a directory, and those above it; one that is there gets the mode and the owner.
+  package static func makeDirectory(_ path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure) {
+    var made = ""
+    let parts = path.split(separator: "/")
+    for (i, part) in parts.enumerated() {
+      made += (i == 0 && !path.hasPrefix("/") ? "" : "/") + part
+      // What lies above must be passable for a server of another user, and shows nothing.
+      if mkdir(made, i == parts.count - 1 ? mode : 0o711) != 0, errno != EEXIST {
+        throw failed(made, "the directory cannot be made")
+      }
+    }
+    guard chmod(path, mode) == 0 else { throw failed(path, "its mode cannot be set") }
+    try give(path, to: owner)
+  }
+  /// Makes a directory that others can enter, and only this process's user can change.
+  ///
+  /// What root writes for a server, and gives to its user, must not lie where that user could put a link to a file of
+  /// root's: who may run programs there, as a superuser of the database, would become root. Of a directory that was
+  /// another's nothing is kept.
+  package static func makeOwnDirectory(_ path: String) throws(Failure) {
+    var status = stat()
+    if lstat(path, &status) == 0, status.st_uid != geteuid() {
+      guard lchown(path, geteuid(), getegid()) == 0, chmod(path, 0o700) == 0 else {
+        throw failed(path, "it belongs to another user, and cannot be taken over; remove it")
+      }
+      for name in names(in: path) { unlink(path + "/" + name) }
+    }
+    try makeDirectory(path, mode: 0o711)
+  }
+  /// Makes a user the owner, of a link itself where it is one; nobody: it stays as it is.
+  package static func give(_ path: String, to owner: ServiceUser?) throws(Failure) {
+    guard let owner else { return }
+    guard lchown(path, owner.user, owner.group) == 0 else { throw failed(path, "it cannot be given to \(owner.name)") }
+  }
+
+  /// Lets a user's group read a file that stays ours: a server's settings and key, which who works as that user must
+  /// not change.
+  package static func share(_ path: String, with reader: ServiceUser?) throws(Failure) {
+    guard let reader else { return }
+    guard lchown(path, geteuid(), reader.group) == 0, chmod(path, 0o640) == 0 else {
+      throw failed(path, "\(reader.name) cannot be allowed to read it")
+    }
+  }
+
+  /// Writes a file as a whole: who reads it finds the old contents or the new ones.
+  ///
+  /// Durable when it returns.
+  package static func write(
+    _ text: String, to path: String, mode: mode_t, owner: ServiceUser? = nil
+  ) throws(Failure) {
+    let new = path + ".new"
+    try make(new, text, mode: mode, for: path)
+    try give(new, to: owner)
+    guard rename(new, path) == 0 else { throw failed(path, "the file cannot be put in place") }
+    try syncDirectory(of: path)
+  }
+  /// Writes a file as a whole unless there is one: of two processes that begin at once, both find the first one's.
+  ///
+  /// Durable when it returns.
+  package static func writeOnce(_ text: String, to path: String, mode: mode_t) throws(Failure) {
+    let new = path + ".\(getpid())"
+    try make(new, text, mode: mode, for: path)
+    defer { unlink(new) }
+    guard link(new, path) == 0 || errno == EEXIST else { throw failed(path, "the file cannot be put in place") }
+    try syncDirectory(of: path)
+  }
+  /// Writes and flushes the file `new`, which is to become `path`.
+  private static func make(_ new: String, _ text: String, mode: mode_t, for path: String) throws(Failure) {
+    unlink(new)
+    // The mode from the first moment on: nobody else can open a secret before it is shut.
+    let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+    guard file >= 0 else { throw failed(new, "the file cannot be made") }
+    let bytes = Array(text.utf8)
+    var done = 0
+    var isWritten = true
+    while done < bytes.count, isWritten {
+      let count = bytes[done...].withUnsafeBytes { Self.put(file, $0) }
+      if count < 0 { isWritten = errno == EINTR } else { done += count }
+    }
+    isWritten = isWritten && fsync(file) == 0
+    let code = errno
+    close(file)
+    guard isWritten else {
+      unlink(new)
+      throw Failure(SystemError(.file, path, "the file cannot be written: \(reason(code))", number: code))
+    }
+  }
+  /// Adds a line to a log that only its owner can read; a full one becomes `PATH.1` first, in place of the one before
+  /// it.
+  ///
+  /// Where it cannot be written the line is lost: a log holds up nobody.
+  package static func append(_ line: String, to path: String, bytesMax: Int) {
+    let bytes = Array((line + "\n").utf8)
+    var status = stat()
+    if stat(path, &status) == 0, Int(status.st_size) + bytes.count > bytesMax { rename(path, path + ".1") }
+    let file = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+    guard file >= 0 else { return }
+    defer { close(file) }
+    _ = bytes.withUnsafeBytes { put(file, $0) }
+  }
+  private static func put(_ file: Int32, _ bytes: UnsafeRawBufferPointer) -> Int {
+    #if canImport(Glibc)
+      Glibc.write(file, bytes.baseAddress, bytes.count)
+    #elseif canImport(Musl)
+      Musl.write(file, bytes.baseAddress, bytes.count)
+    #else
+      Darwin.write(file, bytes.baseAddress, bytes.count)
+    #endif
+  }
+  /// Moves a directory or file, durably.
+  package static func move(_ path: String, to new: String) throws(Failure) {
+    guard rename(path, new) == 0 else { throw failed(path, "it cannot be moved to \(new)") }
+    try syncDirectory(of: new)
+  }
+  /// Makes the name `path` durable in its directory.
+  package static func syncDirectory(of path: String) throws(Failure) {
+    let parent = parent(of: path)
+    let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    guard directory >= 0 else { throw failed(parent, "the directory cannot be opened") }
+    defer { close(directory) }
+    guard fsync(directory) == 0 else { throw failed(parent, "the directory cannot be made durable") }
+  }
+  /// The directory that a path is in.
+  package static func parent(of path: String) -> String {
+    guard let slash = path.lastIndex(of: "/") else { return "." }
+    return slash == path.startIndex ? "/" : String(path[..<slash])
+  }
+
+  /// Removes the files of a directory that may be another user's: whatever that one puts in its place is left alone.
+  package static func removeFiles(in path: String) {
+    let directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+    guard directory >= 0 else { return }
+    defer { close(directory) }
+    for name in names(in: path) { unlinkat(directory, name, 0) }
+  }
+  /// Removes a directory and all that is in it; links are removed and not followed.
+  package static func removeAll(_ path: String) {
+    var status = stat()
+    guard lstat(path, &status) == 0 else { return }
+    guard status.st_mode & S_IFMT == S_IFDIR else {
+      unlink(path)
+      return
+    }
+    for name in names(in: path) { removeAll(path + "/" + name) }
+    rmdir(path)
+  }
+
+  /// Sees to it that a user can come to a path.
+  ///
+  /// - Throws: `.file`, with the first directory that is closed, and what to do.
+  package static func checkWay(to path: String, for user: ServiceUser?) throws(Failure) {
+    guard let user, let closed = impassable(path, for: user) else { return }
+    let advice = "choose another directory, or run 'chmod o+x \(closed)'"
+    throw Failure(SystemError(.file, closed, "user \(user.name), as whom the server runs, cannot enter it: \(advice)"))
+  }
+  /// The first directory on the way to `path` that users other than its owner cannot pass; nil where all can be passed.
+  package static func impassable(_ path: String, for user: ServiceUser) -> String? {
+    var at = ""
+    for part in path.split(separator: "/").dropLast() {
+      at += "/" + part
+      var status = stat()
+      guard stat(at, &status) == 0 else { return nil }
+      let bit: mode_t = status.st_uid == user.user ? 0o100 : status.st_gid == user.group ? 0o010 : 0o001
+      if status.st_mode & bit == 0 { return at }
+    }
+    return nil
+  }
+}

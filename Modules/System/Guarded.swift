@@ -1,0 +1,62 @@
+/// A value behind a lock, for the hot path of commits.
+///
+/// `Synchronization.Mutex` takes a priority-inheriting futex on Linux: when it is contended, the kernel hands it over
+/// to the longest waiter, which must be scheduled before anybody else can take it. With thirty clients on two cores
+/// that makes a convoy: each of them stops at each lock (measured: 1.7 ms for the quorum of a batch, against 0.6 ms for
+/// one client alone). A plain pthread mutex lets whoever runs go on.
+package final class Guarded<Value: ~Copyable & Sendable>: @unchecked Sendable {
+  // @unchecked: `value` is only touched under `mutex`, which lives as long as the object.
+  private let mutex: UnsafeMutablePointer<pthread_mutex_t>
+  private var value: Value
+
+  package init(_ value: consuming Value) {
+    self.value = value
+    mutex = .allocate(capacity: 1)
+    pthread_mutex_init(mutex, nil)
+  }
+
+  deinit {
+    pthread_mutex_destroy(mutex)
+    mutex.deallocate()
+  }
+
+  /// Calls `body` with the value, alone; not re-entrant.
+  package func withLock<Result: ~Copyable, Failure: Error>(
+    _ body: (inout Value) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
+    pthread_mutex_lock(mutex)
+    defer { pthread_mutex_unlock(mutex) }
+    return try body(&value)
+  }
+
+  /// As `withLock`, but gives nil where somebody else keeps the lock for longer than `milliseconds`.
+  package func withLock<Result>(within milliseconds: Int, _ body: (inout Value) -> Result) -> Result? {
+    guard pthread_mutex_trylock(mutex) == 0 || lock(within: milliseconds) else { return nil }
+    defer { pthread_mutex_unlock(mutex) }
+    return body(&value)
+  }
+  private func lock(within milliseconds: Int) -> Bool {
+    if milliseconds == 0 { return false }
+    #if canImport(Darwin)
+      // It has no lock with a time limit.
+      var (pause, waited) = (UInt32(5), 0)
+      while waited < milliseconds * 1000 {
+        usleep(pause)
+        if pthread_mutex_trylock(mutex) == 0 { return true }
+        waited += Int(pause)
+        pause = min(pause * 2, 1000)
+      }
+      return false
+    #else
+      var deadline = timespec()
+      clock_gettime(CLOCK_REALTIME, &deadline)
+      deadline.tv_sec += milliseconds / 1000
+      deadline.tv_nsec += milliseconds % 1000 * 1_000_000
+      if deadline.tv_nsec >= 1_000_000_000 {
+        deadline.tv_sec += 1
+        deadline.tv_nsec -= 1_000_000_000
+      }
+      return pthread_mutex_timedlock(mutex, &deadline) == 0
+    #endif
+  }
+}

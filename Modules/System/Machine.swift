@@ -1,0 +1,28 @@
+/// What this machine has.
+package enum Machine {
+  /// Processors that run now; 1 where that cannot be found out.
+  package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
+  /// The path of the program that this process runs.
+  package static var executable: String { Files.target(of: "/proc/self/exe") ?? CommandLine.arguments[0] }
+  /// Bytes of memory; 1 GiB where that cannot be found out.
+  package static let memoryBytes: UInt64 = {
+    let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
+    guard pages > 0, size > 0 else { return 1 << 30 }
+    return UInt64(pages) * UInt64(size)
+  }()
+  /// Threads that run or wait for a processor, for each processor; 1 where the system does not tell.
+  package static func crowding() -> Double {
+    let file = open("/proc/loadavg", O_RDONLY | O_CLOEXEC)
+    guard file >= 0 else { return 1 }
+    defer { close(file) }
+    var bytes = [UInt8](repeating: 0, count: 128)
+    let count = read(file, &bytes, bytes.count)
+    return crowding(String(decoding: bytes.prefix(max(0, count)), as: UTF8.self), processors: processors)
+  }
+  /// The same from what `/proc/loadavg` says: three averages, how many of all threads run or could, and a process.
+  package static func crowding(_ load: String, processors: Int) -> Double {
+    let fields = load.split(separator: " ")
+    guard fields.count > 3, let running = Double(fields[3].prefix { $0 != "/" }) else { return 1 }
+    return max(1, running / Double(processors))
+  }
+}

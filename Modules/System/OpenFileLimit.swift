@@ -1,0 +1,23 @@
+/// How many files this process, and each one that it starts, may have open.
+package enum OpenFileLimit {
+  // Enough for 30,000 clients. Darwin refuses more than its own maximum, whatever the hard limit says.
+  #if canImport(Darwin)
+    private static let wanted: rlim_t = 10_240
+  #else
+    private static let wanted: rlim_t = 65_536
+  #endif
+
+  /// Takes what the hard limit allows: shells give 1,024, and a client takes two.
+  package static func raise() {
+    #if canImport(Glibc)
+      let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+    #else
+      let files = RLIMIT_NOFILE
+    #endif
+    var limit = rlimit()
+    guard getrlimit(files, &limit) == 0, limit.rlim_cur < min(limit.rlim_max, wanted) else { return }
+    limit.rlim_cur = min(limit.rlim_max, wanted)
+    // Where it fails, the limit is as it was; the router tells when clients have to wait for it.
+    _ = setrlimit(files, &limit)
+  }
+}

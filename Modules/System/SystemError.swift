@@ -1,0 +1,23 @@
+/// A failure of a file or of a program, as the system reported it.
+package struct SystemError: SystemFailure, CustomStringConvertible {
+  /// What failed.
+  package enum Kind: Sendable { case file, program, timedOut }
+  package let kind: Kind
+  /// The path or the program.
+  package let subject: String
+  /// What happened, for people.
+  package let detail: String
+  /// The system's `errno`; 0 where it gave none.
+  package let number: Int32
+
+  package init(_ kind: Kind, _ subject: String, _ detail: String, number: Int32 = 0) {
+    (self.kind, self.subject, self.detail, self.number) = (kind, subject, detail, number)
+  }
+  package init(_ error: SystemError) { self = error }
+  package var description: String { "\(subject): \(detail)" }
+}
+
+/// An error of another module that can stand for a failure of the system, so that its `throws` stay typed.
+package protocol SystemFailure: Error {
+  init(_ error: SystemError)
+}

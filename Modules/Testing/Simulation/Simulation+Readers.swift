@@ -1,0 +1,179 @@
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisWire
+
+// Reader instances, and what clients do with them.
+extension Simulation {
+  /// Keeps as many readers as there should be, each following the newest open writer.
+  func superviseReaders() {
+    isSupervisingReaders = false
+    guard let writer = newestWriter else { return }
+    for reader in readers where reader.writer != writer.peer { end(reader) }
+    while readers.count < options.readers { startReader(following: writer) }
+  }
+
+  func superviseReadersSoon() {
+    guard !isSupervisingReaders, options.readers > 0 else { return }
+    isSupervisingReaders = true
+    queue.push(.superviseReaders, at: now.advanced(byNanoseconds: clientChance.within(2_000_000...60_000_000)))
+  }
+
+  /// The open writer with the highest epoch.
+  var newestWriter: SimulatedWriter? { writers.filter(\.isOpen).max { $0.epoch < $1.epoch } }
+
+  private func startReader(following writer: SimulatedWriter) {
+    var c = VolumeReaderConfiguration()
+    c.pageSize = options.pageSize
+    c.cacheBytes = options.cachePages * options.pageSize
+    c.streamBytesMax = 64 << 10
+    c.holeTimeout = 60_000_000
+    c.reportInterval = 30_000_000
+    c.attachRetryAfter = 40_000_000
+    c.readTimeout = Self.readTimeout
+    c.readHedgeAfter = 10_000_000
+    c.plantedBug = options.plantedBug
+    let peer = PeerID.instance(nextInstance)
+    nextInstance += 1
+    let machine = VolumeReader(volume: volume, instance: peer, writer: writer.peer, configuration: c, now: now)
+    let reader = SimulatedReader(
+      peer: peer, writer: writer.peer, zone: zones[clientChance.index(zones.count)], process: ReaderProcess(machine))
+    readers.append(reader)
+    digest.event(now.nanoseconds, 120, peer.value, writer.peer.value)
+    story.note(now, "reader \(peer) starts and follows \(writer.peer)")
+    stepReader(reader) { machine, effects, now in machine.start(now: now, into: &effects) }
+    queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: Self.instanceTickInterval))
+  }
+
+  /// The reader's process ends.
+  func end(_ reader: SimulatedReader) {
+    reader.isDead = true
+    readers.removeAll { $0 === reader }
+    superviseReadersSoon()
+  }
+
+  /// Runs one step of a reader and does what it wants done.
+  func stepReader(
+    _ reader: SimulatedReader, _ body: (inout VolumeReader, inout VolumeEffects, Instant) -> Void
+  ) {
+    reader.effects.removeAll()
+    body(&reader.process.machine, &reader.effects, now)
+    for message in reader.effects.sends { send(message.bytes, from: reader.peer, to: message.to) }
+    let applied = reader.process.machine.appliedVDL
+    views.applied(applied, by: reader.peer, durable: durability.highest, ledger: ledger, &verdicts)
+    if applied != reader.applied {
+      reader.applied = applied
+      digest.event(now.nanoseconds, 121, reader.peer.value, applied.value)
+    }
+    for read in reader.effects.reads { completeRead(reader, read) }
+    for event in reader.effects.events { note(event, by: reader.peer) }
+    if clientChance.chance(1, in: 4) { glance(reader) }
+    if clientChance.chance(1, in: 8) {
+      verdicts.report(machine: reader.peer.description, reader.process.machine.checkInvariants())
+    }
+  }
+
+  /// Looks at pages in the reader's cache: nobody may ever see half a mini-transaction.
+  private func glance(_ reader: SimulatedReader) {
+    for _ in 0..<2 {
+      let page = clientChance.index(oracle.pageCount)
+      let lsn = buffer.withUnsafeMutableBytes {
+        reader.process.machine.readCached(oracle.page(page), into: $0)
+      }
+      guard let lsn else { continue }
+      counts.reads += 1
+      buffer.withUnsafeBytes {
+        views.shows(
+          page, lsn: lsn, at: reader.applied, by: reader.peer, how: "cache", $0, oracle: oracle, &verdicts)
+      }
+    }
+  }
+
+  // MARK: Reads
+
+  func useReader(_ reader: SimulatedReader) {
+    guard reader.process.machine.isAttached else { return }
+    let page = clientChance.index(oracle.pageCount)
+    if clientChance.chance(1, in: 2) { return beginRead(reader, page, at: nil) }
+    let point: LSN
+    if !reader.points.isEmpty, clientChance.chance(2, in: 3) {
+      point = reader.points[clientChance.index(reader.points.count)].lsn
+    } else {
+      point = openReadPoint(on: reader)
+      let held = clientChance.within(2_000_000...300_000_000)
+      queue.push(.closePoint(reader.peer, point), at: now.advanced(byNanoseconds: held))
+    }
+    beginRead(reader, page, at: point)
+  }
+
+  /// Opens a read point, which the writer holds for as long as it keeps the reader's registration.
+  func openReadPoint(on reader: SimulatedReader) -> LSN {
+    let point = reader.process.machine.openReadPoint()
+    let positions = writers.first { $0.peer == reader.writer }?.writer?.machine.readerPositions ?? []
+    // It may have expired, or been made anew above the point, and the reader has not heard of that yet.
+    reader.points.append((point, positions.contains { $0.reader == reader.peer && $0.lowest <= point }))
+    return point
+  }
+  /// A writer has ended the registration of a reader, and holds none of its read points any more.
+  func releaseReadPoints(of peer: PeerID) {
+    guard let reader = readers.first(where: { $0.peer == peer }) else { return }
+    for i in reader.points.indices { reader.points[i].isLive = false }
+  }
+
+  func beginRead(_ reader: SimulatedReader, _ page: Int, at point: LSN?, for task: Int? = nil) {
+    let id = nextRead
+    nextRead += 1
+    reader.reads.append(.init(id: id, page: page, point: point, from: reader.applied, begun: now, task: task))
+    stepReader(reader) { machine, effects, now in
+      machine.read(oracle.page(page), at: point, id: id, now: now, into: &effects)
+    }
+  }
+
+  private func completeRead(_ reader: SimulatedReader, _ read: CompletedRead) {
+    guard let i = reader.reads.firstIndex(where: { $0.id == read.id }) else {
+      return verdicts.report(.machine, "\(reader.peer) completes read \(read.id), which nobody asked for")
+    }
+    let pending = reader.reads.remove(at: i)
+    if let task = pending.task {
+      pageRead(pending.page, try? read.result.get(), for: task, isHead: pending.point == nil)
+    }
+    switch read.result {
+    case .success(let image):
+      counts.reads += 1
+      digest.event(now.nanoseconds, 132, reader.peer.value, image.lsn.value)
+      image.bytes.withUnsafeBytes { bytes in
+        if let point = pending.point {
+          views.shows(
+            pending.page, lsn: image.lsn, at: point, by: reader.peer, how: "read", bytes, oracle: oracle, &verdicts)
+        } else {
+          views.shows(
+            pending.page, lsn: image.lsn, from: pending.from, through: reader.applied, by: reader.peer, bytes,
+            oracle: oracle, &verdicts)
+        }
+      }
+    case .failure(let error): judge(error, of: pending, on: reader)
+    }
+  }
+
+  private func judge(_ error: VolumeError, of read: SimulatedReader.PendingRead, on reader: SimulatedReader) {
+    let page = oracle.page(read.page)
+    switch error.code {
+    case .closed, .damaged, .fenced: break
+    case .unavailable:
+      // (A read of the head may join one that has waited for longer.)
+      guard let point = read.point, reader.process.machine.isAttached else { break }
+      verdicts.require(
+        now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
+        "\(reader.peer) is attached, and gives up a read of \(page) at \(point) before its time")
+    case .readPointTooOld:
+      // Also a reader that has attached anew keeps its read points; an opener may have begun to let go of them.
+      guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),
+        let writer = newestWriter, writer.peer == reader.writer, writer.epoch == metadata.highest
+      else { break }
+      readPoints.tooOld(page, at: point, by: reader.peer, &verdicts)
+    case .wouldBlock, .tooLarge, .invalidArgument, .notFound, .conflict:
+      verdicts.report(.machine, "\(reader.peer) ends a read of \(page) with \(error)")
+    }
+    noteFailure(of: read.id, page, by: reader.peer, error)
+  }
+}

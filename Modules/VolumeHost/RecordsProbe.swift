@@ -1,0 +1,54 @@
+import BorealisCore
+import BorealisMetadataStore
+import BorealisReplicationPolicy
+import BorealisSystem
+import BorealisTransport
+import BorealisWire
+
+/// Asks the nodes whether they hold records, for an opener whose metadata says that there is no volume yet.
+final class RecordsProbe: MessageReceiver {
+  /// After so many milliseconds the answers of most nodes stand for all: a disk that hangs holds up no creation.
+  private static let patience: UInt64 = 2000
+  private let answers = Guarded<[NodeID: Bool]>([:])
+  private let answered = ThreadSignal()
+
+  func receive(_ bytes: [UInt8]) {
+    guard let (header, message) = try? Message.decode(bytes), let node = header.sender.node else { return }
+    switch message {
+    case .status(let status): answers.withLock { $0[node] = status.scl > .zero }
+    case .reject(_, .noSuchSegment, _): answers.withLock { $0[node] = false }
+    default: return
+    }
+    answered.raise()
+  }
+
+  /// A running node that holds records of the volume; nil where none does. Blocks.
+  ///
+  /// - Throws: `.unavailable` where half of the running nodes or more have not answered by the deadline.
+  static func firstHolder(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) -> NodeID? {
+    let (probe, peer) = (RecordsProbe(), access.peers.next())
+    access.transport.register(peer, probe)
+    defer { access.transport.unregister(peer) }
+    let question = Message.statusRequest.encoded(MessageHeader(volume: access.volume, sender: peer, volumeEpoch: .zero))
+    let impatient = min(deadline, SystemClock.now.advanced(byMilliseconds: patience))
+    var nextQuestion = Instant.zero
+    while true {
+      let nodes = access.topology.map(\.node).filter { access.transport.isListening(.node($0)) }
+      let (answers, now) = (probe.answers.withLock { $0 }, SystemClock.now)
+      if let holder = nodes.first(where: { answers[$0] == true }) { return holder }
+      let silent = nodes.filter { answers[$0] == nil }
+      if silent.isEmpty || now >= impatient && 2 * silent.count < nodes.count { return nil }
+      guard now < deadline else {
+        let names = silent.map(\.description).joined(separator: ", ")
+        throw MetadataStoreError(
+          .unavailable, "\(names) did not say in time whether they hold records of the volume",
+          advice: "see to these storage nodes, and try again")
+      }
+      if now >= nextQuestion {
+        nextQuestion = now.advanced(byMilliseconds: 50)
+        for node in silent { access.transport.send(question, to: .node(node)) }
+      }
+      probe.answered.wait(until: nextQuestion)
+    }
+  }
+}

@@ -1,0 +1,61 @@
+import BorealisCore
+import BorealisMetadataStore
+import BorealisReplicationPolicy
+import BorealisTransport
+import Synchronization
+
+/// How writers and readers reach the storage nodes of a volume: by messages alone. It runs none of them.
+public struct VolumeAccess: Sendable {
+  /// What all nodes of the volume are set to, as far as a writer has to keep to it.
+  public struct NodeLimits: Hashable, Sendable {
+    /// Bytes of a page.
+    public var pageSize: Int
+    /// Bytes of log that a node keeps at most.
+    public var logBytes: UInt64
+    /// Bytes of records that a node holds in memory at most, until they are flushed.
+    public var stagedBytes: Int
+    /// Makes limits.
+    public init(pageSize: Int, logBytes: UInt64, stagedBytes: Int) {
+      (self.pageSize, self.logBytes, self.stagedBytes) = (pageSize, logBytes, stagedBytes)
+    }
+  }
+  /// The volume.
+  public let volume: VolumeID
+  /// All nodes and their zones, spares included.
+  public let topology: [NodePlacement]
+  /// How messages travel.
+  public let transport: any Transport
+  /// Where the volume's metadata lives.
+  public let metadataStore: any MetadataStore
+  /// What the nodes are set to.
+  public let limits: NodeLimits
+  /// Says why a node is down, for errors; nil where that is not known. Never waits.
+  public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
+  let peers = PeerNumbers()
+
+  /// Describes the way to a volume's nodes. Everybody who uses one transport has to use copies of one value.
+  public init(
+    volume: VolumeID, topology: [NodePlacement], transport: any Transport, metadataStore: any MetadataStore,
+    limits: NodeLimits
+  ) {
+    self.volume = volume
+    self.topology = topology
+    self.transport = transport
+    self.metadataStore = metadataStore
+    self.limits = limits
+  }
+}
+
+/// Gives out the numbers by which writers and readers are known on one transport.
+final class PeerNumbers: Sendable {
+  private let readers = Atomic<UInt32>(1 << 30)
+  private let usedEpoch = Atomic<UInt32>(0)
+
+  /// An epoch above every one at which somebody here has begun to open the volume.
+  ///
+  /// A writer's number is its epoch: metadata that was put back meanwhile must not give a living writer's to another.
+  var unusedEpoch: VolumeEpoch { VolumeEpoch(usedEpoch.load(ordering: .relaxed)).next }
+  func used(_ epoch: VolumeEpoch) { usedEpoch.max(epoch.value, ordering: .relaxed) }
+  /// A number that nobody else has, for somebody who does not write.
+  func next() -> PeerID { .instance(readers.wrappingAdd(1, ordering: .relaxed).newValue) }
+}

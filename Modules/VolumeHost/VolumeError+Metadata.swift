@@ -1,0 +1,19 @@
+import BorealisMetadataStore
+import BorealisVolume
+
+extension VolumeError {
+  /// What a failure of the metadata's store means for an operation of the volume, with the advice that belongs to its
+  /// cause.
+  package init(_ error: MetadataStoreError, operation: StaticString) {
+    let code: Code =
+      switch error.code {
+      case .conflict: .conflict
+      case .notFound: .notFound
+      case .corrupt: .damaged
+      case .unavailable: .unavailable
+      }
+    self.init(
+      code, operation: operation, detail: error.code == .corrupt ? error.detail : "\(error)",
+      advice: error.advice ?? (code == .unavailable ? "see to the volume's metadata, and try again" : nil))
+  }
+}

@@ -1,0 +1,262 @@
+import BorealisMetadataStore
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisWire
+import Synchronization
+
+/// Runs a `VolumeReader` for threads and tasks: it sees the volume at the writer's VDL a moment ago, shares its storage, copies nothing.
+///
+/// It follows the writer's stream and reads pages that it does not have from storage. Mini-transactions appear whole.
+public final class VolumeReaderHost: MessageReceiver {
+  /// Bytes of a page.
+  public let pageSize: Int
+  private let reader: Mutex<VolumeReader>
+  private let access: VolumeAccess
+  private let instance: PeerID
+  private let writer: PeerID
+  private let reads = PendingReads()
+  private let readAhead = ReadAheadThread()
+  private let points: Mutex<PointCache>
+  private let isClosed = Atomic<Bool>(false)
+  private let changed = ThreadSignal()
+  private let ticker = ThreadSignal()
+  private let thread = Mutex<WorkerThread?>(nil)
+  private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
+
+  /// How long a question to the catalog waits for a reader that attaches anew: as long as reads of the head do.
+  private static let attachMilliseconds: UInt64 = 5000
+  /// One part in so many of the cache's size, besides it, is for pages at read points that have changed since.
+  private static let pointShare = 8
+
+  /// Attaches a new reader to `volume`'s writer; returns when the first pages can be read.
+  ///
+  /// - Throws: `.unavailable` where the writer does not answer in time, or has ended.
+  public convenience init(
+    of volume: Volume, cacheBytes: ByteCount = .mebibytes(64), timeoutMilliseconds: UInt64 = 10_000
+  ) throws(VolumeError) {
+    try self.init(
+      on: volume.access, following: volume.epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds)
+  }
+  /// Attaches a new reader to the writer that opened the volume at `epoch`, wherever it runs; returns when the first
+  /// pages can be read.
+  ///
+  /// - Throws: `.unavailable` where the writer does not answer in time, or has ended.
+  public init(
+    on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount = .mebibytes(64),
+    timeoutMilliseconds: UInt64 = 10_000
+  ) throws(VolumeError) {
+    self.access = access
+    pageSize = access.limits.pageSize
+    instance = access.peers.next()
+    writer = .instance(epoch.value)
+    var configuration = VolumeReaderConfiguration()
+    configuration.pageSize = pageSize
+    configuration.cacheBytes = Int(clamping: cacheBytes.value)
+    configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize
+    let pointBytes = configuration.cacheBytes / VolumeReaderHost.pointShare
+    points = Mutex(PointCache(capacity: pointBytes / configuration.pageSize))
+    reader = Mutex(
+      VolumeReader(
+        volume: access.volume, instance: instance, writer: writer, configuration: configuration,
+        now: SystemClock.now))
+    access.transport.register(instance, WeakReceiver { [weak self] in self })
+    thread.withLock {
+      $0 = WorkerThread("volume reader") { [weak self, ticker] in VolumeReaderHost.runTicks(ticker) { self } }
+    }
+    step { reader, effects in reader.start(now: SystemClock.now, into: &effects) }
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    while !reader.withLock({ $0.isAttached }) {
+      // Who starts readers may be the one who has to replace the writer: that must not wait for an answer that cannot
+      // come.
+      if hasWriterEnded {
+        close()
+        throw VolumeError(.unavailable, operation: "attach", detail: "the writer has ended")
+      }
+      if SystemClock.now >= deadline {
+        close()
+        throw VolumeError(.unavailable, operation: "attach", detail: "the writer did not answer in time")
+      }
+      changed.wait(milliseconds: 5)
+    }
+  }
+
+  deinit { close() }
+
+  /// The VDL up to which this reader shows the volume.
+  public var appliedVDL: LSN { reader.withLock { $0.appliedVDL } }
+
+  /// Whether it follows its writer's stream at the moment.
+  package var isAttached: Bool { reader.withLock { $0.isAttached } }
+  /// Whether another writer has the volume: then it shows nothing any more, but what is in memory.
+  package var isFenced: Bool { reader.withLock { $0.isFenced } }
+  /// Whether its writer is known to run no more.
+  package var hasWriterEnded: Bool { !access.transport.isListening(writer) }
+  /// Whether it was closed.
+  package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
+
+  /// Has `body` called before a read fails because another writer has the volume, or this was closed: again with each
+  /// such read.
+  ///
+  /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
+  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.withLock { $0 = body } }
+  private func told(_ error: VolumeError) -> VolumeError {
+    if hasEnded || isFenced { onLoss.withLock { $0 }?() }
+    return error
+  }
+
+  /// Counters of the reader, and how far it is behind.
+  public var statistics: VolumeReaderStatistics { reader.withLock { $0.statistics } }
+
+  /// Blocks until the reader shows everything up to `lsn`, or the time is over; whether it does.
+  public func waitUntilApplied(_ lsn: LSN, timeoutMilliseconds: UInt64 = 10_000) -> Bool {
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    while appliedVDL < lsn {
+      if SystemClock.now >= deadline || isClosed.load(ordering: .acquiring) { return false }
+      changed.wait(milliseconds: 5)
+    }
+    return true
+  }
+
+  /// Reads a page at the applied VDL, or at a read point that is held open, into `buffer` (whole page).
+  @discardableResult
+  public func read(
+    _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(VolumeError) -> LSN {
+    let (lsn, wantsAhead) = reader.withLock { reader in
+      guard readPoint.map({ reader.isAttached && $0 <= reader.appliedVDL }) ?? true else { return (LSN?.none, false) }
+      return (reader.readCached(page, into: buffer), reader.takeReadAheadWish())
+    }
+    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
+    if let lsn, isSame(lsn, at: readPoint) { return lsn }
+    let image: PageImage
+    do throws(VolumeError) {
+      if let readPoint {
+        image = try read(page, at: readPoint, isNewer: lsn.map { $0 > readPoint } ?? false)
+      } else {
+        image = try reads.wait { begin(page, nil, $0) }
+      }
+    } catch { throw told(error) }
+    buffer.copyBytes(from: image.bytes)
+    return image.lsn
+  }
+  /// Whether a page of the head is what it was at a read point: LSN 0 is one that is absent, since when is not known.
+  private func isSame(_ lsn: LSN, at readPoint: LSN?) -> Bool { readPoint.map { lsn > .zero && lsn <= $0 } ?? true }
+  /// A page at a read point that the head's cache has not, or (`isNewer`) has as it is since.
+  ///
+  /// Most pages have not changed since: those come by way of the head, which has a cache and is read ahead.
+  private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
+    if let known = points.withLock({ $0.find(page, at: readPoint) }) { return known }
+    if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
+      let head = try reads.wait { begin(page, nil, $0) }
+      if isSame(head.lsn, at: readPoint) { return head }
+    }
+    let image = try reads.wait { begin(page, readPoint, $0) }
+    if image.lsn > .zero { points.withLock { $0.insert(page, at: readPoint, image) } }
+    return image
+  }
+
+  /// Reads a page: suspends instead of blocking.
+  public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
+    try await reads.value { id in self.begin(page, readPoint, id) }
+  }
+
+  /// Calls `body` with a read point (the applied VDL now) that stays readable until `body` has returned, or half of the
+  /// nodes' `logLimit` was written since: then reads there fail with `.readPointTooOld`.
+  public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
+    let point = openReadPoint()
+    defer { closeReadPoint(point) }
+    return try body(point)
+  }
+  /// Holds the applied VDL open as a read point, until `closeReadPoint` is called once with it.
+  ///
+  /// A reader that attaches anew is waited for: what it has applied before may be held for it no longer.
+  public func openReadPoint() -> LSN {
+    waitUntilAttached()
+    return reader.withLock { $0.openReadPoint() }
+  }
+  /// Blocks while the reader attaches anew, for as long as reads of the head would.
+  private func waitUntilAttached() {
+    let deadline = SystemClock.now.advanced(byMilliseconds: VolumeReaderHost.attachMilliseconds)
+    while reader.withLock({ !$0.isAttached && !$0.isFenced }), SystemClock.now < deadline, !hasEnded {
+      changed.wait(milliseconds: 5)
+    }
+  }
+  /// Gives back a read point of `openReadPoint`.
+  public func closeReadPoint(_ point: LSN) { reader.withLock { $0.closeReadPoint(point) } }
+
+  /// The lowest read point in use, which holds back storage's garbage collection; the applied VDL where none is.
+  public var lowestReadPoint: LSN { reader.withLock { $0.lowestReadPoint } }
+
+  /// The first pages of `object` from `index` on that may hold data, by whole extents; nil where there are none.
+  ///
+  /// - Throws: `.unavailable` while the reader has lost its stream and attaches anew: where there is data is not known
+  ///   then.
+  public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+    waitUntilAttached()
+    let (isKnown, isFenced, found) = reader.withLock {
+      $0.isAttached ? (true, false, $0.pagesInUse(of: object, from: index)) : (false, $0.isFenced, nil)
+    }
+    if isKnown { return found }
+    throw told(
+      VolumeError(isFenced ? .fenced : .unavailable, operation: "pagesInUse", detail: "no stream to follow"))
+  }
+
+  /// Violated invariants; empty when all hold.
+  public func checkInvariants() -> [String] { reader.withLock { $0.checkInvariants() } }
+
+  /// Detaches: its read point no longer holds anything back once its registration has expired.
+  public func close() {
+    guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
+    access.transport.unregister(instance)
+    ticker.raise()
+    readAhead.end()
+    reads.close(VolumeError(.closed, operation: "read"))
+    reader.withLock { $0.close() }
+    points.withLock { $0 = PointCache(capacity: 0) }
+  }
+
+  /// Takes one message from the writer or from storage.
+  public func receive(_ bytes: [UInt8]) {
+    guard !isClosed.load(ordering: .acquiring) else { return }
+    // Decoded before the lock is taken: that goes over all bytes.
+    guard let (header, message) = try? Message.decode(bytes) else {
+      return step { reader, effects in reader.receive(bytes, now: SystemClock.now, into: &effects) }
+    }
+    step { reader, effects in reader.receive(header, message, now: SystemClock.now, into: &effects) }
+  }
+
+  /// Asks for pages ahead of a reader; whether there may be more.
+  private func askAhead() -> Bool {
+    guard !isClosed.load(ordering: .acquiring) else { return false }
+    var mayGoOn = false
+    step { reader, effects in mayGoOn = reader.readAhead(now: SystemClock.now, into: &effects) }
+    return mayGoOn
+  }
+
+  private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
+    step { reader, effects in reader.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }
+  }
+
+  private func step(_ body: (inout VolumeReader, inout VolumeEffects) -> Void) {
+    var effects = VolumeEffects()
+    let advanced = reader.withLock { reader in
+      let before = (reader.appliedVDL, reader.isAttached)
+      body(&reader, &effects)
+      return before != (reader.appliedVDL, reader.isAttached)
+    }
+    if !effects.sends.isEmpty { access.transport.send(effects.sends) }
+    if !effects.reads.isEmpty { reads.complete(effects.reads) }
+    if advanced { changed.raise() }
+  }
+
+  private static func runTicks(_ ticker: ThreadSignal, _ reader: () -> VolumeReaderHost?) {
+    WorkerThread.serveOthers()
+    while true {
+      ticker.wait(milliseconds: 5)
+      guard let reader = reader(), !reader.isClosed.load(ordering: .acquiring) else { return }
+      reader.step { reader, effects in reader.tick(now: SystemClock.now, into: &effects) }
+    }
+  }
+}

@@ -1,0 +1,231 @@
+import BorealisCore
+import BorealisMetadataStore
+import BorealisReplicationPolicy
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisWire
+
+// Creating and opening.
+
+extension VolumeWriterHost {
+  /// Creates the volume on the nodes of `access` and opens it.
+  ///
+  /// A creation that was interrupted is taken up by the next one.
+  ///
+  /// - Throws: `.conflict` where the volume exists, `.unavailable` where no write quorum answered in time,
+  ///   `.invalidArgument` for options outside their ranges.
+  public static func create(
+    on access: VolumeAccess, options: VolumeOptions = VolumeOptions(), timeoutMilliseconds: UInt64 = 30_000
+  ) throws(VolumeError) -> Volume {
+    let pageSize = access.limits.pageSize
+    guard pageSize >= 512, pageSize <= 65536, pageSize.nonzeroBitCount == 1 else {
+      throw VolumeError(
+        .invalidArgument, operation: "create", detail: "the nodes' pageSize must be a power of two in 512...65536")
+    }
+    let groupPages = Int(clamping: options.groupBytes.value / UInt64(pageSize))
+    guard options.extentPages > 0, groupPages >= options.extentPages else {
+      throw VolumeError(.invalidArgument, operation: "create", detail: "groupBytes must hold at least one extent")
+    }
+    var metadata = VolumeMetadata(
+      volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
+      groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
+    metadata.isBeingCreated = true
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    let epoch: VolumeEpoch
+    let first: GroupConfiguration
+    do {
+      try options.policy.validate()
+      first = try options.policy.firstConfiguration(
+        group: ProtectionGroupID(0), over: access.topology, geometry: 1, proposedBy: VolumeEpoch(1))
+    } catch {
+      throw VolumeError(.invalidArgument, operation: "create", detail: "\(error)")
+    }
+    do throws(MetadataStoreError) {
+      try checkIsNew(access, until: deadline)
+      try access.metadataStore.create(metadata)
+      epoch = try access.metadataStore.advanceEpoch(
+        from: try access.metadataStore.load()?.epoch ?? .zero, atLeast: access.peers.unusedEpoch)
+    } catch { throw notCreated(error) }
+    let opened = try run(on: access, from: epoch, until: deadline) { epoch, opening in
+      VolumeCreation(
+        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), groups: [first], opening: opening,
+        now: SystemClock.now)
+    }
+    // Before the first record: from here on the volume is opened, never created again.
+    do { try access.metadataStore.finishCreation(at: opened.epoch) } catch { throw notCreated(error) }
+    metadata.isBeingCreated = false
+    metadata.epoch = opened.epoch
+    return try Volume(
+      metadata: metadata, opened: opened, configuration: writerConfiguration(metadata, options, access),
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, cacheSurvives: options.cacheSurvives)
+  }
+
+  /// Where only the metadata is gone, or older than the volume, the data is not: nodes would take the first records of
+  /// a new volume for those that they have.
+  private static func checkIsNew(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) {
+    guard let node = try RecordsProbe.firstHolder(access, until: deadline) else { return }
+    guard try access.metadataStore.load() == nil else {
+      throw MetadataStoreError(.conflict, "\(node) holds records of the volume; open it instead")
+    }
+    throw MetadataStoreError(
+      .corrupt,
+      "\(node) holds records of a volume whose metadata (volume.meta) is missing: restore that, or take another directory"
+    )
+  }
+
+  private static func notCreated(_ error: MetadataStoreError) -> VolumeError {
+    VolumeError(error, operation: "create")
+  }
+
+  /// Runs opening after opening until one is not refused by storage nodes for its epoch.
+  ///
+  /// They refuse one that they have promised before: then the metadata store was put back to an older state, or has
+  /// forgotten.
+  ///
+  /// - Throws: `.fenced` where the store says that somebody else has opened the volume meanwhile.
+  private static func run<Machine: OpeningMachine & ~Copyable>(
+    on access: VolumeAccess, from first: VolumeEpoch, until deadline: Instant,
+    _ machine: (VolumeEpoch, OpeningID) -> sending Machine
+  ) throws(VolumeError) -> OpenedVolume {
+    var epoch = first
+    while true {
+      access.peers.used(epoch)
+      let opening = OpeningID(UInt32.random(in: 1...UInt32.max))
+      let driver = VolumeOpeningHost(machine(epoch, opening), transport: access.transport)
+      let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
+      do throws(VolumeError) {
+        return try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left)
+      } catch {
+        guard let named = driver.refusedFor, SystemClock.now < deadline else { throw explained(error, access) }
+        guard let next = try advanceEpoch(on: access, past: max(named, epoch), since: epoch) else { throw error }
+        epoch = next
+      }
+    }
+  }
+
+  /// Says, where too few nodes answered, why some could not be started.
+  private static func explained(_ error: VolumeError, _ access: VolumeAccess) -> VolumeError {
+    guard error.code == .unavailable,
+      let failure = access.topology.lazy.compactMap({ access.whyDown($0.node) }).first
+    else { return error }
+    return VolumeError(
+      error.code, operation: error.operation, isFull: error.isFull, detail: "\(error.detail); \(failure)",
+      advice: error.advice)
+  }
+
+  /// An epoch above all that are known of; nil where somebody else was given one after `mine`.
+  private static func advanceEpoch(
+    on access: VolumeAccess, past named: VolumeEpoch, since mine: VolumeEpoch
+  ) throws(VolumeError) -> VolumeEpoch? {
+    while true {
+      do throws(MetadataStoreError) {
+        guard let found = try access.metadataStore.load(), found.epoch <= mine else { return nil }
+        return try access.metadataStore.advanceEpoch(
+          from: found.epoch, atLeast: max(named.next, access.peers.unusedEpoch))
+      } catch {
+        guard error.code == .conflict else {
+          throw VolumeError(error, operation: "open")
+        }
+      }
+    }
+  }
+
+  /// Whether there is no volume on the nodes of `access` yet, so that it is to be created; blocks.
+  package static func isMissing(on access: VolumeAccess) throws(MetadataStoreError) -> Bool {
+    guard let found = try access.metadataStore.load() else { return true }
+    guard found.isBeingCreated else { return false }
+    return try RecordsProbe.firstHolder(access, until: SystemClock.now.advanced(byMilliseconds: 30_000)) == nil
+  }
+
+  /// Opens an existing volume and becomes its one writer: fences the old one, recovers (protocol §5.6), replays
+  /// nothing.
+  ///
+  /// - Parameters:
+  ///   - options: only `policy`, `repair` and what is said of the cache are used; the shape is the volume's own.
+  ///   - former: the writer of this process before, open or closed: its cache is gone on with, as far as it still holds
+  ///     (`VolumeOptions.cacheSurvives`). It is fenced by the opening.
+  ///   - lost: nodes whose disks are gone for good and never come back. Needed only after the loss of a zone and one
+  ///     copy more, where no write quorum is left: with that word the volume goes on with the three copies that are.
+  ///     Said of a node that is not lost, it can lose what was committed there.
+  /// - Throws: `.notFound` where there is no volume, `.unavailable` where no read quorum answered in time (the error
+  ///   says which group waits for which nodes), `.fenced` where somebody else opened it meanwhile.
+  public static func open(
+    on access: VolumeAccess, options: VolumeOptions = VolumeOptions(), succeeding former: Volume? = nil,
+    lost: [NodeID] = [],
+    timeoutMilliseconds: UInt64 = 30_000
+  ) throws(VolumeError) -> Volume {
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    for node in lost where access.transport.isListening(.node(node)) {
+      throw VolumeError(
+        .invalidArgument, operation: "open", detail: "\(node) is said to be lost for good, but it runs; stop it first")
+    }
+    var metadata: VolumeMetadata
+    var epoch: VolumeEpoch
+    while true {
+      do throws(MetadataStoreError) {
+        guard let found = try access.metadataStore.load() else {
+          throw MetadataStoreError(.notFound, "no volume was created here")
+        }
+        if found.isBeingCreated {
+          guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
+            throw MetadataStoreError(.notFound, "its creation was interrupted; create it again")
+          }
+          // Records are written after the end of the creation alone: this is a copy of the metadata from before.
+          try access.metadataStore.finishCreation(at: found.epoch)
+        }
+        metadata = found
+        metadata.isBeingCreated = false
+        epoch = try access.metadataStore.advanceEpoch(from: found.epoch, atLeast: access.peers.unusedEpoch)
+        break
+      } catch {
+        if error.code == .conflict, SystemClock.now < deadline { continue }
+        throw VolumeError(error, operation: "open")
+      }
+    }
+    guard options.policy.name == metadata.policy else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume was created with policy '\(metadata.policy)', not '\(options.policy.name)'")
+    }
+    guard access.limits.pageSize == metadata.pageSize else {
+      throw VolumeError(
+        .invalidArgument, operation: "open",
+        detail: "the volume has pages of \(metadata.pageSize) bytes, the nodes \(access.limits.pageSize)")
+    }
+    let limit = metadata.allocationLimit
+    let opened = try run(on: access, from: epoch, until: deadline) { epoch, opening in
+      VolumeRecovery(
+        volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
+        allocationLimit: limit,
+        rebuild: lost.isEmpty ? nil : VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
+        now: SystemClock.now)
+    }
+    metadata.epoch = opened.epoch
+    return try Volume(
+      metadata: metadata, opened: opened, configuration: writerConfiguration(metadata, options, access),
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, cacheSurvives: options.cacheSurvives,
+      former: former?.access.peers === access.peers ? former : nil)
+  }
+
+  private static func writerConfiguration(
+    _ metadata: VolumeMetadata, _ options: VolumeOptions, _ access: VolumeAccess
+  ) -> VolumeWriterConfiguration {
+    var configuration = VolumeWriterConfiguration()
+    configuration.pageSize = metadata.pageSize
+    configuration.extentPages = UInt64(metadata.extentPages)
+    configuration.firstExtentPages = UInt64(max(0, options.firstExtentPages))
+    configuration.groupPages = UInt64(metadata.groupPages)
+    configuration.cacheBytes = Int(clamping: options.cacheBytes.value)
+    configuration.allocationLimit = metadata.allocationLimit
+    configuration.transactionBytesMax = min(
+      configuration.transactionBytesMax, Int(clamping: access.limits.logBytes / 2))
+    configuration.readPointBytesMax = min(configuration.readPointBytesMax, access.limits.logBytes / 2)
+    configuration.sendWindowBytes = min(configuration.sendWindowBytes, access.limits.stagedBytes / 2)
+    configuration.readAheadPages = ReadAheadThread.bytes / metadata.pageSize
+    configuration.policy = options.policy
+    configuration.topology = access.topology
+    configuration.repair = options.repair
+    return configuration
+  }
+}

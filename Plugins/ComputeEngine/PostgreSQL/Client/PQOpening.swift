@@ -1,0 +1,122 @@
+import BorealisComputeEngine
+import BorealisCore
+import CBorealisPQ
+import BorealisSystem
+
+/// Opens a connection of libpq; blocks.
+struct PQOpening {
+  /// What it can say of the connection's other end.
+  let instance: String?
+  /// Cuts the attempt off.
+  let cutter: PQSession.Cutter
+  /// When it gives up.
+  let deadline: Instant
+
+  /// Connects; where a target has other databases and users, to the first that lets in.
+  ///
+  /// - Throws: `.unavailable` where nobody answers, or not yet; else what the server said, with its code.
+  func open(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {
+    var target = target
+    while true {
+      do throws(SQLError) { return try connect(target) } catch {
+        guard target.goOn(after: error) else { throw error }
+      }
+    }
+  }
+  private func connect(_ target: ConnectionTarget) throws(SQLError) -> OpaquePointer {
+    let now = SystemClock.now
+    let milliseconds = (deadline.nanoseconds - min(now.nanoseconds, deadline.nanoseconds)) / 1_000_000
+    let settings = target.settings(timeoutMilliseconds: milliseconds)
+    let names = settings.map { strdup($0.0) }
+    let values = settings.map { strdup($0.1) }
+    defer { for text in names + values { free(text) } }
+    let begun = (names.map { UnsafePointer($0) } + [nil]).withUnsafeBufferPointer { names in
+      (values.map { UnsafePointer($0) } + [nil]).withUnsafeBufferPointer { values in
+        PQconnectStartParams(names.baseAddress, values.baseAddress, 0)
+      }
+    }
+    guard let begun else { throw SQLError(.engine, "no memory for a connection", instance: instance) }
+    // Else libpq keeps the server's words and drops its code.
+    PQsetErrorVerbosity(begun, PQERRORS_VERBOSE)
+    guard finish(begun) else {
+      let error = failure(begun, target)
+      cutter.forget()
+      PQfinish(begun)
+      throw error
+    }
+    PQsetErrorVerbosity(begun, PQERRORS_DEFAULT)
+    PQsetNoticeProcessor(begun, { _, _ in }, nil)
+    return begun
+  }
+  private func finish(_ connection: OpaquePointer) -> Bool {
+    var wants = PGRES_POLLING_WRITING
+    while PQstatus(connection) != CONNECTION_BAD {
+      let socket = PQsocket(connection)
+      // Each time: where a host's first address refuses, libpq has a new socket under the same number.
+      cutter.follow(socket)
+      let now = SystemClock.now
+      guard now < deadline else { return false }
+      var poller = pollfd(fd: socket, events: Int16(wants == PGRES_POLLING_READING ? POLLIN : POLLOUT), revents: 0)
+      let milliseconds = Int32(clamping: (deadline.nanoseconds - now.nanoseconds) / 1_000_000 + 1)
+      if poll(&poller, 1, milliseconds) == 0 { return false }
+      wants = PQconnectPoll(connection)
+      if wants == PGRES_POLLING_OK { return true }
+      if wants == PGRES_POLLING_FAILED { return false }
+    }
+    return false
+  }
+  private func failure(_ connection: OpaquePointer, _ target: ConnectionTarget) -> SQLError {
+    let text = PQSession.trimmed(PQerrorMessage(connection))
+    if let refusal = Refusal(text) {
+      return SQLError(
+        refusal.code, refusal.message, engineCode: SQLState.engineCode(refusal.state), instance: instance)
+    }
+    let message = text.isEmpty ? "\(target.host):\(target.port) did not answer in time" : text
+    // Of libpq itself: the server has answered, and this end is not content. Before that it names the socket, whose
+    // path may have any words in it.
+    let reason = text.firstRange(of: " failed: ").map { text[$0.upperBound...] } ?? text[...]
+    let isOurs =
+      PQconnectionNeedsPassword(connection) == 1
+      || ["password", "certificate", "does not support"].contains { reason.contains($0) }
+    return SQLError(isOurs ? .engine : .unavailable, message, instance: instance)
+  }
+}
+
+/// A server's refusal of a connection, as libpq tells it in many words.
+///
+///     connection to server on socket "…" failed: FATAL:  3D000: database "x" does not exist
+///     LOCATION:  InitPostgres, postinit.c:885
+struct Refusal: Hashable {
+  /// The server's code.
+  let state: String
+  /// The words without the code, and without the place in the server's source.
+  let message: String
+
+  init?(_ text: String) {
+    var lines = text.split(separator: "\n").filter { !$0.hasPrefix("LOCATION:  ") }.map(String.init)
+    for i in lines.indices {
+      let parts = lines[i].split(separator: ":  ", maxSplits: 1)
+      guard parts.count == 2 else { continue }
+      let (code, rest) = (parts[1].prefix(5), parts[1].dropFirst(5))
+      guard code.utf8.count == 5, code.utf8.allSatisfy({ (48...57).contains($0) || (65...90).contains($0) }),
+        rest.hasPrefix(": ")
+      else { continue }
+      state = String(code)
+      lines[i] = parts[0] + ":  " + rest.dropFirst(2)
+      message = lines.joined(separator: "\n")
+      return
+    }
+    return nil
+  }
+  /// What it means for who wants in.
+  var code: SQLError.Code {
+    switch state {
+    case "53300": .tooManyConnections
+    // It starts, or ends, or has no room for another process: later it may let in.
+    case "57P01", "57P02", "57P03", "53000", "53100", "53200": .unavailable
+    // Its files cannot be read: it has lost its volume, and another one takes its place.
+    case _ where state.hasPrefix("58"): .unavailable
+    default: .engine
+    }
+  }
+}

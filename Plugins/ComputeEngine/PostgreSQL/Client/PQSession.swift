@@ -1,0 +1,343 @@
+import BorealisComputeEngine
+import BorealisCore
+import CBorealisPQ
+import Synchronization
+import BorealisSystem
+
+/// A connection of libpq, for the one thread that uses it: every call blocks.
+final class PQSession: SQLSession {
+  /// Cuts the network below a connection, from any thread: the call under way fails at once.
+  final class Cutter: Sendable {
+    private struct State: Sendable {
+      /// A second descriptor of the socket: libpq closes its own when it likes, and the number may then be another
+      /// file's.
+      var socket: Int32 = -1
+      var isCut = false
+    }
+    private let state = Mutex(State())
+    deinit { forget() }
+
+    func follow(_ socket: Int32) {
+      state.withLock { state in
+        if state.socket >= 0 { Self.end(state.socket) }
+        state.socket = fcntl(socket, F_DUPFD_CLOEXEC, 3)
+        if state.isCut { shutdown(state.socket, Int32(SHUT_RDWR)) }
+      }
+    }
+    func forget() {
+      state.withLock { state in
+        if state.socket >= 0 { Self.end(state.socket) }
+        state.socket = -1
+      }
+    }
+    private static func end(_ descriptor: Int32) {
+      #if canImport(Glibc)
+        _ = Glibc.close(descriptor)
+      #elseif canImport(Musl)
+        _ = Musl.close(descriptor)
+      #else
+        _ = Darwin.close(descriptor)
+      #endif
+    }
+    func cut() {
+      state.withLock { state in
+        state.isCut = true
+        if state.socket >= 0 { shutdown(state.socket, Int32(SHUT_RDWR)) }
+      }
+    }
+  }
+
+  /// Removes from this process's environment what libpq would take from there and cannot be told otherwise.
+  ///
+  /// Hosted databases give people such variables to export; with them no connection through a socket would succeed.
+  private static let cleansEnvironment: Void = {
+    for name in [
+      "PGCHANNELBINDING", "PGDATESTYLE", "PGHOSTADDR", "PGREQUIREAUTH", "PGREQUIREPEER", "PGSERVICE", "PGSSLCERTMODE",
+      "PGSSLCRLDIR", "PGSSLMAXPROTOCOLVERSION", "PGSSLMINPROTOCOLVERSION", "PGSSLNEGOTIATION", "PGTZ",
+    ] { unsetenv(name) }
+  }()
+  let cutter: Cutter
+  /// What it can say of the connection's other end.
+  let instance: String?
+  /// Called when a statement that may commit has been sent, and before its answer is looked at.
+  var onCommitSent: (() -> Void)?
+  /// Whether nothing that is sent here can be committed: a standby's connection.
+  var isReadOnly = false
+  let connection: OpaquePointer
+  private var isClosed = false
+
+  /// Connects; blocks up to the time limit.
+  ///
+  /// - Throws: `.unavailable` where nobody answers, or not yet; what the server said otherwise.
+  init(
+    _ target: ConnectionTarget, instance: String? = nil, cutter: Cutter = Cutter(), timeoutMilliseconds: UInt64 = 10_000
+  ) throws(SQLError) {
+    Self.cleansEnvironment
+    self.instance = instance
+    self.cutter = cutter
+    connection = try PQOpening(
+      instance: instance, cutter: cutter, deadline: SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    ).open(target)
+    isReadOnly = parameter("in_hot_standby") == "on"
+  }
+  deinit { close() }
+
+  /// Ends the connection; the server rolls back what is open.
+  func close() {
+    guard !isClosed else { return }
+    isClosed = true
+    cutter.forget()
+    PQfinish(connection)
+  }
+  /// What a server keeps of a role's password, with a salt that is new each time: the password itself is then in no
+  /// log.
+  func verifier(of password: String, for role: String) throws(SQLError) -> String {
+    guard let text = PQencryptPasswordConn(connection, password, role, "scram-sha-256") else {
+      throw SQLError(.engine, PQSession.trimmed(PQerrorMessage(connection)), instance: instance)
+    }
+    defer { PQfreemem(text) }
+    return String(cString: text)
+  }
+  /// A value that the server reports by itself.
+  func parameter(_ name: String) -> String? { PQparameterStatus(connection, name).map { String(cString: $0) } }
+  /// Whether it is gone.
+  var isLost: Bool { isClosed || PQstatus(connection) == CONNECTION_BAD }
+  /// Whether a transaction is open, a failed one too.
+  var isInTransaction: Bool {
+    guard !isLost else { return false }
+    let status = PQtransactionStatus(connection)
+    return status == PQTRANS_INTRANS || status == PQTRANS_INERROR
+  }
+
+  // MARK: Statements
+
+  /// Runs statements and throws rows away; with parameters, there can be only one.
+  func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
+    var changed = 0
+    try run(sql, parameters) { result in
+      changed = PQSession.rowsChanged(result)
+      return true
+    }
+    return changed
+  }
+  /// Runs one statement and gives all its rows.
+  func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
+    var rows: [SQLRow] = []
+    try run(sql, parameters) { result in
+      rows = PQSession.rows(result)
+      return true
+    }
+    return rows
+  }
+  /// Runs one statement and hands rows over as they come, until `body` says that it wants no more.
+  func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError) {
+    try run(sql, parameters, oneByOne: true) { result in
+      let rows = PQSession.rows(result)
+      return rows.isEmpty ? true : body(rows)
+    }
+  }
+
+  /// Sends statements and looks at every result; `body` says whether it wants more.
+  private func run(
+    _ sql: String, _ parameters: [SQLValue], oneByOne: Bool = false, _ body: (OpaquePointer) -> Bool
+  ) throws(SQLError) {
+    guard !isLost else {
+      throw SQLError(.connectionLost, "the connection is lost; connect again", sql: sql, instance: instance)
+    }
+    guard !sql.utf8.contains(0) else {
+      throw SQLError(.invalidArgument, "a statement cannot hold a zero byte", sql: sql, instance: instance)
+    }
+    for case .text(let text) in parameters where text.utf8.contains(0) {
+      throw SQLError(.invalidArgument, "a text cannot hold a zero byte; use a blob", sql: sql, instance: instance)
+    }
+    let isWithinTransaction = isInTransaction
+    let mayCommit = !isReadOnly && StatementKind(sql).mayCommit(isInTransaction: isWithinTransaction)
+    let isSent =
+      parameters.isEmpty && !oneByOne
+      ? PQsendQuery(connection, sql) == 1
+      : PQValues.withParameters(parameters) { types, values, lengths, formats in
+        PQsendQueryParams(connection, sql, Int32(parameters.count), types, values, lengths, formats, 0) == 1
+      }
+    guard isSent else {
+      // Part of it may have gone out: the server may have run it.
+      throw isLost
+        ? lost(sql, isOutcomeUnknown: mayCommit)
+        : SQLError(.invalidArgument, PQSession.trimmed(PQerrorMessage(connection)), sql: sql, instance: instance)
+    }
+    if oneByOne { PQsetSingleRowMode(connection) }
+    if mayCommit { onCommitSent?() }
+    try receive(sql, mayCommit, isWithinTransaction: isWithinTransaction, body)
+  }
+
+  private func receive(
+    _ sql: String, _ mayCommit: Bool, isWithinTransaction: Bool, _ body: (OpaquePointer) -> Bool
+  ) throws(SQLError) {
+    var failure: SQLError?
+    var wantsMore = true
+    var isRolledBack = false
+    var hasCompleted = false
+    while let result = PQgetResult(connection) {
+      defer { PQclear(result) }
+      switch PQresultStatus(result) {
+      case PGRES_TUPLES_OK, PGRES_SINGLE_TUPLE, PGRES_COMMAND_OK, PGRES_EMPTY_QUERY:
+        hasCompleted = hasCompleted || PQresultStatus(result) != PGRES_SINGLE_TUPLE
+        isRolledBack = String(cString: PQcmdStatus(result)) == "ROLLBACK"
+        if wantsMore, failure == nil, !body(result) {
+          wantsMore = false
+          // The transaction would fail with the statement: the rest is read, and thrown away.
+          if !isWithinTransaction { cancel() }
+        }
+      case PGRES_COPY_IN:
+        PQputCopyEnd(connection, "COPY FROM STDIN is not possible here; use psql")
+      case PGRES_COPY_OUT:
+        failure =
+          failure ?? SQLError(.statement, "COPY TO STDOUT is not possible here; use psql", sql: sql, instance: instance)
+        drainCopy()
+      case PGRES_COPY_BOTH:
+        // A replication command: nothing but the end of the connection ends it.
+        cutter.cut()
+        failure = failure ?? SQLError(.statement, "replication is not possible here", sql: sql, instance: instance)
+      default: failure = failure ?? PQSession.error(result, sql, instance)
+      }
+    }
+    if isLost {
+      // The server's own words on why it ended the connection say that the statement under way was rolled back: that is
+      // all, unless there were others before it, or it commits on its own.
+      if let failure, failure.engineCode.hasSuffix(SQLState.shutdown),
+        !mayCommit || !hasCompleted && StatementKind(sql).isWhole
+      {
+        throw failure
+      }
+      throw lost(sql, isOutcomeUnknown: mayCommit)
+    }
+    // A result that nobody wanted to the end was cancelled, and that is no failure.
+    guard wantsMore else { return }
+    if let failure { throw failure }
+    if isRolledBack, StatementKind(sql) == .commit {
+      throw SQLError(
+        .statement, "the transaction was rolled back and not committed: a statement in it had failed", sql: sql,
+        instance: instance)
+    }
+  }
+  private func lost(_ sql: String?, isOutcomeUnknown: Bool) -> SQLError {
+    let words = PQSession.trimmed(PQerrorMessage(connection)).split(separator: "\n").first.map(String.init)
+    return SQLError(
+      .connectionLost, words ?? "the connection was lost", sql: sql, instance: instance,
+      isOutcomeUnknown: isOutcomeUnknown)
+  }
+  private func drainCopy() {
+    var buffer: UnsafeMutablePointer<CChar>?
+    while PQgetCopyData(connection, &buffer, 0) > 0 {
+      PQfreemem(buffer)
+      buffer = nil
+    }
+  }
+  private func cancel() {
+    guard let order = PQgetCancel(connection) else { return }
+    var text = [CChar](repeating: 0, count: 256)
+    PQcancel(order, &text, Int32(text.count))
+    PQfreeCancel(order)
+  }
+
+  private static func rowsChanged(_ result: OpaquePointer) -> Int {
+    guard let tag = PQcmdStatus(result).map({ String(cString: $0) }),
+      ["INSERT", "UPDATE", "DELETE", "MERGE"].contains(where: { tag.hasPrefix($0) })
+    else { return 0 }
+    return PQcmdTuples(result).flatMap { Int(String(cString: $0)) } ?? 0
+  }
+  private static func rows(_ result: OpaquePointer) -> [SQLRow] {
+    let count = PQntuples(result)
+    guard count > 0 else { return [] }
+    let columns = (0..<PQnfields(result)).map { column in
+      (name: PQfname(result, column).map { String(cString: $0) } ?? "", type: PQftype(result, column))
+    }
+    let names = columns.map(\.name)
+    return (0..<count).map { row in
+      SQLRow(
+        columns: names,
+        values: columns.indices.map { PQValues.value(result, row, Int32($0), columns[$0].type) })
+    }
+  }
+
+  /// Runs `body` as one transaction: it is committed, or, where `body` throws, rolled back.
+  func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
+    guard !isInTransaction else {
+      throw SQLError(.invalidArgument, "a transaction is open already: end it first", instance: instance)
+    }
+    _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])
+    // The end of what only reads has no outcome that could be unknown.
+    let wasReadOnly = isReadOnly
+    isReadOnly = wasReadOnly || kind == .read
+    defer { isReadOnly = wasReadOnly }
+    let value: T
+    do { value = try body(self) } catch {
+      if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
+      throw error
+    }
+    _ = try execute("COMMIT", parameters: [])
+    return value
+  }
+}
+
+/// What a statement does to transactions, as far as its text tells.
+enum StatementKind: Hashable {
+  case commit
+  /// Never ends a transaction by committing it.
+  case harmless
+  case single
+  /// May commit, and go on: a procedure, a block, and maintenance in steps.
+  case procedure
+  /// Several in one text: one of them may be a COMMIT.
+  case several
+
+  init(_ sql: String) {
+    // A semicolon within a string counts as well: then the statement is taken for more than it is.
+    guard !sql.trimmed.dropLast().contains(";") else {
+      self = .several
+      return
+    }
+    switch sql.withoutLeadingComments.prefix(while: { $0.isLetter }).lowercased() {
+    case "commit", "end": self = .commit
+    case "begin", "start", "rollback", "abort", "savepoint", "release", "show", "set", "reset", "declare", "fetch",
+      "close", "listen", "discard":
+      self = .harmless
+    case "call", "do", "vacuum", "cluster", "reindex": self = .procedure
+    // CREATE INDEX CONCURRENTLY, and what there is of that kind; nobody looks through the text of each INSERT for it.
+    case "create", "drop", "alter": self = sql.lowercased().contains("concurrently") ? .procedure : .single
+    default: self = .single
+    }
+  }
+  /// Whether it is committed as a whole or not at all: not several, nor a procedure, which may commit as it goes.
+  var isWhole: Bool { self != .several && self != .procedure }
+  /// Whether something may be committed when it runs; outside of a transaction, a SELECT may call what writes.
+  func mayCommit(isInTransaction: Bool) -> Bool {
+    switch self {
+    case .commit, .several: true
+    case .harmless: false
+    case .single, .procedure: !isInTransaction
+    }
+  }
+}
+
+extension String {
+  /// From its first word on.
+  fileprivate var withoutLeadingComments: Substring {
+    var rest = self[...]
+    while true {
+      rest = rest.drop { $0.isWhitespace }
+      if rest.hasPrefix("--") {
+        rest = rest.drop { !$0.isNewline }
+      } else if rest.hasPrefix("/*"), let end = rest.firstRange(of: "*/") {
+        rest = rest[end.upperBound...]
+      } else {
+        return rest
+      }
+    }
+  }
+  /// Without white space at the end.
+  fileprivate var trimmed: Substring {
+    var rest = self[...]
+    while let last = rest.last, last.isWhitespace { rest.removeLast() }
+    return rest
+  }
+}

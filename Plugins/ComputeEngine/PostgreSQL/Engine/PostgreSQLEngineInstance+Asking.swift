@@ -1,0 +1,156 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+import Synchronization
+
+/// A question on a connection made for it, which has no answer yet.
+struct BriefQuestion: Sendable {
+  let sql: String
+  let server: PostgreSQLServer
+  let answer: Task<Result<[SQLRow], SQLError>, Never>
+}
+
+// Questions of the cluster's own to the server.
+extension PostgreSQLEngineInstance {
+  /// Time between two questions to such a server, in milliseconds.
+  private static let briefMilliseconds: UInt64 = 1000
+
+  /// Asks the server something, on the connection that is kept for it.
+  ///
+  /// That is one to the database `postgres`. Where users have dropped or closed that, it is a new one each time: a
+  /// lasting one to another database would be in their way.
+  ///
+  /// - Throws: `SQLError`; what `isAnswer` of it says tells a server that refuses from one that does not answer.
+  func ask(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
+    if let probe = state.withLock({ $0.probe }) {
+      // Where somebody has ended that connection another one tells how the server is.
+      do throws(SQLError) { return try await ask(probe, sql) } catch {
+        if error.code != .connectionLost { throw error }
+      }
+    }
+    guard let attachment = attachment() else {
+      throw SQLError(.connectionLost, "the instance has ended", instance: identifier.name)
+    }
+    let (probe, isKept): (SessionThread, Bool)
+    do throws(SQLError) {
+      guard let new = try await newProbe(attachment, timeoutMilliseconds / 2) else {
+        return try await askBriefly(attachment.database.server, sql, timeoutMilliseconds / 2)
+      }
+      (probe, isKept) = new
+    } catch {
+      // One that has hung refuses as well, once those who wait for it have taken all: a connection that is open tells.
+      guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.reserve }),
+        let rows = try? await reserve.perform({ try $0.query(sql, parameters: []) })
+      else { throw error }
+      return rows
+    }
+    // Another check was faster, or this was the server before: the connection serves this once.
+    defer { if !isKept { probe.close() } }
+    return try await ask(probe, sql)
+  }
+  private func ask(_ probe: SessionThread, _ sql: String) async throws(SQLError) -> [SQLRow] {
+    do throws(SQLError) {
+      return try await typed { try await probe.perform { try $0.query(sql, parameters: []) } }
+    } catch {
+      // A statement that failed, for a lock perhaps, leaves its connection as it was.
+      if error.code == .connectionLost || !error.isAnswer {
+        state.withLock { if $0.probe === probe { $0.probe = nil } }
+        probe.close()
+      }
+      throw error
+    }
+  }
+  private func typed<T>(_ body: () async throws -> T) async throws(SQLError) -> T {
+    do { return try await body() } catch let error as SQLError { throw error } catch {
+      throw SQLError(.engine, "\(error)", instance: identifier.name)
+    }
+  }
+  /// The connection that is kept, opened anew; nil where its database does not let in, or not now.
+  private func newProbe(
+    _ attachment: Attachment, _ timeoutMilliseconds: UInt64
+  ) async throws(SQLError) -> (SessionThread, isKept: Bool)? {
+    guard !engine.directories.isHomeless(cluster) else { return nil }
+    let new: SessionThread
+    do throws(SQLError) {
+      new = try await connectProbe(attachment.database.server, timeoutMilliseconds: timeoutMilliseconds)
+    } catch {
+      if error.code == .tooManyConnections || error.state == SQLState.notThere { throw error }
+      // Who wants into a database that is being dropped gets no answer before that is done.
+      if error.isAnswer { engine.directories.noteHomeless(cluster) }
+      return nil
+    }
+    let isKept = state.withLock { state in
+      guard !state.isTerminated, !state.isChanging, state.probe == nil,
+        state.attachment?.generation == attachment.generation
+      else { return false }
+      state.probe = new
+      return true
+    }
+    return (new, isKept)
+  }
+  /// Asks on a connection that ends at once, to whichever database lets in.
+  ///
+  /// One at a time: where the machine is so busy that an answer takes longer than a check may, it counts for those that
+  /// follow.
+  private func askBriefly(
+    _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
+  ) async throws(SQLError) -> [SQLRow] {
+    let answer = state.withLock { state in
+      if let known = state.question, known.sql == sql, known.server === server { return known.answer }
+      let answer = Task { await self.answer(of: server, to: sql) }
+      state.question = BriefQuestion(sql: sql, server: server, answer: answer)
+      return answer
+    }
+    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { await answer.value }
+    if case .success(let rows)? = answered { return rows }
+    if case .failure(let error)? = answered, error.state != nil { throw error }
+    guard await onThread({ ProcessTree.hasClientWaitingForLock(below: server.pid) }) else {
+      if case .failure(let error)? = answered { throw error }
+      throw SQLError(.unavailable, "no answer within \(timeoutMilliseconds) ms", instance: identifier.name)
+    }
+    throw SQLError(
+      .busy, "new connections wait for a lock", engineCode: SQLState.engineCode(SQLState.lockNotAvailable),
+      instance: identifier.name)
+  }
+  private func answer(of server: PostgreSQLServer, to sql: String) async -> Result<[SQLRow], SQLError> {
+    let target = server.ownTarget(for: .health).orElse(
+      engine.directories.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
+      version: server.installation.version)
+    var result: Result<[SQLRow], SQLError>
+    do throws(SQLError) {
+      let brief = try await SessionThread.connect(target, instance: identifier.name)
+      defer { brief.close() }
+      result = .success(try await typed { try await brief.perform { try $0.query(sql, parameters: []) } })
+    } catch { result = .failure(error) }
+    let isAnswer =
+      switch result {
+      case .success: true
+      case .failure(let error): error.isAnswer
+      }
+    state.withLock { state in
+      if state.question?.sql == sql, state.question?.server === server { state.question = nil }
+      if isAnswer, state.attachment?.database.server === server {
+        state.askableAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
+      }
+    }
+    return result
+  }
+  /// Whether the server has answered lately, and has no connection on which it could be asked all the time.
+  var hasAnsweredLately: Bool { state.withLock { $0.probe == nil && SystemClock.now < $0.askableAt } }
+  /// Opens the connection of health checks.
+  func connectProbe(
+    _ server: PostgreSQLServer, timeoutMilliseconds: UInt64 = 10_000
+  ) async throws(SQLError) -> SessionThread {
+    try await SessionThread.connect(
+      server.ownTarget(for: .health), instance: identifier.name,
+      timeoutMilliseconds: timeoutMilliseconds)
+  }
+  func dropProbe() {
+    let probe = state.withLock { state in
+      defer { state.probe = nil }
+      return state.probe
+    }
+    probe?.close()
+  }
+}

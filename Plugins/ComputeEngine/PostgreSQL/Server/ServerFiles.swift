@@ -1,0 +1,181 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+
+/// The files that a server reads when it starts, all outside of its data directory: that is the cluster's, these are
+/// the instance's.
+struct ServerFiles: Sendable {
+  /// The longest path of a socket that every system takes.
+  private static let socketPathMax = 100
+  /// The directory of a socket whose path would be longer: 64 bits that nobody can guess follow.
+  private static let elsewhere = "/tmp/borealis-"
+  /// What notes the shared memory of a server, for who comes after its process was killed.
+  private static let memoryNote = "/leftovers"
+  /// The same for the directory of a socket that is elsewhere: a link to it.
+  private static let socketNote = "/socket"
+
+  let directory: String
+  let socketDirectory: String
+  private let isElsewhere: Bool
+  private let configuration: ServerConfiguration
+  private let owner: ServiceUser?
+
+  var settings: String { directory + "/postgresql.conf" }
+  var clients: String { directory + "/pg_hba.conf" }
+  var users: String { directory + "/pg_ident.conf" }
+  var passwords: String { directory + "/passwords" }
+  var leftovers: String { directory + Self.memoryNote }
+
+  init(_ configuration: ServerConfiguration, owner: ServiceUser?) throws(PostgreSQLError) {
+    self.configuration = configuration
+    self.owner = owner
+    directory = configuration.runDirectory + "/server"
+    let own = configuration.runDirectory + "/socket"
+    let socket = "\(own)/.s.PGSQL.\(configuration.address.port).lock"
+    isElsewhere = socket.utf8.count > Self.socketPathMax
+    socketDirectory = isElsewhere ? Self.elsewhere + String(UInt64.random(in: 0...UInt64.max), radix: 16) : own
+    try SystemFiles.checkWay(to: settings, for: owner)
+  }
+
+  /// Removes what is not in the instance's own directory; the server has ended.
+  func removeElsewhere() { if isElsewhere { Self.removeSocket(socketDirectory) } }
+  private static func removeSocket(_ directory: String) {
+    SystemFiles.removeFiles(in: directory)
+    rmdir(directory)
+  }
+  /// Removes what a server has left outside of the instance's directory because its process was killed.
+  ///
+  /// - Parameter directory: the one with its files.
+  static func removeLeftovers(notedIn directory: String) {
+    if let text = SystemFiles.text(of: directory + memoryNote), let found = SharedLeftovers(text) {
+      // This may be a copy of a directory whose server runs.
+      if found.isInUse { return }
+      found.remove()
+    }
+    let link = directory + socketNote
+    // Nothing else, wherever it leads.
+    if let place = SystemFiles.target(of: link), place.hasPrefix(elsewhere),
+      !place.dropFirst(elsewhere.count).contains("/")
+    {
+      removeSocket(place)
+    }
+    unlink(link)
+  }
+
+  /// Writes all of them.
+  func write(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
+    try SystemFiles.makeOwnDirectory(directory)
+    // First: this process may be killed at any moment.
+    if isElsewhere, symlink(socketDirectory, directory + Self.socketNote) != 0 {
+      throw PostgreSQLError(.file, directory + Self.socketNote, "the link cannot be made: \(SystemFiles.reason())")
+    }
+    // The link tells its name to everybody: it must be new.
+    if isElsewhere, mkdir(socketDirectory, 0o700) != 0 {
+      throw PostgreSQLError(.file, socketDirectory, "the directory cannot be made: \(SystemFiles.reason())")
+    }
+    // The one that the server writes in: nothing of this process's is ever put there.
+    try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
+    SystemFiles.removeFiles(in: socketDirectory)
+    try put(text(of: parameters), settings)
+    try put(clientRules, clients)
+    try put(userMap, users)
+    // libpq takes it from nobody else.
+    if case .standby(let primary, _) = configuration.role {
+      try SystemFiles.write(passwordLine(primary), to: passwords, mode: 0o600, owner: owner)
+    }
+  }
+  private func put(_ text: String, _ path: String) throws(PostgreSQLError) {
+    try SystemFiles.write(text, to: path, mode: 0o600)
+    try SystemFiles.share(path, with: owner)
+  }
+
+  private func text(of parameters: [ServerParameter]) -> String {
+    var lines = ["# Written by Borealis at each start of instance \(configuration.instance): changes are lost."]
+    for parameter in parameters where parameter.place == .file {
+      lines += ["", "# \(parameter.reason)", "\(parameter.name) = \(Self.quoted(parameter.value))"]
+    }
+    return lines.joined(separator: "\n") + "\n"
+  }
+  /// A value as the file and connection strings want it.
+  static func quoted(_ value: String) -> String {
+    "'" + value.map { $0 == "'" ? "\\'" : $0 == "\\" ? "\\\\" : String($0) }.joined() + "'"
+  }
+
+  /// What the server is started with: what depends on the instance, and what nobody may change.
+  func arguments(_ parameters: [ServerParameter]) -> [String] {
+    var all = [("config_file", settings), ("data_directory", configuration.dataDirectory), ("hba_file", clients)]
+    all += [("ident_file", users), ("listen_addresses", configuration.address.host)]
+    all += [("port", "\(configuration.address.port)"), ("unix_socket_directories", socketDirectory)]
+    all += [("unix_socket_permissions", "0700"), ("cluster_name", configuration.instance.name)]
+    // With none given here, `ALTER SYSTEM` could name one for all instances; an empty name is an error in the log at
+    // each start.
+    all.append(("external_pid_file", socketDirectory + "/pid"))
+    if let certificates = configuration.certificates {
+      all += [("ssl", "on"), ("ssl_cert_file", certificates.certificate), ("ssl_key_file", certificates.key)]
+      // Passwords tell who a client is. With an authority here the server would ask for certificates, and refuse what a
+      // client may have for other servers.
+      all += [("ssl_ca_file", ""), ("ssl_crl_file", ""), ("ssl_min_protocol_version", "TLSv1.2")]
+    } else {
+      // There is no certificate: with `ALTER SYSTEM SET ssl = on` it would not start.
+      all += [("ssl", "off"), ("ssl_ca_file", ""), ("ssl_cert_file", ""), ("ssl_key_file", "")]
+    }
+    if case .standby(let primary, let authority) = configuration.role {
+      all.append(("primary_conninfo", connectionString(primary, authority)))
+    } else {
+      all.append(("primary_conninfo", ""))
+    }
+    all += parameters.filter { $0.place == .commandLine }.map { ($0.name, $0.value) }
+    return all.flatMap { ["-c", "\($0.0)=\($0.1)"] }
+  }
+  private func connectionString(_ primary: EngineAddress, _ authority: String?) -> String {
+    var parts = [
+      ("host", primary.host), ("port", "\(primary.port)"), ("user", configuration.login.user), ("passfile", passwords),
+      ("application_name", configuration.instance.name), ("connect_timeout", "2"), ("gssencmode", "disable"),
+      // Not what the servers' user has in its home directory.
+      ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"),
+      // A writer that is gone without a word is noticed after about five seconds.
+      ("keepalives_idle", "2"), ("keepalives_interval", "1"), ("keepalives_count", "3"), ("tcp_user_timeout", "5000"),
+    ]
+    if let authority {
+      parts += [("sslmode", "verify-ca"), ("sslrootcert", authority)]
+    } else {
+      parts += [("sslmode", "prefer")]
+    }
+    return parts.map { "\($0.0)=\(Self.quoted($0.1))" }.joined(separator: " ")
+  }
+
+  private var clientRules: String {
+    let remote = configuration.certificates == nil ? "host   " : "hostssl"
+    let local = configuration.encryptsLocally ? remote : "host   "
+    return """
+      # Written by Borealis. The socket's directory is its owner's and root's alone, and they are who they are; all others
+      # show a password, which goes over the network encrypted.
+      local    all          \(Self.name(configuration.superuser))  peer map=borealis
+      local    all          \(ClusterRole.name)  peer map=borealis
+      local    all          all           scram-sha-256
+      \(local)  all          all           127.0.0.0/8  scram-sha-256
+      \(local)  all          all           ::1/128      scram-sha-256
+      \(local)  replication  all           127.0.0.0/8  scram-sha-256
+      \(local)  replication  all           ::1/128      scram-sha-256
+      \(remote)  all          all           all          scram-sha-256
+      \(remote)  replication  all           all          scram-sha-256
+
+      """
+  }
+  private var userMap: String {
+    let names = Set(["root", ServiceUser.ownName] + (owner.map { [$0.name] } ?? [])).sorted()
+    // Somebody may have renamed the superuser, or forbidden it to log in.
+    return [Self.name(configuration.superuser), ClusterRole.name].flatMap { role in
+      names.map { "borealis \(Self.name($0)) \(role)\n" }
+    }.joined()
+  }
+  /// A name as those two files want it.
+  private static func name(_ name: String) -> String {
+    "\"" + name.replacing("\"", with: "\"\"") + "\""
+  }
+  private func passwordLine(_ primary: EngineAddress) -> String {
+    let password = configuration.login.password.replacing("\\", with: "\\\\").replacing(":", with: "\\:")
+    return "*:\(primary.port):*:*:\(password)\n"
+  }
+}

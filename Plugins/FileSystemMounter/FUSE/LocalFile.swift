@@ -1,0 +1,207 @@
+import BorealisFileSystem
+import BorealisSystem
+import Synchronization
+
+/// A file whose contents stay on this machine.
+final class LocalFile: Sendable {
+  private struct State: Sendable {
+    var attributes: FileAttributes
+    /// Where its extents begin in the space, by number; what is not there reads as zeros.
+    var extents: [UInt64: UInt64] = [:]
+    var opens = 0
+    /// The kernel does not know it any more.
+    var isForgotten = false
+    /// Neither a name nor anybody who has it open or could open it.
+    var isOver: Bool { attributes.links == 0 && opens == 0 && isForgotten }
+  }
+  /// A part of a file that lies in one piece: 4 KiB, then as much as is before it, and from 1 MiB on 1 MiB.
+  struct Extent: Equatable {
+    let number: UInt64
+    let begin: UInt64
+    let size: UInt64
+    var end: UInt64 { begin + size }
+    /// This and all before it, but for the first, are as great as what is before them.
+    private static let lastDoubling = UInt64(
+      ScratchSpace.extentMax.trailingZeroBitCount - ScratchSpace.extentMin.trailingZeroBitCount)
+
+    init(_ number: UInt64) {
+      self.number = number
+      if number == 0 {
+        (begin, size) = (0, ScratchSpace.extentMin)
+      } else if number <= Self.lastDoubling {
+        size = ScratchSpace.extentMin << (number - 1)
+        begin = size
+      } else {
+        size = ScratchSpace.extentMax
+        begin = (number - Self.lastDoubling) * size
+      }
+    }
+    /// The one that an offset is in.
+    init(at offset: UInt64) {
+      if offset < ScratchSpace.extentMin {
+        self.init(0)
+      } else if offset < ScratchSpace.extentMax {
+        self.init(UInt64(ScratchSpace.extentMin.leadingZeroBitCount - offset.leadingZeroBitCount) + 1)
+      } else {
+        self.init(Self.lastDoubling + offset / ScratchSpace.extentMax)
+      }
+    }
+  }
+  let inode: InodeNumber
+  private let space: ScratchSpace
+  /// Held while data is read and written, too, so that no extent is taken away meanwhile.
+  private let state: Mutex<State>
+
+  init(_ attributes: FileAttributes, on space: ScratchSpace) {
+    inode = attributes.inode
+    self.space = space
+    state = Mutex(State(attributes: attributes))
+  }
+  deinit {
+    state.withLock { state in
+      for (number, begin) in state.extents { space.free(begin, Extent(number).size) }
+    }
+  }
+
+  var attributes: FileAttributes { state.withLock { $0.attributes } }
+  /// Changes attributes, but for the size.
+  func change(_ body: (inout FileAttributes) -> Void) {
+    state.withLock { state in
+      body(&state.attributes)
+      state.attributes.changed = Self.now
+    }
+  }
+  private static var now: Int64 { Int64(clamping: SystemClock.wallClock) }
+
+  // MARK: Who uses it
+
+  func opened() { state.withLock { $0.opens += 1 } }
+  /// Whether it is over.
+  func closed() -> Bool {
+    state.withLock { state in
+      state.opens -= 1
+      return state.isOver
+    }
+  }
+  /// Whether it is over.
+  func forgotten() -> Bool {
+    state.withLock { state in
+      state.isForgotten = true
+      return state.isOver
+    }
+  }
+  /// The kernel is told of it.
+  func told() { state.withLock { $0.isForgotten = false } }
+
+  // MARK: Data
+
+  /// Reads from `offset` on; how many bytes, fewer than asked for at the end of the file.
+  func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(FileSystemError) -> Int {
+    try state.withLock { state throws(FileSystemError) in
+      guard offset < state.attributes.size else { return 0 }
+      let count = Int(min(UInt64(buffer.count), state.attributes.size - offset))
+      var done = 0
+      while done < count {
+        let at = offset + UInt64(done)
+        let extent = Extent(at: at)
+        let part = Int(min(UInt64(count - done), extent.end - at))
+        let target = UnsafeMutableRawBufferPointer(rebasing: buffer[done..<(done + part)])
+        if let begin = state.extents[extent.number] {
+          try space.read(target, at: begin + at - extent.begin)
+        } else {
+          target.initializeMemory(as: UInt8.self, repeating: 0)
+        }
+        done += part
+      }
+      return count
+    }
+  }
+  /// Writes at `offset`; how many bytes: fewer where there was no room for the rest.
+  ///
+  /// - Throws: `.noSpace` where there was room for nothing; `.tooLarge`.
+  func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) -> Int {
+    guard offset <= VolumeFileSystem.fileSizeMax - UInt64(bytes.count) else {
+      throw FileSystemError(.tooLarge, operation: "write", inode: inode)
+    }
+    return try state.withLock { state throws(FileSystemError) in
+      var done = 0
+      while done < bytes.count {
+        let at = offset + UInt64(done)
+        let extent = Extent(at: at)
+        let part = Int(min(UInt64(bytes.count - done), extent.end - at))
+        do throws(FileSystemError) {
+          try write(UnsafeRawBufferPointer(rebasing: bytes[done..<(done + part)]), at: at, extent, &state)
+        } catch {
+          guard done > 0, error.code == .noSpace else { throw error }
+          return done
+        }
+        done += part
+        state.attributes.size = max(state.attributes.size, at + UInt64(part))
+        state.attributes.modified = Self.now
+        state.attributes.changed = state.attributes.modified
+      }
+      return done
+    }
+  }
+  /// Writes within one extent; where that fails, what is behind the end of the file still reads as zeros.
+  private func write(
+    _ bytes: UnsafeRawBufferPointer, at offset: UInt64, _ extent: Extent, _ state: inout State
+  ) throws(FileSystemError) {
+    let known = state.extents[extent.number]
+    let begin = if let known { known } else { try space.allocate(extent.size) }
+    do throws(FileSystemError) { try space.write(bytes, at: begin + offset - extent.begin) } catch {
+      let (unused, end) = (max(offset, state.attributes.size), offset + UInt64(bytes.count))
+      if known == nil {
+        space.free(begin, extent.size)
+      } else if unused < end {
+        // A disk that became full has taken the first part of it.
+        try? space.clear(begin + unused - extent.begin, end - unused)
+      }
+      throw error
+    }
+    state.extents[extent.number] = begin
+  }
+  /// Cuts or grows it.
+  func resize(to size: UInt64, onlyGrowing: Bool = false) throws(FileSystemError) {
+    guard size <= VolumeFileSystem.fileSizeMax else {
+      throw FileSystemError(.tooLarge, operation: "truncate", inode: inode)
+    }
+    try state.withLock { state throws(FileSystemError) in
+      let old = state.attributes.size
+      guard size > old || !onlyGrowing else { return }
+      if size < old { try clear(from: size, to: .max, &state) }
+      state.attributes.size = size
+      state.attributes.modified = Self.now
+      state.attributes.changed = state.attributes.modified
+    }
+  }
+  /// Makes a range read as zeros.
+  func punchHole(at offset: UInt64, count: UInt64) throws(FileSystemError) {
+    try state.withLock { state throws(FileSystemError) in
+      try clear(from: offset, to: offset &+ count, &state)
+      state.attributes.modified = Self.now
+      state.attributes.changed = state.attributes.modified
+    }
+  }
+  private func clear(from begin: UInt64, to end: UInt64, _ state: inout State) throws(FileSystemError) {
+    let size = state.attributes.size
+    guard begin < min(end, size) else { return }
+    let numbers = Extent(at: begin).number...Extent(at: min(end, size) - 1).number
+    // A long range may have next to nothing in it.
+    let known =
+      numbers.count > state.extents.count
+      ? state.extents.keys.filter(numbers.contains) : numbers.filter { state.extents[$0] != nil }
+    for number in known {
+      guard let there = state.extents[number] else { continue }
+      let extent = Extent(number)
+      let (first, last) = (max(begin, extent.begin), min(end, extent.end))
+      // Behind the end of the file there is nothing to keep.
+      if first == extent.begin, last == extent.end || last >= size {
+        state.extents[number] = nil
+        space.free(there, extent.size)
+      } else {
+        try space.clear(there + first - extent.begin, last - first)
+      }
+    }
+  }
+}

@@ -1,0 +1,174 @@
+import BorealisCore
+import BorealisMetadataStore
+import Synchronization
+import BorealisSystem
+
+/// Metadata in one file of a directory, replaced whole (write, fsync, rename, fsync of the directory) under a lock
+/// file.
+///
+/// Format: lines of `name value`, the last one `crc32c` in hexadecimal over all bytes before that line.
+public final class FileMetadataStore: MetadataStore {
+  private let directory: String
+  private var path: String { directory + "/volume.meta" }
+  /// What was read or written last: to write it anew where somebody has deleted it.
+  private let known = Mutex<VolumeMetadata?>(nil)
+
+  /// Uses `directory`, which must exist.
+  public init(directory: String) { self.directory = directory }
+
+  /// The metadata of the volume; nil where there is none, `.corrupt` where it fails its checksum.
+  public func load() throws(MetadataStoreError) -> VolumeMetadata? {
+    guard let bytes = try readFile() else { return nil }
+    let text = String(decoding: bytes, as: UTF8.self)
+    guard let marker = text.range(ofLast: "crc32c ") else {
+      throw MetadataStoreError(.corrupt, "\(path) has no checksum")
+    }
+    let body = Array(text.utf8.prefix(marker))
+    let sum = text.utf8.dropFirst(marker + 7).prefix(8)
+    guard UInt64(String(decoding: sum, as: UTF8.self), radix: 16) == UInt64(CRC32C.checksum(body)) else {
+      throw MetadataStoreError(.corrupt, "\(path) does not match its checksum; restore it from a copy")
+    }
+    var fields: [String: String] = [:]
+    for line in String(decoding: body, as: UTF8.self).split(separator: "\n") {
+      let parts = line.split(separator: " ", maxSplits: 1)
+      if parts.count == 2 { fields[String(parts[0])] = String(parts[1]) }
+    }
+    func number(_ name: String) throws(MetadataStoreError) -> UInt64 {
+      guard let value = fields[name].flatMap({ UInt64($0) }) else {
+        throw MetadataStoreError(.corrupt, "\(path) has no valid '\(name)'")
+      }
+      return value
+    }
+    guard try number("version") == 1 else { throw MetadataStoreError(.corrupt, "\(path) is of a later version") }
+    var metadata = VolumeMetadata(
+      volume: VolumeID(try number("volume")), epoch: VolumeEpoch(UInt32(clamping: try number("epoch"))),
+      pageSize: Int(clamping: try number("pageSize")), extentPages: Int(clamping: try number("extentPages")),
+      groupPages: Int(clamping: try number("groupPages")), policy: fields["policy"] ?? "",
+      allocationLimit: try number("allocationLimit"))
+    metadata.isBeingCreated = fields["creating"] != nil
+    known.withLock { $0 = metadata }
+    return metadata
+  }
+
+  /// Records a new volume; durable on return.
+  public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
+    try locked { () throws(MetadataStoreError) in
+      var new = metadata
+      if let found = try load() {
+        guard found.isBeingCreated else {
+          throw MetadataStoreError(.conflict, "\(path) exists; open the volume instead")
+        }
+        new.epoch = found.epoch.next
+      }
+      try replace(new)
+    }
+  }
+
+  /// Ends the creation; durable on return.
+  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
+    try locked { () throws(MetadataStoreError) in
+      guard var metadata = try load() else { throw MetadataStoreError(.notFound, "there is no \(path)") }
+      guard metadata.epoch == epoch, metadata.isBeingCreated else {
+        throw MetadataStoreError(
+          .conflict, "the epoch is \(metadata.epoch), not \(epoch): somebody else has the volume")
+      }
+      metadata.isBeingCreated = false
+      try replace(metadata)
+    }
+  }
+
+  /// Compare-and-swap of the epoch under the lock file; durable on return.
+  public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+    try advanceEpoch(from: from, atLeast: .zero)
+  }
+
+  /// The same in one step, to an epoch that is not below `atLeast`.
+  public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+    try locked { () throws(MetadataStoreError) in
+      guard var metadata = try load() else { throw MetadataStoreError(.notFound, "there is no \(path)") }
+      guard metadata.epoch == from else {
+        throw MetadataStoreError(.conflict, "the epoch is \(metadata.epoch), not \(from); load it again")
+      }
+      metadata.epoch = max(from.next, atLeast)
+      try replace(metadata)
+      return metadata.epoch
+    }
+  }
+
+  /// How long the lock is waited for: it is held for two flushes of the disk.
+  private static let lockWait = Duration.seconds(30)
+
+  private func locked<T>(_ body: () throws(MetadataStoreError) -> T) throws(MetadataStoreError) -> T {
+    // Whoever can read it can lock it, and keep every opener out.
+    let descriptor = open(directory + "/volume.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+    guard descriptor >= 0 else { throw unavailable("open \(directory)/volume.lock") }
+    defer { close(descriptor) }
+    _ = fchmod(descriptor, 0o600)
+    let deadline = ContinuousClock.now + FileMetadataStore.lockWait
+    while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
+      if errno == EINTR { continue }
+      guard errno == EWOULDBLOCK else { throw unavailable("lock volume.lock") }
+      guard ContinuousClock.now < deadline else {
+        throw MetadataStoreError(
+          .unavailable, "another process has held the lock of \(directory)/volume.lock for 30 s: find it with `fuser`")
+      }
+      usleep(2000)
+    }
+    return try body()
+  }
+
+  private func replace(_ m: VolumeMetadata) throws(MetadataStoreError) {
+    var text = "version 1\nvolume \(m.volume.value)\nepoch \(m.epoch)\npageSize \(m.pageSize)\n"
+    text += "extentPages \(m.extentPages)\ngroupPages \(m.groupPages)\npolicy \(m.policy)\n"
+    text += "allocationLimit \(m.allocationLimit)\n"
+    if m.isBeingCreated { text += "creating yes\n" }
+    text += "crc32c \(hexadecimal(UInt64(CRC32C.checksum(Array(text.utf8))), digits: 8))\n"
+    do throws(SystemError) { try Files.write(text, to: path, mode: 0o644) } catch {
+      throw MetadataStoreError(.unavailable, "\(error)", advice: systemAdvice(error.number))
+    }
+    known.withLock { $0 = m }
+  }
+
+  /// Writes the metadata anew where the file was deleted since this object read or wrote it; the file's path if so.
+  ///
+  /// For who has the volume open: nobody else has changed them meanwhile.
+  package func restoreIfDeleted() throws(MetadataStoreError) -> String? {
+    guard let last = known.withLock({ $0 }), access(path, F_OK) != 0, errno == ENOENT else { return nil }
+    return try locked { () throws(MetadataStoreError) in
+      guard try readFile() == nil else { return nil }
+      try replace(last)
+      return path
+    }
+  }
+
+  private func readFile() throws(MetadataStoreError) -> [UInt8]? {
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    if descriptor < 0, errno == ENOENT { return nil }
+    guard descriptor >= 0 else { throw unavailable("open \(path)") }
+    defer { close(descriptor) }
+    var bytes = [UInt8](repeating: 0, count: 4096)
+    let count = bytes.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
+    guard count >= 0 else { throw unavailable("read \(path)") }
+    return Array(bytes.prefix(count))
+  }
+
+  private func unavailable(_ what: String) -> MetadataStoreError {
+    let number = errno
+    return MetadataStoreError(
+      .unavailable, "\(what): \(String(cString: strerror(number)))", advice: systemAdvice(number))
+  }
+}
+
+extension String {
+  /// UTF-8 offset of the last occurrence of an ASCII `needle`.
+  fileprivate func range(ofLast needle: String) -> Int? {
+    let hay = Array(utf8)
+    let wanted = Array(needle.utf8)
+    guard hay.count >= wanted.count else { return nil }
+    for start in stride(from: hay.count - wanted.count, through: 0, by: -1)
+    where Array(hay[start..<start + wanted.count]) == wanted {
+      return start
+    }
+    return nil
+  }
+}

@@ -1,0 +1,49 @@
+import Foundation
+import BorealisSystem
+
+/// The directory that a cluster is kept in.
+public enum ClusterDirectory {
+  /// The socket on which the cluster in a directory takes requests.
+  public static func socketPath(in directory: String) -> String { directory + "/control.sock" }
+
+  /// Makes the directory where there is none, and refuses one into which somebody else may have put something.
+  ///
+  /// Whoever runs a cluster believes what is there: passwords, certificates, links to other places. In `/tmp` anybody
+  /// can be the first to make it.
+  ///
+  /// - Throws: what is wrong with the directory, and what to do.
+  public static func prepare(_ directory: String) throws(ControlError) {
+    let longest = MemoryLayout.size(ofValue: sockaddr_un().sun_path) - 1
+    let socket = ClusterDirectory.socketPath(in: directory)
+    guard socket.utf8.count <= longest else {
+      throw ControlError(
+        "\(directory) is too long a path for the socket in it: give one of \(longest - socket.utf8.count + directory.utf8.count) "
+          + "bytes at most")
+    }
+    var path = directory
+    // With a slash at the end the system would follow a link.
+    while path.count > 1, path.hasSuffix("/") || path.hasSuffix("/.") { path.removeLast() }
+    let parent = URL(fileURLWithPath: path).deletingLastPathComponent().path
+    // Where that fails, so does the next step, which says why.
+    try? FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
+    var status = stat()
+    guard mkdir(path, 0o755) == 0 || errno == EEXIST, lstat(path, &status) == 0 else {
+      throw ControlError("\(path) cannot be made: \(String(cString: strerror(errno)))")
+    }
+    let mode = status.st_mode
+    let isOfOwnGroup = status.st_gid == getegid()
+    let problem: String? =
+      if mode & S_IFMT == S_IFLNK {
+        "is a symbolic link; give the directory that it leads to"
+      } else if mode & S_IFMT != S_IFDIR {
+        "is no directory; give another path"
+      } else if status.st_uid != geteuid() {
+        "belongs to another user, who may have put anything into it; give a directory that is not there yet, or take "
+          + "this one over with `chown` once you have looked at what it holds"
+      } else if mode & 0o002 != 0 || mode & 0o020 != 0 && !isOfOwnGroup {
+        "can be written to by other users; give a directory that is not there yet, or close this one with `chmod go-w` "
+          + "once you have looked at what it holds"
+      } else { nil }
+    if let problem { throw ControlError("\(path) \(problem)") }
+  }
+}

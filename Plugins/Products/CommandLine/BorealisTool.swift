@@ -1,0 +1,27 @@
+import ArgumentParser
+import BorealisControl
+import BorealisLaboratory
+
+/// The `borealis` command.
+@main
+struct BorealisTool: AsyncParsableCommand {
+  /// What `borealis --version` and the Debian package say.
+  static let version = "0.2.0"
+
+  static let configuration = CommandConfiguration(
+    commandName: "borealis",
+    abstract: "An Aurora that you can run yourself: a log-structured cluster volume with six copies in three zones.",
+    version: version,
+    subcommands: Laboratory.demos + clusters + volumes + Laboratory.instruments + [
+      PSQLFeed.self, NoCommand<BorealisTool>.self,
+    ],
+    defaultSubcommand: NoCommand<BorealisTool>.self)
+
+  private static let clusters: [any ParsableCommand.Type] = [
+    UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
+    RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ChaosCommand.self,
+  ]
+  private static let volumes: [any ParsableCommand.Type] = [
+    FormatCommand.self, FileSystemCommand.self, MountCommand.self,
+  ]
+}

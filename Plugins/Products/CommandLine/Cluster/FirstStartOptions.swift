@@ -1,0 +1,88 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisService
+import Foundation
+
+/// What `borealis up` is told of a cluster that is to be made; later `cluster.json` says it.
+struct FirstStartOptions: ParsableArguments {
+  @Option(help: "The cluster's name. Default: demo.") var name: String?
+  @Option(help: "The SQL engine: sqlite, postgresql. Default: sqlite.") var engine: String?
+  @Option(help: "Readers, 0 to 15. Default: 1.") var readers: Int?
+  @Option(help: "With a server engine: the writer endpoint's port; the next one is the readers'. Default: any.")
+  var port: UInt16?
+  @Option(
+    name: .customLong("class"),
+    help: "The class of the instances, such as db.r6g.large. Default: \(InstanceClass.localSmall.name).")
+  var size: String?
+  @Option(help: "Replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora.")
+  var replication: String?
+  @Option(help: "Storage nodes that stand by for those that are lost. Default: 0.") var spares: Int?
+
+  func validate() throws {
+    if port == UInt16.max { throw ValidationError("--port is at most 65534: the readers' is the next one") }
+  }
+
+  /// The cluster that is to run: as its file says, or as the options do where there is none.
+  func cluster(in directory: String) throws(ControlError) -> ClusterFile {
+    let known = try ClusterFile.load(from: directory)
+    if let known, known.isBegun != true {
+      try compare(with: known, in: directory)
+      return known
+    }
+    if known == nil, engine ?? "sqlite" == "sqlite", FileManager.default.fileExists(atPath: directory + "/postgresql") {
+      throw ControlError(
+        "\(directory) has a PostgreSQL cluster, and cluster.json, which describes it, is missing: restore it, or give --engine postgresql, "
+          + "--name, --replication and --spares as before")
+    }
+    let readers = readers ?? 1
+    guard readers >= 0 else { throw ControlError("--readers is 0 to 15, not \(readers)") }
+    var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
+    file.replication = replication ?? file.replication
+    file.spares = spares ?? 0
+    file.engine = engine ?? file.engine
+    file.isBegun = true
+    if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }
+    // The first start has failed after it had made the volume, perhaps.
+    if let known, (known.engine, known.replication) != (file.engine, file.replication) {
+      throw ControlError(
+        "\(directory) was begun with --engine \(known.engine) --replication \(known.replication): give the same again, or "
+          + "remove the directory")
+    }
+    return file
+  }
+
+  /// Refuses what would have the cluster be another one, and tells what counts the first time only.
+  private func compare(with known: ClusterFile, in directory: String) throws(ControlError) {
+    for (option, given, made) in [
+      ("--engine", engine, known.engine), ("--replication", replication, known.replication),
+    ] {
+      guard let given, given != made else { continue }
+      throw ControlError(
+        "\(directory) has a cluster already, made with \(option) \(made), and not \(given): leave the option out, or give another directory"
+      )
+    }
+    func ignored(_ option: String, _ text: String) {
+      LineWriter.errors.add(
+        "warning: \(directory) has a cluster already, and \(option) counts when one is made: \(text)")
+    }
+    if let name, name != known.identifier { ignored("--name", "this one is called '\(known.identifier)'") }
+    let (count, word) = (known.instances.count - 1, ShellWord.quoted(directory))
+    if let readers, readers != count {
+      ignored("--readers", "this one has \(count); `borealis add-reader \(word)` and `borealis remove` change that")
+    }
+    if let size, known.instances.contains(where: { $0.size != size }) {
+      ignored("--class", "`borealis modify \(word) INSTANCE --class \(size)` changes an instance")
+    }
+    if let spares, spares != known.spares {
+      ignored(
+        "--spares",
+        "this one has \(known.spares); \"spares\" in \(ClusterFile.path(in: directory)) may be raised while it is stopped"
+      )
+    }
+    if let port, port > 0, known.engine != "sqlite", known.ports?["cluster"] != port {
+      ignored("--port", "change \"ports\" in \(ClusterFile.path(in: directory)) while it is stopped")
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisPostgreSQL
+import BorealisRouter
+import BorealisService
+import Foundation
+
+/// `borealis up`: runs a cluster until it is stopped.
+struct UpCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "up", abstract: "Run a cluster that is kept in a directory, until Ctrl-C or `borealis down`.",
+    discussion: """
+      The first time it makes the cluster: six storage nodes in three zones, a writer and readers. Later it starts what \
+      cluster.json in the directory says. Options other than the directory count the first time only.
+
+      With --engine postgresql the instances are PostgreSQL servers, the one that is installed, on mounts of the volume.
+      """)
+
+  @Argument(help: "The cluster's directory.") var directory: String
+  @OptionGroup var first: FirstStartOptions
+  #if Router
+    @Option(
+      help: """
+        What leads clients to the instances of a server engine, each time that the cluster is started: kernel (Linux, as root: as \
+        fast as a direct connection), relay (this process), automatic (the kernel where it can; the default).
+        """) var forwarding: Forwarding?
+  #endif
+  @Flag(help: "Show every line of the servers' logs, not only what failed.") var verbose = false
+
+  func run() async throws {
+    var service = DirectoryService(directory, showsServerLog: verbose)
+    var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
+    #if Router
+      service.forwarding = forwarding ?? .automatic
+      if forwarding != nil { forServers.append("--forwarding") }
+    #endif
+    do {
+      try await service.run {
+        let file = try first.cluster(in: directory)
+        if file.engine == "sqlite" { tellUnused(forServers, file) }
+        return file
+      }
+    } catch let error as ControlError where error.reason == .taken {
+      tell("Error: \(error)")
+      throw ExitCode(64)
+    }
+  }
+  /// SQLite's instances are in this process: nobody connects to a port.
+  private func tellUnused(_ options: [String], _ file: ClusterFile) {
+    let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
+    for option in options + parameters {
+      LineWriter.errors.add(
+        "warning: \(option) is for servers, and changes nothing here: SQLite runs within this process")
+    }
+  }
+}
+
+#if Router
+  extension Forwarding: ExpressibleByArgument {}
+#endif

@@ -1,0 +1,145 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import Foundation
+
+/// `borealis fs put`.
+struct PutCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "put", abstract: "Copy a file of the host to the volume; durable when it returns.")
+  @Argument(help: "The volume's directory.") var directory: String
+  @Argument(help: "A file of the host.") var source: String
+  @Argument(help: "A path on the volume; a file there is replaced at once, when all is written.") var path: String
+
+  func run() throws {
+    let (handle, first) = try openSource()
+    try checkDatabase()
+    try MountedDirectory.with(directory) { files in
+      // Into a folder, as `cp` does it.
+      let isFolder = (try? files.attributes(at: path))?.type == .directory
+      let path = isFolder ? "\(path)/\(URL(fileURLWithPath: source).lastPathComponent)" : path
+      try checkReplaced(path, first, files)
+      // Under another name first, so that nobody sees half of it.
+      let (parent, name) = try files.parent(of: path)
+      let temporary = FileName(bytes: Array(".put.".utf8) + name.bytes.prefix(200))
+      let owner = try owner(in: files, path)
+      let inode = try files.create(temporary, in: parent, .openExisting, owner: owner)
+      do { try copy(first, handle, to: inode, owner, files) } catch {
+        try? files.unlink(temporary, in: parent)
+        try? files.syncAll()
+        throw error
+      }
+      try files.rename(temporary, in: parent, to: name, in: parent)
+    }
+  }
+  /// Opens the file, and reads its beginning.
+  private func openSource() throws -> (FileHandle, Data) {
+    var isFolder: ObjCBool = false
+    guard FileManager.default.fileExists(atPath: source, isDirectory: &isFolder) else {
+      throw ControlError("there is no file \(source)")
+    }
+    guard !isFolder.boolValue else { throw ControlError("\(source) is a folder; only files are copied") }
+    guard let handle = FileHandle(forReadingAtPath: source) else {
+      throw ControlError("\(source) cannot be read: \(String(cString: strerror(errno)))")
+    }
+    return (handle, try read(handle))
+  }
+  private func read(_ handle: FileHandle) throws -> Data {
+    do { return try handle.read(upToCount: VolumeFileSystem.copyBytes) ?? Data() } catch {
+      throw ControlError("\(source) cannot be read to its end: \(error.localizedDescription)")
+    }
+  }
+  /// Writes all of it; durable on return.
+  private func copy(
+    _ first: Data, _ handle: FileHandle, to inode: InodeNumber, _ owner: FileOwner, _ files: VolumeFileSystem
+  ) throws {
+    try files.setAttributes(of: inode, AttributeChange(owner))
+    let file = try files.open(inode)
+    try files.truncate(file, to: 0)
+    var (at, part): (UInt64, Data) = (0, first)
+    while !part.isEmpty {
+      try files.write(file, at: at, Array(part))
+      at += UInt64(part.count)
+      part = try read(handle)
+    }
+    try files.close(file)
+  }
+  /// Refuses to put something else in the place of a database, as a misspelt call would.
+  private func checkReplaced(_ path: String, _ first: Data, _ files: VolumeFileSystem) throws {
+    let mark = Array("SQLite format 3\0".utf8)
+    guard !first.starts(with: mark), let old = try? files.attributes(at: path), old.type == .file else { return }
+    let file = try files.open(old.inode)
+    let head = try files.read(file, at: 0, count: mark.count)
+    try files.close(file)
+    guard head.starts(with: mark) else { return }
+    throw ControlError(
+      "\(path) is a SQLite database, and \(source) is \(first.isEmpty ? "empty" : "none"); to replace it all the same, remove it "
+        + "first: borealis fs rm \(ShellWord.quoted(directory)) \(ShellWord.quoted(path))")
+  }
+  /// Refuses a SQLite database that is not whole: what its program has written last would be missing without a word.
+  private func checkDatabase() throws {
+    for suffix in ["-wal", "-journal"] {
+      let size = (try? FileManager.default.attributesOfItem(atPath: source + suffix))?[.size] as? Int ?? 0
+      guard size == 0 else {
+        throw ControlError(
+          "\(source)\(suffix) holds a part of that database: close the program that uses it, or run "
+            + "'sqlite3 \(source) \"PRAGMA wal_checkpoint(TRUNCATE)\"', and copy it again")
+      }
+    }
+  }
+}
+
+extension PutCommand {
+  /// Those of the file that is replaced; else the source's mode, and whoever runs this.
+  private func owner(in files: VolumeFileSystem, _ path: String) throws -> FileOwner {
+    if let old = try? files.attributes(at: path), old.type == .file {
+      return FileOwner(mode: old.mode, uid: old.uid, gid: old.gid)
+    }
+    var status = stat()
+    guard stat(source, &status) == 0 else { throw ControlError("\(source) cannot be read") }
+    return FileOwner(mode: UInt16(status.st_mode & 0o777), uid: geteuid(), gid: getegid())
+  }
+}
+
+extension AttributeChange {
+  fileprivate init(_ owner: FileOwner) {
+    self.init()
+    (mode, uid, gid) = (owner.mode, owner.uid, owner.gid)
+  }
+}
+
+/// `borealis fs rm`.
+struct RemoveCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "rm", abstract: "Remove a file, a symbolic link or an empty directory.")
+  @Argument(help: "The volume's directory.") var directory: String
+  @Argument(help: "A path on the volume.") var path: String
+  @Flag(name: .shortAndLong, help: "With everything below.") var recursive = false
+
+  func run() throws {
+    try MountedDirectory.with(directory) { files in
+      let (parent, name) = try files.parent(of: path)
+      try remove(name, in: parent, files)
+      try files.reclaim()
+    }
+  }
+  private func remove(_ name: FileName, in parent: InodeNumber, _ files: VolumeFileSystem) throws {
+    let found = try files.lookup(name, in: parent)
+    guard found.type == .directory else { return try files.unlink(name, in: parent) }
+    if recursive { try files.forEachEntry(of: found.inode) { try remove($0.name, in: found.inode, files) } }
+    try files.removeDirectory(name, in: parent)
+  }
+}
+
+/// `borealis fs mkdir`.
+struct MakeDirectoryCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "mkdir", abstract: "Make a directory, and those above it that are not there.")
+  @Argument(help: "The volume's directory.") var directory: String
+  @Argument(help: "A path on the volume.") var path: String
+
+  func run() throws {
+    try MountedDirectory.with(directory) { files in try files.makeDirectories(at: path) }
+  }
+}

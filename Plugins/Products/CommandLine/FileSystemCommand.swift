@@ -1,0 +1,113 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import Foundation
+
+/// `borealis fs`.
+struct FileSystemCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "fs", abstract: "Work with the files on a volume that is kept in a directory.",
+    subcommands: [
+      FormatCommand.self, ListCommand.self, PrintCommand.self, PutCommand.self, GetCommand.self, UsageCommand.self,
+      RemoveCommand.self, MakeDirectoryCommand.self, CheckCommand.self, NoCommand<FileSystemCommand>.self,
+    ], defaultSubcommand: NoCommand<FileSystemCommand>.self)
+}
+
+/// `borealis format`: the same as `borealis fs format`.
+struct FormatCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "format",
+    abstract: "Make a volume in a directory, where there is none, and an empty file system on it.")
+  @Argument(help: "The volume's directory.") var directory: String
+
+  func run() throws {
+    let mounted = try MountedDirectory(directory, format: true)
+    defer { mounted.close() }
+    if getuid() != 0 {
+      // Whoever made it works in it.
+      var owner = AttributeChange()
+      owner.uid = getuid()
+      owner.gid = getgid()
+      try mounted.files.setAttributes(of: .root, owner)
+      try mounted.files.syncAll()
+    }
+    print("\(directory): a file system with pages of \(mounted.files.pageSize) bytes, six copies in three zones")
+  }
+}
+
+/// A volume's directory with its nodes running, and its file system mounted.
+///
+/// Whoever opens a volume becomes its writer: the directory must not be in use by another process. It may be a
+/// cluster's that does not run.
+struct MountedDirectory {
+  let fleet: StorageFleet
+  let volume: Volume
+  let files: VolumeFileSystem
+  /// How many copies the volume keeps.
+  let copies: Int
+
+  init(_ directory: String, format: Bool = false) throws {
+    let metadata = try FileMetadataStore(directory: directory).load()
+    if !format, metadata == nil {
+      throw ValidationError("\(directory) holds no volume; `borealis format \(directory)` makes one")
+    }
+    var options = VolumeOptions()
+    // The volume's own word: a cluster's file comes later than its volume, or never.
+    if let name = metadata?.policy {
+      guard let policy = BuiltInPolicies.named(name) else {
+        throw ValidationError(
+          "\(directory): the volume's replication policy '\(name)' is not known here; use the program that made it")
+      }
+      options.policy = policy
+    }
+    copies = options.policy.copies
+    // A cluster of a Swift program has no file; each node that it had is noted there.
+    let nodes = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/nodes"))?.count ?? 0
+    let spares = try ClusterFile.load(from: directory)?.spares ?? max(0, nodes - copies)
+    fleet = try StorageFleet.files(at: directory, policy: options.policy, spares: spares)
+    do {
+      volume =
+        try Volume.isMissing(on: fleet.access)
+        ? try Volume.create(on: fleet, options: options) : try Volume.open(on: fleet, options: options)
+    } catch {
+      fleet.stop()
+      throw error
+    }
+    do {
+      files = try format ? VolumeFileSystem.format(on: volume) : VolumeFileSystem.mount(volume)
+    } catch {
+      volume.close()
+      fleet.stop()
+      throw error
+    }
+  }
+  /// Stops everything; what was not synced may be lost.
+  func close() {
+    volume.close()
+    fleet.stop()
+  }
+  /// Runs `body`, then makes everything durable.
+  static func with(_ directory: String, _ body: (VolumeFileSystem) throws -> Void) throws {
+    let mounted = try MountedDirectory(directory)
+    defer { mounted.close() }
+    try body(mounted.files)
+    try mounted.files.unmount()
+  }
+}
+
+extension VolumeFileSystem {
+  /// Bytes moved at once between a file of the host and one of the volume.
+  static let copyBytes = 1 << 20
+
+  /// Calls `body` with every entry of a directory.
+  func forEachEntry(of directory: InodeNumber, _ body: (DirectoryEntry) throws -> Void) throws {
+    var cookie: UInt64 = 0
+    while true {
+      let batch = try list(directory, after: cookie)
+      guard let last = batch.last else { return }
+      for entry in batch { try body(entry) }
+      cookie = last.cookie
+    }
+  }
+}

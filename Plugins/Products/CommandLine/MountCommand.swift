@@ -1,0 +1,130 @@
+import ArgumentParser
+import Borealis
+import BorealisMount
+import BorealisService
+import Foundation
+
+/// `borealis mount`.
+struct MountCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "mount",
+    abstract: "Show the files of a volume as a directory of this machine, until Ctrl-C or `fusermount3 -u POINT`.",
+    discussion: """
+      Whatever a program does in POINT is on six copies in three zones when its fsync returns. As root, or as an ordinary
+      user through fusermount3. A POINT that a killed process of yours left behind is cleaned away first.
+
+      A crash may leave half of a block that a program was writing, as on a local disk. So PostgreSQL needs full_page_writes \
+      here, which is on by default, or --direct; `borealis up --engine postgresql` does without either.
+      """)
+  /// How often it looks whether somebody unmounted.
+  private static let lookMilliseconds = 200
+
+  @Argument(help: "The volume's directory.") var directory: String
+  @Argument(help: "An empty directory.") var point: String
+  @Option(
+    help: """
+      An empty directory for a copy-on-write view of the volume as it is at the start. Once 512 MiB of changes were written since, \
+      what it shows is no longer kept, and reads in it fail.
+      """) var view: String?
+  @Option(help: "Mebibytes that the view may change, in memory; thrown away in the end.") var viewLimit: UInt64 = 256
+  @Flag(help: "Let other users in.") var allowOther = false
+  @Flag(help: "Refuse every change.") var readOnly = false
+  @Flag(help: "Have the kernel keep no data: every read comes to the volume, and every write whole.") var direct = false
+  @Option(help: "Milliseconds that open files are waited for at the end; then whoever has them open gets errors.")
+  var unmountTimeout: UInt64 = 10_000
+  @Option(help: "Threads that serve it.") var threads = MountOptions().threads
+
+  func run() async throws {
+    let mounted = try MountedDirectory(directory)
+    defer { mounted.close() }
+    let stop = StopSignal()
+    var options = MountOptions()
+    options.source = "borealis:" + (directory as NSString).lastPathComponent
+    options.allowsOtherUsers = allowOther
+    options.isReadOnly = readOnly
+    options.bypassesKernelCache = direct
+    options.threads = threads
+    options.threadsMax = max(options.threadsMax, threads)
+    let disk = directory
+    let copies = mounted.copies
+    options.leaveRoom { MountCapacity(ofDiskWith: disk, copies: copies) }
+    // Whoever mounts blocks for a moment; nothing else runs in this process yet.
+    let mount = try FUSEMounter().mount(mounted.files, at: point, options: options)
+    var mounts = [mount]
+    if let view {
+      do { mounts.append(try mountView(of: mounted.volume, at: view, options)) } catch {
+        mount.abort()
+        throw error
+      }
+    }
+    for mount in mounts { print("mounted at \(mount.path) by process \(getpid())") }
+    fflush(nil)
+    let watcher = Task { [mounts] in
+      while !Task.isCancelled, mounts[0].isMounted {
+        try? await Task.sleep(for: .milliseconds(MountCommand.lookMilliseconds))
+      }
+      stop.raise()
+    }
+    await stop.wait()
+    watcher.cancel()
+    for mount in mounts.reversed() {
+      do { try mount.unmount(timeoutMilliseconds: unmountTimeout) } catch {
+        tell("\(error)")
+        mount.abort()
+      }
+    }
+    try mounted.files.unmount()
+    print("unmounted; everything is durable")
+  }
+  private func mountView(of volume: Volume, at path: String, _ options: MountOptions) throws -> any MountedFileSystem {
+    var options = options
+    options.source += "@view"
+    options.capacity = nil
+    options.refusesGrowth = nil
+    let overlay = OverlaySpace(on: ReadPointSpace(volume), limit: .mebibytes(viewLimit))
+    let view = try FUSEMounter().mount(try VolumeFileSystem.mount(overlay), at: path, options: options)
+    MountCommand.onEnd(ofViewIn: volume, while: { view.isMounted }) {
+      tell("the view at \(path) is too old, too much was written since: reads in it fail until you start this anew")
+    }
+    return view
+  }
+  /// Has `body` called when the volume no longer keeps what a view of it shows, if `isShown` then.
+  static func onEnd(
+    ofViewIn volume: Volume, while isShown: @escaping @Sendable () -> Bool, _ body: @escaping @Sendable () -> Void
+  ) {
+    volume.onEvent { event in
+      guard case .readPointsExpired = event, isShown() else { return }
+      // The volume's thread must not wait for whoever reads what is said.
+      Task { body() }
+    }
+  }
+}
+
+extension MountOptions {
+  /// Tells programs of the room that there is above a reserve, and refuses growth where only that is left.
+  ///
+  /// On full disks every change waits, those that would make room, too.
+  mutating func leaveRoom(of room: @escaping @Sendable () -> MountCapacity) {
+    growingFreely = MountOptions.logSegment
+    capacity = {
+      var now = room()
+      now.free = ByteCount(now.free.value - min(now.free.value, MountOptions.reserve(in: now).value))
+      return now
+    }
+    refusesGrowth = {
+      let now = room()
+      return now.free < MountOptions.reserve(in: now)
+    }
+  }
+  private static func reserve(in room: MountCapacity) -> ByteCount {
+    min(reserveMax, ByteCount(room.total.value / reservePart))
+  }
+  /// A segment of PostgreSQL's log: the server fills each new one with zeros, and ends where it cannot.
+  ///
+  /// SQLite's log needs 4 MiB until its checkpoint.
+  private static let logSegment = ByteCount.mebibytes(16)
+  /// As for PostgreSQL: the nodes' logs need room until they are folded.
+  private static let reserveMax = ByteCount.gibibytes(1)
+  /// The reserve is this part of all the room at most.
+  private static let reservePart: UInt64 = 16
+}

@@ -1,0 +1,100 @@
+import BorealisClusterDirectory
+import Foundation
+import BorealisSystem
+
+/// Says why nobody answers for the cluster in a directory.
+enum ClusterAbsence {
+  /// What it means that the socket in a directory could not be connected to.
+  static func error(_ directory: String, _ failure: ControlError) -> ControlError {
+    var status = stat()
+    guard stat(directory, &status) == 0 else {
+      let code = errno
+      switch code {
+      case ENOENT: return ControlError("there is no directory \(directory): is the path right?")
+      case ENOTDIR: return ControlError("\(directory) is below a file, not a directory: is the path right?")
+      default: return ControlError("\(directory) cannot be looked at: \(String(cString: strerror(code)))")
+      }
+    }
+    guard status.st_mode & S_IFMT == S_IFDIR else {
+      return ControlError("\(directory) is no directory: give the one in which the cluster is kept")
+    }
+    let (user, own) = (status.st_uid, geteuid())
+    if failure.systemCode == EACCES || own != 0 && own != user {
+      let owner = name(ofUser: user)
+      return ControlError(
+        user == own
+          ? "\(directory) is closed to its own user: \(String(cString: strerror(failure.systemCode)))"
+          : "\(directory) belongs to user \(owner), and so does a cluster in it: only \(owner) can see and change it")
+    }
+    let state = ClusterLease.state(of: directory)
+    // Before it has its first `cluster.json`, too.
+    if case .held(let process) = state {
+      let who = process > 0 ? "process \(process)" : ProcessTable.holder(ofLock: ClusterLease.path(in: directory))
+      return ControlError(
+        "the cluster in \(directory) is about to be started, or to end, by \(who ?? "another process"): try again in a moment",
+        .changing)
+    }
+    guard access(ClusterFile.path(in: directory), F_OK) == 0 else {
+      return ControlError("\(directory) holds no cluster: is the path right?")
+    }
+    switch state {
+    case .none, .held:
+      return ControlError(
+        "the cluster in \(directory) does not run; `borealis up \(ShellWord.quoted(directory))` starts it", .notRunning)
+    case .left(let process):
+      return ControlError(
+        "the cluster in \(directory) does not run any more: its process \(process) was killed. `borealis up \(ShellWord.quoted(directory))` starts it "
+          + "again, with all that was acknowledged; `borealis down \(ShellWord.quoted(directory))` clears up after it",
+        .killed)
+    }
+  }
+
+  /// What to do about a process that runs a cluster and gives no answer.
+  static func silence(_ directory: String, process: Int32?, seconds: Int) -> ControlError {
+    guard let process else {
+      return ControlError("the process that runs the cluster in \(directory) has not answered for \(seconds) s")
+    }
+    let isStopped = ProcessTable.state(of: process).map { "Tt".contains($0) } ?? false
+    return ControlError(
+      "process \(process), which runs the cluster in \(directory), does not answer (\(seconds) s): "
+        + (isStopped
+          ? "it was stopped, and `kill -CONT \(process)` has it go on"
+          : "its disk hangs, or the machine has no time for it. `kill -9 \(process)` ends it; what was acknowledged is safe")
+    )
+  }
+
+  private static func name(ofUser user: uid_t) -> String {
+    guard let entry = getpwuid(user) else { return "\(user)" }
+    return String(cString: entry.pointee.pw_name)
+  }
+}
+
+/// What the system tells of other processes.
+public enum ProcessTable {
+  /// The letter of a process's state, `T` where it was stopped; nil where it is not known.
+  static func state(of process: Int32) -> Character? {
+    let text = try? String(contentsOfFile: "/proc/\(process)/stat", encoding: .utf8)
+    // "4711 (name, which may have brackets) S …"
+    return text?.split(separator: ")").last?.first { $0 != " " }
+  }
+  /// Who has a lock on a file, as "process 4711 (borealis sql …)"; nil where the system does not tell.
+  public static func holder(ofLock path: String) -> String? {
+    var status = stat()
+    guard stat(path, &status) == 0, let locks = try? String(contentsOfFile: "/proc/locks", encoding: .utf8) else {
+      return nil
+    }
+    for line in locks.split(separator: "\n") {
+      // "1: FLOCK  ADVISORY  WRITE 4711 08:01:1234567 0 EOF"; who waits for one has an arrow behind the number.
+      let parts = line.split(separator: " ")
+      guard parts.count >= 6, parts[1] == "FLOCK", parts[5].hasSuffix(":\(status.st_ino)"),
+        let process = Int32(parts[4]),
+        process > 0
+      else { continue }
+      let command = (try? String(contentsOfFile: "/proc/\(process)/cmdline", encoding: .utf8)) ?? ""
+      var words = command.split(separator: "\0").prefix(2).map(String.init)
+      if let first = words.first { words[0] = URL(fileURLWithPath: first).lastPathComponent }
+      return "process \(process)" + (words.isEmpty ? "" : " (\(words.joined(separator: " ")))")
+    }
+    return nil
+  }
+}

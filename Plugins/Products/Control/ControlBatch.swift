@@ -1,0 +1,33 @@
+import BorealisClusterDirectory
+
+/// Statements of a script in one request: one text, since JSON takes longer for a thousand texts than SQLite for
+/// running them.
+struct ControlBatch {
+  var statements: [String]
+
+  init(_ statements: [String]) { self.statements = statements }
+
+  var request: ControlRequest {
+    ControlRequest(
+      "batch",
+      ["sql": statements.joined(), "lengths": statements.map { String($0.utf8.count) }.joined(separator: " ")])
+  }
+
+  /// Takes the statements out of a request.
+  init(_ request: ControlRequest) throws(ControlError) {
+    let text = request.arguments["sql"] ?? ""
+    let lengths = (request.arguments["lengths"] ?? "").split(separator: " ").compactMap { Int($0) }
+    let size = text.utf8.count
+    guard lengths.allSatisfy({ (0...size).contains($0) }), lengths.reduce(0, +) == size else {
+      throw ControlError("a batch of statements is cut in wrong places")
+    }
+    statements = []
+    statements.reserveCapacity(lengths.count)
+    var start = text.startIndex
+    for length in lengths {
+      let end = text.utf8.index(start, offsetBy: length)
+      statements.append(String(text[start..<end]))
+      start = end
+    }
+  }
+}

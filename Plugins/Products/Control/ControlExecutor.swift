@@ -1,0 +1,166 @@
+import BorealisClusterDirectory
+public import BorealisSQLShell
+import Borealis
+import Foundation
+
+/// What another engine than SQLite says, with its own code in it.
+private struct EngineFailure: Error, CustomStringConvertible {
+  let text: String
+  let isOutcomeUnknown: Bool
+  // The text says already where the outcome is unknown.
+  var description: String { text }
+}
+
+/// Runs a shell's statements on a cluster that another process runs.
+public final class ControlExecutor: SQLExecutor {
+  private let directory: String
+  private let endpoint: String
+  private var client: ControlClient
+  /// The instance that it is connected to.
+  public private(set) var instance = ""
+  /// Whether a transaction is under way.
+  public private(set) var isInTransaction = false
+  private var isBroken = false
+  private var isRunning = false
+  /// Whether somebody has had the statement under way end.
+  private var isInterrupted = false
+  /// The statement that was run last.
+  private var last = ""
+
+  /// Connects to an endpoint of the cluster in a directory: `cluster`, `reader`, a custom endpoint or an instance.
+  public init(directory: String, endpoint: String) throws(ControlError) {
+    self.directory = directory
+    self.endpoint = endpoint
+    client = try ControlClient(directory: directory)
+    instance = try client.ask(ControlRequest("connect", ["endpoint": endpoint]))
+  }
+
+  /// Bytes of a statement, at most: both sides hold it several times.
+  private static let statementMax = 256 << 20
+
+  /// Connects again where the connection is gone, and refuses what no cluster would take.
+  private func prepare(_ statements: [String]) throws {
+    for sql in statements where sql.utf8.count > Self.statementMax {
+      throw SQLiteError(
+        code: 18,
+        message:
+          "the statement has \(sql.utf8.count >> 20) MiB, and \(Self.statementMax >> 20) are the most that a running cluster "
+          + "takes; nothing was changed")
+    }
+    if isBroken {
+      client = try ControlClient(directory: directory)
+      // What came of a commit that was cut nobody knows; any other transaction is lost, and the rest of it must not be
+      // committed.
+      isInTransaction = isInTransaction && ControlSession.boundary(last) != .commit
+      instance = try client.ask(
+        ControlRequest("connect", ["endpoint": endpoint, "lost": isInTransaction ? "yes" : "no"]))
+      isBroken = false
+    }
+    last = statements.last ?? ""
+    isInterrupted = false
+  }
+  /// What is known of statements whose answer did not come.
+  private func unanswered(_ error: ControlError, _ sql: String) -> SQLiteError {
+    isBroken = true
+    guard isInterrupted else {
+      return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
+    }
+    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of PostgreSQL may call a
+    // function that does.
+    let isQuery =
+      sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
+      && (try? ClusterFile.load(from: directory))?.engine != "postgresql"
+    let isHarmless = isInTransaction && ControlSession.boundary(sql) == nil || isQuery
+    return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
+  }
+  /// Runs one statement.
+  public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
+    try prepare([sql])
+    isRunning = true
+    defer { isRunning = false }
+    let start = ContinuousClock.now
+    var summary = SQLSummary(changes: nil, elapsed: .zero)
+    var failure: (any Error)?
+    do throws(ControlError) {
+      try client.ask(ControlRequest("sql", ["sql": sql])) { reply in
+        switch reply {
+        case .columns(let names): pass(.columns(names))
+        case .rows(let rows): for row in rows { pass(.row(row.map(\.sqlValue))) }
+        case .statement(let changes, let isOpen):
+          summary.changes = changes
+          isInTransaction = isOpen
+        case .error(let text, let code, let isUnknown, let isOpen):
+          isInTransaction = isOpen
+          failure = failure ?? ControlExecutor.error(text, code, sql, isOutcomeUnknown: isUnknown)
+        default: break
+        }
+      }
+    } catch {
+      // The process has ended, or Ctrl-C has cut the line.
+      failure = failure ?? unanswered(error, sql)
+    }
+    if let failure { throw failure }
+    summary.elapsed = ContinuousClock.now - start
+    return summary
+
+    func pass(_ part: SQLResultPart) {
+      guard failure == nil else { return }
+      do { try sink(part) } catch { failure = error }
+    }
+  }
+  /// Runs statements with one request.
+  public func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
+    do { try prepare(batch) } catch { return (0, error) }
+    isRunning = true
+    defer { isRunning = false }
+    var (done, failure): (Int, (any Error)?) = (0, nil)
+    do throws(ControlError) {
+      try client.ask(ControlBatch(batch).request) { reply in
+        switch reply {
+        case .statement(let count, let isOpen): (done, isInTransaction) = (count ?? 0, isOpen)
+        case .error(let text, let code, let isUnknown, let isOpen):
+          isInTransaction = isOpen
+          failure = ControlExecutor.error(text, code, "", isOutcomeUnknown: isUnknown)
+        default: break
+        }
+      }
+    } catch {
+      failure = failure ?? unanswered(error, batch.last ?? "")
+    }
+    return (done, failure)
+  }
+  /// The number in `SQLITE_BUSY (5)`; of another engine the code as it is.
+  private static func error(_ text: String, _ code: String, _ sql: String, isOutcomeUnknown: Bool) -> any Error {
+    guard !code.hasPrefix("SQLSTATE") else { return EngineFailure(text: text, isOutcomeUnknown: isOutcomeUnknown) }
+    let digits = code.drop { $0 != "(" }.dropFirst().prefix { $0.isNumber }
+    return SQLiteError(code: Int32(digits) ?? 1, message: text, isOutcomeUnknown: isOutcomeUnknown)
+  }
+
+  /// Cuts the connection to the cluster where a statement is running: it ends there, and the next one connects anew.
+  public func interrupt() {
+    guard isRunning else { return }
+    (isBroken, isInterrupted) = (true, true)
+    client.interrupt()
+  }
+
+  /// Has the cluster's writer copy a database from a file of this machine.
+  public func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
+    guard !isInTransaction else {
+      throw SQLiteError(code: 21, message: "an import cannot be part of a transaction")
+    }
+    var report = SQLImportReport(tables: 0, rows: 0, bytes: 0)
+    var failure: (any Error)?
+    let whole = URL(fileURLWithPath: path).path
+    do throws(ControlError) {
+      try client.ask(ControlRequest("import", ["path": whole, "replace": replacing ? "yes" : "no"])) { reply in
+        if case .imported(let tables, let rows, let bytes) = reply {
+          report = SQLImportReport(tables: tables, rows: rows, bytes: bytes)
+        }
+        if case .error(let text, let code, let isUnknown, _) = reply {
+          failure = ControlExecutor.error(text, code, "", isOutcomeUnknown: isUnknown)
+        }
+      }
+    } catch { throw failure ?? SQLiteError(code: 1, message: error.description, isOutcomeUnknown: true) }
+    return report
+  }
+}

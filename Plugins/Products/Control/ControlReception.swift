@@ -1,0 +1,56 @@
+import Borealis
+import BorealisSystem
+
+/// One client of a cluster's socket, on a thread of its own, whatever the cluster is at: it may be being started, run,
+/// or be being stopped.
+struct ControlReception {
+  private let socket: LineSocket
+  private let directory: String
+  private let subject: () -> ControlServer.Subject
+
+  init(_ socket: LineSocket, _ directory: String, _ subject: @escaping () -> ControlServer.Subject) {
+    self.socket = socket
+    self.directory = directory
+    self.subject = subject
+  }
+
+  func run() {
+    do {
+      var next = try socket.read(ControlRequest.self)
+      while let request = next {
+        switch subject() {
+        case .running(let desk): return try ControlSession(socket, desk).run(request)
+        case .starting(let start, let onStop): try answer(request, during: start, onStop)
+        case .stopping(let since):
+          let seconds = SystemClock.now.nanoseconds(since: since) / 1_000_000_000
+          try socket.write(
+            request.command == "stop"
+              ? ControlReply.done("")
+              : Self.changing("the cluster in \(directory) is being stopped, \(seconds) s so far"))
+        }
+        next = try socket.read(ControlRequest.self)
+      }
+    } catch {
+      // The client is gone, or sent what is no request: nobody is there to be told.
+    }
+  }
+
+  private func answer(_ request: ControlRequest, during start: ClusterStart, _ onStop: () -> Void) throws {
+    switch request.command {
+    case "events":
+      let stream = start.events
+      try socket.write(start.recentEvents, then: request.arguments["follow"] == "yes" ? stream : nil)
+      try socket.write(ControlReply.done(""))
+    case "stop":
+      onStop()
+      try socket.write(ControlReply.done(""))
+    default:
+      try socket.write(
+        Self.changing(
+          "the cluster in \(directory) is starting: \(start.step), \(start.milliseconds / 1000) s so far"))
+    }
+  }
+  private static func changing(_ text: String) -> ControlReply {
+    .error(text: text, code: ControlServer.changing, isOutcomeUnknown: false, isInTransaction: false)
+  }
+}

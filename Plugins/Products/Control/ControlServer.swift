@@ -1,0 +1,137 @@
+public import Borealis
+import BorealisClusterDirectory
+import Foundation
+import Synchronization
+import BorealisSystem
+
+/// Lets other processes of the same user see and change a running cluster, and run SQL on it, over a local socket.
+public final class ControlServer: Sendable {
+  /// The code of an answer that says only that the cluster is being started, or stopped.
+  static let changing = "changing"
+
+  /// Whose requests are taken.
+  enum Subject: Sendable {
+    case starting(ClusterStart, onStop: @Sendable () -> Void)
+    case running(ManagementDesk)
+    case stopping(since: Instant)
+  }
+  private let directory: String
+  private let path: String
+  private let listener: Int32
+  private let subject: Mutex<Subject>
+  private let thread = Mutex<WorkerThread?>(nil)
+  private let isClosed = Atomic<Bool>(false)
+  /// Held by whoever makes or removes the socket.
+  private let socketTurn = Mutex(())
+
+  /// Listens in `directory` for a cluster that runs; only the same user can connect.
+  ///
+  /// - Throws: where another process listens there.
+  public convenience init(_ desk: ManagementDesk, directory: String) throws(ControlError) {
+    try self.init(directory, .running(desk))
+    keepSocket(for: desk.cluster)
+  }
+  /// Listens in `directory` for a cluster that is being started; only the same user can connect.
+  ///
+  /// Until `serve`, who asks is told how the start goes.
+  /// - Parameters:
+  ///   - start: the start.
+  ///   - onStop: called when somebody asks the cluster to stop, during its start too.
+  /// - Throws: where another process listens there.
+  public convenience init(
+    starting start: ClusterStart, directory: String, onStop: @escaping @Sendable () -> Void
+  ) throws(ControlError) {
+    try self.init(directory, .starting(start, onStop: onStop))
+  }
+  private init(_ directory: String, _ subject: Subject) throws(ControlError) {
+    self.directory = directory
+    self.subject = Mutex(subject)
+    path = ClusterDirectory.socketPath(in: directory)
+    if ControlClient.isRunning(directory) { throw ControlError("another process runs the cluster in \(directory)") }
+    // Left over from a process that has ended.
+    unlink(path)
+    let (made, failure) = ControlServer.makeListener(at: path)
+    listener = made
+    if let failure {
+      // `deinit` closes it.
+      throw ControlError("cannot listen at \(path): \(String(cString: strerror(failure)))")
+    }
+    thread.withLock { $0 = WorkerThread { [weak self, listener] in ControlServer.accept(listener) { self } } }
+  }
+  deinit { stop() }
+
+  /// A socket at `path` that only the same user can connect to, and the system's number for why it does not listen.
+  private static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
+    let listener = LineSocket.make()
+    let mask = umask(0o177)
+    let bound = LineSocket.withAddress(path) { bind(listener, $0, $1) }
+    let failure = errno
+    umask(mask)
+    return (listener, listener >= 0 && bound == 0 && listen(listener, 64) == 0 ? nil : failure)
+  }
+  /// Has the socket made anew where somebody deletes it: nobody could reach the cluster any more.
+  private func keepSocket(for cluster: Cluster) {
+    cluster.fleet.keepFiles { [weak self] in self?.restoreSocket() ?? [] }
+  }
+  private func restoreSocket() -> [StorageFleetEvent] {
+    socketTurn.withLock { _ in
+      guard !isClosed.load(ordering: .acquiring), access(directory, F_OK) == 0, access(path, F_OK) != 0, errno == ENOENT
+      else { return [] }
+      let (made, failure) = ControlServer.makeListener(at: path)
+      defer { close(made) }
+      if let failure { return [.fileLost(path, reason: String(cString: strerror(failure)))] }
+      // Who waits at the old one is woken, and finds the new one under its number.
+      shutDownSocket(listener)
+      _ = dup2(made, listener)
+      _ = fcntl(listener, F_SETFD, FD_CLOEXEC)
+      return [.fileRestored(path)]
+    }
+  }
+
+  /// Takes requests to the desk from now on: its cluster has been started.
+  public func serve(_ desk: ManagementDesk) {
+    subject.withLock { $0 = .running(desk) }
+    keepSocket(for: desk.cluster)
+  }
+  /// Tells everybody who comes from now on that the cluster is being stopped; who is there already may end what is
+  /// under way.
+  public func beginStop() { subject.withLock { $0 = .stopping(since: SystemClock.now) } }
+
+  /// Listens no more.
+  public func stop() {
+    guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
+    socketTurn.withLock { _ in
+      unlink(path)
+      shutDownSocket(listener)
+      close(listener)
+    }
+  }
+
+  private static func accept(_ listener: Int32, _ server: () -> ControlServer?) {
+    // Once it is closed, its number may be another file's.
+    while server()?.isClosed.load(ordering: .acquiring) == false {
+      let descriptor = acceptNext(listener)
+      guard descriptor >= 0 else {
+        // No open files are left, as a rule: who asks then is answered when there are some again.
+        if errno != EINTR { usleep(100_000) }
+        continue
+      }
+      guard let server = server() else {
+        close(descriptor)
+        return
+      }
+      let directory = server.directory
+      _ = WorkerThread {
+        ControlReception(LineSocket(descriptor: descriptor), directory) { [weak server] in
+          server?.subject.withLock { $0 } ?? .stopping(since: SystemClock.now)
+        }.run()
+      }
+    }
+  }
+}
+
+private func acceptNext(_ listener: Int32) -> Int32 {
+  let descriptor = accept(listener, nil, nil)
+  if descriptor >= 0 { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
+  return descriptor
+}

@@ -1,0 +1,132 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSQLShell
+import BorealisSystem
+import Foundation
+
+/// One client of a cluster's socket, on a thread of its own.
+final class ControlSession {
+  let socket: LineSocket
+  let cluster: Cluster
+  private let desk: ManagementDesk
+  var connection: (any SQLConnection)?
+  /// Which endpoint it is to.
+  var endpoint = "cluster"
+  /// What the client has begun on it.
+  var transaction = Transaction.none
+
+  init(_ socket: LineSocket, _ desk: ManagementDesk) {
+    self.socket = socket
+    self.desk = desk
+    cluster = desk.cluster
+  }
+  deinit { connection?.close() }
+
+  /// Carries out requests, the first of which has come already, until the client has gone.
+  ///
+  /// Also while the cluster is being stopped: a transaction under way may still end.
+  func run(_ first: ControlRequest) throws(ControlError) {
+    var next: ControlRequest? = first
+    while let request = next {
+      let answer: ControlReply
+      do { answer = .done(try carryOut(request)) } catch { answer = reply(to: error) }
+      try socket.write(answer)
+      next = try socket.read(ControlRequest.self)
+    }
+  }
+
+  private func reply(to error: any Error) -> ControlReply {
+    var (code, isUnknown) = ("", false)
+    if let error = error as? SQLError {
+      code = error.engineCode.isEmpty ? error.code.rawValue : error.engineCode
+      isUnknown = error.isOutcomeUnknown
+    } else if let error = error as? SQLiteError {
+      (code, isUnknown) = ("(\(error.extendedCode))", error.isOutcomeUnknown)
+    }
+    // The client has the statement.
+    let text = (error as? SQLError).map { "\($0.withoutStatement)" } ?? "\(error)"
+    return .error(
+      text: text, code: code, isOutcomeUnknown: isUnknown, isInTransaction: transaction != .none)
+  }
+
+  private func carryOut(_ request: ControlRequest) throws -> String {
+    let (cluster, arguments) = (cluster, request.arguments)
+    switch request.command {
+    case "hello":
+      // From the cluster itself: its process alone says little.
+      _ = try wait { await cluster.failoverReports }
+      return ""
+    case "events":
+      // Listened to before the past is asked for.
+      let stream = cluster.events
+      try socket.write(cluster.recentEvents, then: arguments["follow"] == "yes" ? stream : nil)
+      return ""
+    case "connect":
+      connection?.close()
+      endpoint = arguments["endpoint"] ?? "cluster"
+      let new = try connect(endpoint)
+      // Who has lost a transaction with an earlier connection has to end it first.
+      transaction = arguments["lost"] == "yes" ? .lost : .none
+      if transaction == .lost { new.close() }
+      connection = transaction == .lost ? nil : new
+      return new.instance.name
+    case "sql": return try sql(try request.required("sql"), request.parameters ?? [])
+    case "batch":
+      try runBatch(ControlBatch(request).statements)
+      return ""
+    case "import":
+      try importDatabase(try request.required("path"), isReplacing: arguments["replace"] == "yes")
+      return ""
+    default: return try manage(try request.management())
+    }
+  }
+
+  /// Takes a request to the desk, and its reply to the client.
+  private func manage(_ request: ManagementRequest) throws -> String {
+    let desk = desk
+    switch try waitAndTell({ try await desk.handle(request) }) {
+    case .done(let name): return name
+    case .status(let status):
+      try socket.write(ControlReply.status(status))
+      return ""
+    case .failover(let report):
+      try socket.write(ControlReply.failover(report))
+      return report.newWriter
+    }
+  }
+
+  /// `wait`, telling the client what is under way in the cluster whenever that takes some seconds.
+  private func waitAndTell<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
+    let work = Work(body)
+    var told: Set<String> = []
+    while !work.isOver(within: .seconds(2)) {
+      for text in cluster.activityTexts where told.insert(text).inserted {
+        // Who has gone is not told, and the change goes on.
+        try? socket.write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
+      }
+    }
+    return try work.result()
+  }
+
+  private func importDatabase(_ path: String, isReplacing: Bool) throws {
+    guard let instance = cluster.writer.currentEngine as? SQLiteEngineInstance, let vfs = instance.vfs else {
+      throw ControlError("there is no writer of SQLite at the moment")
+    }
+    let session = try SQLiteSession(vfs, instance.databasePath)
+    defer { session.close() }
+    let report = try SessionExecutor(session).importDatabase(path, replacing: isReplacing)
+    try socket.write(ControlReply.imported(tables: report.tables, rows: report.rows, bytes: report.bytes))
+  }
+
+  /// `wait`, as long as the client is there.
+  func whileThere<T: Sendable>(
+    _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
+  ) throws -> T { try socket.whileOpen(connection, body) }
+}
+
+extension SQLError {
+  fileprivate var withoutStatement: SQLError {
+    SQLError(
+      code, message, engineCode: engineCode, instance: instance, isOutcomeUnknown: isOutcomeUnknown, isFinal: isFinal)
+  }
+}

@@ -1,0 +1,139 @@
+import BorealisClusterDirectory
+import Foundation
+import Synchronization
+import BorealisSystem
+
+/// A connected local socket that carries lines; used by one thread at a time, blocking.
+final class LineSocket {
+  /// Bytes of a request, at most; an answer is as long as its longest row.
+  ///
+  /// More than the longest statement takes with its escapes (`ControlExecutor.statementMax`).
+  private static let requestMax = 1 << 30
+  private let lineMax: Int
+  private let descriptor: Int32
+  private var buffer: [UInt8] = []
+  private var scanned = 0
+
+  /// The cluster's side.
+  init(descriptor: Int32) {
+    self.descriptor = descriptor
+    lineMax = LineSocket.requestMax
+  }
+  deinit { close(descriptor) }
+
+  /// Connects to a cluster's socket.
+  init(path: String) throws(ControlError) {
+    let made = LineSocket.make()
+    guard made >= 0 else { throw ControlError("a socket cannot be made: \(String(cString: strerror(errno)))") }
+    descriptor = made
+    lineMax = .max
+    let result = LineSocket.withAddress(path) { connect(made, $0, $1) }
+    let code = errno
+    guard result == 0 else {
+      throw ControlError("nobody listens at \(path): \(String(cString: strerror(code)))", systemCode: code)
+    }
+  }
+  static func make() -> Int32 {
+    #if canImport(Darwin)
+      return socket(AF_UNIX, SOCK_STREAM, 0)
+    #else
+      return socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+    #endif
+  }
+  static func withAddress(_ path: String, _ body: (UnsafePointer<sockaddr>, socklen_t) -> Int32) -> Int32 {
+    var address = sockaddr_un()
+    address.sun_family = sa_family_t(AF_UNIX)
+    let bytes = Array(path.utf8)
+    let room = MemoryLayout.size(ofValue: address.sun_path)
+    guard bytes.count < room else {
+      errno = ENAMETOOLONG
+      return -1
+    }
+    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: bytes) }
+    return withUnsafePointer(to: &address) {
+      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { body($0, socklen_t(MemoryLayout<sockaddr_un>.size)) }
+    }
+  }
+
+  /// The next line; nil at the end.
+  func readLine() throws(ControlError) -> [UInt8]? {
+    while true {
+      if let end = buffer[scanned...].firstIndex(of: 10) {
+        let line = Array(buffer[..<end])
+        buffer.removeSubrange(...end)
+        scanned = 0
+        return line
+      }
+      scanned = buffer.count
+      guard buffer.count < lineMax else { throw ControlError("a request is longer than \(lineMax >> 20) MiB") }
+      var part = [UInt8](repeating: 0, count: 1 << 16)
+      let count = part.withUnsafeMutableBytes { readBytes(descriptor, $0.baseAddress, $0.count) }
+      if count == 0 { return nil }
+      guard count > 0 else {
+        let code = errno
+        if code == EINTR { continue }
+        throw ControlError(
+          "reading from the cluster failed: \(String(cString: strerror(code)))", .changing, systemCode: code)
+      }
+      buffer += part[..<count]
+    }
+  }
+  /// The process that listens on the other side; nil where the system does not tell.
+  var listeningProcess: Int32? {
+    #if canImport(Glibc) || canImport(Musl)
+      // Process, user and group.
+      var credentials: (Int32, UInt32, UInt32) = (0, 0, 0)
+      var size = socklen_t(MemoryLayout.size(ofValue: credentials))
+      guard getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0, credentials.0 > 0 else {
+        return nil
+      }
+      return credentials.0
+    #else
+      return nil
+    #endif
+  }
+  /// Has a read fail when nothing has come for so long; 0: it waits for ever.
+  func limitReads(seconds: Int) {
+    var limit = timeval(tv_sec: seconds, tv_usec: 0)
+    setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &limit, socklen_t(MemoryLayout<timeval>.size))
+  }
+  /// Sends a line.
+  func write(line: [UInt8]) throws(ControlError) {
+    var rest = (line + [10])[...]
+    while !rest.isEmpty {
+      #if canImport(Darwin)
+        let flags: Int32 = 0
+      #else
+        let flags = Int32(MSG_NOSIGNAL)
+      #endif
+      let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, flags) }
+      guard count > 0 else {
+        if errno == EINTR { continue }
+        throw ControlError("the other side of the socket is gone: \(String(cString: strerror(errno)))", .changing)
+      }
+      rest = rest.dropFirst(count)
+    }
+  }
+  func write(_ value: some Encodable) throws(ControlError) {
+    let data: Data
+    do { data = try JSONEncoder().encode(value) } catch { throw ControlError("\(error)") }
+    try write(line: Array(data))
+  }
+  func read<T: Decodable>(_ type: T.Type) throws(ControlError) -> T? {
+    guard let line = try readLine() else { return nil }
+    do { return try JSONDecoder().decode(type, from: Data(line)) } catch {
+      throw ControlError("what came over the socket is not understood: \(error); are both sides of one version?")
+    }
+  }
+  /// Whether the other side has closed it, or has ended.
+  var isAbandoned: Bool {
+    var look = pollfd(fd: descriptor, events: 0, revents: 0)
+    return poll(&look, 1, 0) > 0 && look.revents & Int16(POLLHUP | POLLERR) != 0
+  }
+  /// Makes a blocked read return, from any thread.
+  func shutdown() { shutDownSocket(descriptor) }
+}
+
+private func readBytes(_ descriptor: Int32, _ buffer: UnsafeMutableRawPointer?, _ count: Int) -> Int {
+  read(descriptor, buffer, count)
+}

@@ -1,0 +1,80 @@
+import Borealis
+import BorealisClusterDirectory
+import Dispatch
+import Foundation
+import Synchronization
+
+extension LineSocket {
+  /// Sends events: those that were, and those that come, as long as the client is there.
+  ///
+  /// What comes in between is in both, and is sent once.
+  func write(_ past: [ClusterEvent], then stream: AsyncStream<ClusterEvent>?) throws {
+    for event in past { try write(event: event) }
+    guard let stream else { return }
+    let iterator = EventIterator(stream)
+    while let event = try whileOpen(nil, { await iterator.next() }) {
+      if !past.contains(where: { $0.time == event.time && $0.description == event.description }) {
+        try write(event: event)
+      }
+    }
+  }
+  private func write(event: ClusterEvent) throws(ControlError) {
+    try write(ControlReply.event(time: event.time, level: event.level.rawValue, text: event.description))
+  }
+  /// `wait`, as long as the client is there: when it has gone, the task is cancelled, and the connection that it uses
+  /// closed.
+  func whileOpen<T: Sendable>(
+    _ connection: (any SQLConnection)?, _ body: @escaping @Sendable () async throws -> T
+  ) throws -> T {
+    let work = Work(body)
+    while !work.isOver(within: .milliseconds(200)) {
+      guard isAbandoned else { continue }
+      // Again and again: a statement that has not begun yet takes no notice.
+      work.cancel()
+      connection?.close()
+    }
+    return try work.result()
+  }
+}
+
+/// One listener's place in the events, used by one task at a time.
+private final class EventIterator: @unchecked Sendable {
+  // @unchecked: the session's thread waits for each `next` before it calls again.
+  private var iterator: AsyncStream<ClusterEvent>.Iterator
+  init(_ stream: AsyncStream<ClusterEvent>) { iterator = stream.makeAsyncIterator() }
+  func next() async -> ClusterEvent? { await iterator.next() }
+}
+
+/// Runs `body` as a task, and blocks this thread, which is none of Swift's pool, until it is over.
+public func wait<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
+  try Work(body).result()
+}
+
+/// A task that a thread waits for.
+final class Work<T: Sendable>: Sendable {
+  private let outcome = Mutex<Result<T, any Error>?>(nil)
+  private let task = Mutex<Task<Void, Never>?>(nil)
+  private let done = DispatchSemaphore(value: 0)
+
+  init(_ body: @escaping @Sendable () async throws -> T) {
+    let new = Task { [self] in
+      let result: Result<T, any Error>
+      do { result = .success(try await body()) } catch { result = .failure(error) }
+      outcome.withLock { $0 = result }
+      done.signal()
+    }
+    task.withLock { $0 = new }
+  }
+  func cancel() { task.withLock { $0 }?.cancel() }
+  func isOver(within time: DispatchTimeInterval) -> Bool {
+    guard done.wait(timeout: .now() + time) == .success else { return false }
+    // For `result`.
+    done.signal()
+    return true
+  }
+  func result() throws -> T {
+    done.wait()
+    guard let result = outcome.withLock({ $0 }) else { throw ControlError("a task has ended without a result") }
+    return try result.get()
+  }
+}

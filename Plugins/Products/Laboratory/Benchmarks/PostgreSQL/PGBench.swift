@@ -1,0 +1,177 @@
+import Borealis
+import BorealisPostgreSQL
+import BorealisService
+import BorealisSystem
+import Foundation
+import Synchronization
+
+/// Ctrl-C and termination while servers run: what is under way ends, then all is cleaned away.
+final class Interruption: Sendable {
+  private let flag = Mutex(false)
+  var isRaised: Bool { flag.withLock { $0 } }
+
+  init() {
+    let signal = StopSignal()
+    Task {
+      await signal.wait()
+      flag.withLock { $0 = true }
+    }
+  }
+  /// Throws where somebody wants the end.
+  func check() throws { if isRaised { throw BenchError("interrupted") } }
+}
+
+/// Clients of a server: pgbench and psql as they are installed.
+struct PGBench: Sendable {
+  /// What pgbench tells of a run.
+  struct Result: Sendable {
+    var tps = 0.0
+    var transactions = 0
+    var milliseconds = 0.0
+
+    /// Both, one after the other.
+    static func + (a: Result, b: Result) -> Result {
+      let transactions = a.transactions + b.transactions
+      let seconds = Double(a.transactions) / a.tps + Double(b.transactions) / b.tps
+      let milliseconds = a.milliseconds * Double(a.transactions) + b.milliseconds * Double(b.transactions)
+      return Result(
+        tps: Double(transactions) / seconds, transactions: transactions,
+        milliseconds: milliseconds / Double(transactions))
+    }
+  }
+  /// What its transactions do.
+  enum Workload: String, Sendable {
+    case tpcb = "tpcb-like"
+    case select = "select-only"
+  }
+  /// How long it runs.
+  enum Length: Sendable {
+    case seconds(Int)
+    /// For each client.
+    case transactions(Int)
+  }
+  let installation: PostgreSQLInstallation
+  let address: EngineAddress
+  let password: String
+  let interruption: Interruption
+  /// The storage nodes below the server; nil for one on a directory.
+  var nodes: StorageFleet?
+
+  private static let minutes: UInt64 = 60_000
+  private var target: String {
+    "host=\(address.host) port=\(address.port) user=postgres dbname=postgres sslmode=disable"
+  }
+  private func run(_ program: String, _ arguments: [String], _ milliseconds: UInt64) async throws -> [String] {
+    try interruption.check()
+    let result: Swift.Result<[String], any Error> = await onThread {
+      Swift.Result {
+        try installation.run(program, arguments, password: password, milliseconds: milliseconds) {
+          !interruption.isRaised
+        }
+      }
+    }
+    return try result.get()
+  }
+
+  /// Runs a statement with psql; its rows as text.
+  @discardableResult
+  func sql(_ text: String) async throws -> [String] {
+    try await run("psql", ["-X", "-A", "-t", "-q", "-c", text, target], 10 * Self.minutes)
+  }
+  /// Fills the tables.
+  func fill(scale: Int) async throws {
+    tell("pgbench -i -s \(scale) on \(address)")
+    _ = try await run("pgbench", ["-i", "-s", "\(scale)", "-q", target], 60 * Self.minutes)
+  }
+  /// Fills the tables, and leaves nothing to be done for that.
+  func prepare(scale: Int) async throws {
+    let begin = SystemClock.now
+    try await fill(scale: scale)
+    // Nodes fold nothing right after an opening, which must not look like having nothing to fold.
+    let pause = StorageNodeConfiguration().openingPause
+    let passed = SystemClock.now.nanoseconds(since: begin)
+    if nodes != nil, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }
+    try await checkpoint()
+  }
+
+  /// Has everything in memory that fits: a scan by the index goes through all of shared_buffers, a plain one does not.
+  func warmUp() async throws {
+    try await sql(
+      "SET enable_seqscan = off; SET enable_bitmapscan = off; SELECT sum(abalance) FROM pgbench_accounts WHERE aid > 0")
+    _ = try await run(.select, clients: 8, .seconds(1))
+  }
+  /// Leaves nothing to be done for what ran before: neither pages to be written, nor log to be folded into them.
+  func checkpoint() async throws {
+    try await sql("CHECKPOINT")
+    await onThread { sync() }
+    guard let nodes else { return }
+    // Nodes fold when there are no commits, and begin with it at once (see `prepare`). Ten minutes are more than a full
+    // log takes.
+    var before = await onThread { Self.folded(by: nodes) }
+    for _ in 0..<300 {
+      try interruption.check()
+      try await Task.sleep(for: .seconds(2))
+      let now = await onThread { Self.folded(by: nodes) }
+      if now == before { return }
+      before = now
+    }
+    tell("note: the storage nodes are still busy with what was written")
+  }
+  /// Pages and chunks of the log that nodes have folded so far.
+  private static func folded(by nodes: StorageFleet) -> UInt64 {
+    nodes.topology.compactMap { nodes.host($0.node)?.statistics }.reduce(0) {
+      $0 + $1.pagesCoalesced + $1.chunksRetired
+    }
+  }
+  /// Runs transactions.
+  func run(_ workload: Workload, clients: Int, _ length: Length) async throws -> Result {
+    var arguments = ["-M", "prepared", "-n", "-j", "2", "-c", "\(clients)", "-b", workload.rawValue]
+    var limit = 60 * Self.minutes
+    switch length {
+    case .seconds(let seconds):
+      arguments += ["-T", "\(seconds)"]
+      limit = UInt64(seconds) * 1000 + 2 * Self.minutes
+    case .transactions(let count): arguments += ["-t", "\(count)"]
+    }
+    let lines = try await run("pgbench", arguments + [target], limit)
+    let result = try Self.parse(lines)
+    tell("  \(workload.rawValue), \(clients) clients: \(Int(result.tps)) tps")
+    return result
+  }
+  static func parse(_ lines: [String]) throws -> Result {
+    var result = Result()
+    for line in lines {
+      let words = line.split(separator: " ")
+      if line.hasPrefix("tps = "), words.count > 2 { result.tps = Double(words[2]) ?? 0 }
+      if line.hasPrefix("latency average = "), words.count > 3 { result.milliseconds = Double(words[3]) ?? 0 }
+      if line.hasPrefix("number of transactions actually processed: "), let last = words.last {
+        result.transactions = Int(last.prefix { $0.isNumber }) ?? 0
+      }
+      if line.hasPrefix("number of failed transactions: "), words.count > 4, words[4] != "0" {
+        throw BenchError("pgbench: \(line)")
+      }
+    }
+    guard result.tps > 0, result.transactions > 0 else {
+      throw BenchError("pgbench told no figures: \(lines.suffix(4).joined(separator: "; "))")
+    }
+    return result
+  }
+  /// The same programs for another server of the cluster.
+  func on(_ address: EngineAddress) -> PGBench {
+    PGBench(
+      installation: installation, address: address, password: password, interruption: interruption, nodes: nodes)
+  }
+  /// What `pg_amcheck` finds wrong in all tables and indexes; empty where they agree.
+  func amcheck() async throws -> [String] {
+    try await sql("CREATE EXTENSION IF NOT EXISTS amcheck")
+    return try await run(
+      "pg_amcheck", ["--heapallindexed", "--parent-check", target], 60 * Self.minutes
+    ).filter { !$0.isEmpty }
+  }
+  /// Bytes of write-ahead log so far.
+  func logPosition() async throws -> Double {
+    guard let text = try await sql("SELECT pg_current_wal_insert_lsn() - '0/0'::pg_lsn").first, let bytes = Double(text)
+    else { throw BenchError("no position of the log") }
+    return bytes
+  }
+}

@@ -1,0 +1,93 @@
+import Borealis
+import BorealisControl
+import BorealisRouter
+import BorealisService
+import Foundation
+
+#if Router
+  extension PostgreSQLBenchmarks {
+    static let routerNames = ["router-select-8", "router-select-8-relay", "router-select-8-haproxy"]
+
+    /// Select-only through an endpoint's address, by the kernel's choice and through the relay, beside the writer's own
+    /// address, and HAProxy in front of that.
+    static func router(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
+      try wait {
+        try await BenchCluster.with(options.interruption, in: directory) { cluster in
+          let router = try await EndpointRouter.start(
+            cluster.cluster, [Route(cluster.cluster.writer)], forwarding: .relay)
+          do {
+            let direct = cluster.clients
+            let proxy = try await proxy(options, direct, directory)
+            defer { proxy?.stop() }
+            try await direct.prepare(scale: options.scale)
+            try await direct.warmUp()
+            let lines = try await routed(options, cluster, router.routes[0].address, proxy?.address)
+            await router.stop()
+            return lines
+          } catch {
+            await router.stop()
+            throw error
+          }
+        }
+      }
+    }
+    private static func proxy(
+      _ options: PGBenchOptions, _ direct: PGBench, _ directory: String
+    ) async throws -> HAProxy? {
+      guard options.wants(routerNames[2]) else { return nil }
+      guard let program = HAProxy.find() else {
+        tell("note: HAProxy is not installed; `\(HAProxy.installLine)` installs it")
+        return nil
+      }
+      return try await HAProxy(program, to: direct.address, in: directory + "/haproxy")
+    }
+    /// The ways to a server that are compared.
+    private enum Way { case kernel, direct, relay, proxy }
+
+    private static func routed(
+      _ options: PGBenchOptions, _ bench: BenchCluster, _ relay: EngineAddress, _ proxy: EngineAddress?
+    ) async throws -> [Measurement] {
+      var sums: [Way: Double] = [:]
+      var refusal: String?
+      var forwarding: EndpointRouter?
+      do throws(RouterError) {
+        forwarding = try await EndpointRouter.start(
+          bench.cluster, [Route(bench.cluster.writer)], forwarding: .kernel)
+      } catch { refusal = "\(error)" }
+      let addresses: [(Way, EngineAddress)] = [
+        (.kernel, forwarding?.routes[0].address), (.direct, bench.clients.address), (.relay, relay), (.proxy, proxy),
+      ].compactMap { way, address in address.map { (way, $0) } }
+      // In turn and in short runs, so that all see the same weather; each comes after each other one.
+      let seconds = options.effort(3)
+      let rounds = options.effort(max(4, options.seconds / seconds))
+      let result: Result<Void, any Error>
+      do {
+        for round in 0..<rounds {
+          let turned = addresses[(round / 2 % addresses.count)...] + addresses[..<(round / 2 % addresses.count)]
+          for (way, address) in round % 2 == 0 ? Array(turned) : turned.reversed() {
+            sums[way, default: 0] +=
+              try await bench.clients.on(address).run(.select, clients: 8, .seconds(seconds)).tps / Double(rounds)
+          }
+        }
+        result = .success(())
+      } catch { result = .failure(error) }
+      await forwarding?.stop()
+      try result.get()
+      let direct = sums[.direct] ?? 1
+      func line(_ name: String, _ way: Way, _ target: String?, _ note: String) -> Measurement? {
+        guard options.wants(name), let value = sums[way] else { return nil }
+        return Measurement(
+          name: name, value: value, unit: "tps", peer: direct, ratio: value / direct, target: target,
+          note: "peer: the writer's own address; \(note)")
+      }
+      if let refusal { tell("note: \(refusal)") }
+      return [
+        sums[.kernel] == nil
+          ? line(routerNames[0], .relay, "ratio > 0.95", "through the relay: the kernel cannot do it here")
+          : line(routerNames[0], .kernel, "ratio > 0.95", "the kernel hands clients on"),
+        line(routerNames[1], .relay, nil, "through the relay"),
+        line(routerNames[2], .proxy, nil, "through HAProxy, mode tcp"),
+      ].compactMap { $0 }
+    }
+  }
+#endif

@@ -1,0 +1,183 @@
+import Borealis
+import BorealisPostgreSQL
+import Foundation
+import Synchronization
+
+/// An application that goes on for hours on a database that does not grow: clients that move money between accounts and
+/// note each transfer in a ledger, and others that read the sum of all accounts.
+///
+/// It remembers what was acknowledged; `audit` compares that with the ledger and removes what it has compared.
+final class TransferLoad: Sendable {
+  private struct Client: Sendable {
+    /// The transfer under way, or the next one: all below have ended.
+    var number = 1
+    /// Acknowledged in all.
+    var count = 0
+    /// Acknowledged since the last audit.
+    var acknowledged: [Int] = []
+    /// Of all times: whether they have happened, nobody was told.
+    var unknown: Set<Int> = []
+    var last = ContinuousClock.now
+    var longest = Duration.zero
+  }
+  /// What was seen so far.
+  struct Totals: Sendable {
+    var acknowledged = 0
+    var refused = 0
+    var unknown = 0
+    var reads = 0
+    var audited = 0
+    /// What must not happen.
+    var problems: [String] = []
+  }
+  private let cluster: Cluster
+  private let accounts: Int
+  private let seed: UInt64
+  private let clients: Mutex<[Client]>
+  private let seen = Mutex(Totals())
+  private let isOver = Atomic(false)
+  /// One for each client, where they are as other programs are.
+  private let outside: [AddressClient]
+
+  /// - Parameter endpoint: where clients connect, as other programs do; nil: they ask the cluster who writes.
+  init(_ cluster: Cluster, clients: Int, accounts: Int, seed: UInt64, through endpoint: ConnectionTarget? = nil) {
+    self.cluster = cluster
+    outside = endpoint.map { endpoint in (0..<clients).map { _ in AddressClient(endpoint) } } ?? []
+    self.accounts = accounts
+    self.seed = seed
+    self.clients = Mutex(Array(repeating: Client(), count: clients))
+  }
+  var totals: Totals { seen.withLock { $0 } }
+  func stop() { isOver.store(true, ordering: .releasing) }
+  private var goesOn: Bool { !isOver.load(ordering: .acquiring) }
+
+  func prepare() async throws {
+    let writer = cluster.writer
+    try await writer.execute(
+      "CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL, filler char(84) NOT NULL DEFAULT '')")
+    try await writer.execute("INSERT INTO accounts SELECT i, 0 FROM generate_series(1, $1) i", accounts)
+    try await writer.execute("CREATE TABLE ledger (client int, number int, PRIMARY KEY (client, number))")
+    try await writer.execute("VACUUM ANALYZE")
+  }
+
+  /// Runs until `stop`.
+  func run(readers: Int) async {
+    let count = clients.withLock { $0.count }
+    await withTaskGroup(of: Void.self) { group in
+      for client in 0..<count { group.addTask { await self.transfer(client) } }
+      for _ in 0..<readers { group.addTask { await self.read() } }
+    }
+  }
+
+  private func transfer(_ client: Int) async {
+    var random = DeterministicGenerator(seed: seed &* 1000 &+ UInt64(client))
+    while goesOn {
+      let number = clients.withLock { $0[client].number }
+      // In one order: two transfers never wait for each other.
+      let (a, b) = (1 + Int(random.below(UInt64(accounts))), 1 + Int(random.below(UInt64(accounts))))
+      let (low, high, amount) = (min(a, b), max(a, b), Int(random.below(200)) - 100)
+      do {
+        try await transaction(client) { db in
+          try db.execute("UPDATE accounts SET balance = balance - $1 WHERE id = $2", amount, low)
+          try db.execute("UPDATE accounts SET balance = balance + $1 WHERE id = $2", amount, high)
+          try db.execute("INSERT INTO ledger VALUES ($1, $2)", client, number)
+        }
+        let now = ContinuousClock.now
+        clients.withLock { clients in
+          clients[client].acknowledged.append(number)
+          clients[client].count += 1
+          clients[client].longest = max(clients[client].longest, now - clients[client].last)
+          clients[client].last = now
+          clients[client].number = number + 1
+        }
+        seen.withLock { $0.acknowledged += 1 }
+      } catch {
+        let isUnknown = (error as? SQLError)?.isOutcomeUnknown ?? true
+        clients.withLock { clients in
+          if isUnknown { clients[client].unknown.insert(number) }
+          clients[client].number = number + 1
+        }
+        seen.withLock { if isUnknown { $0.unknown += 1 } else { $0.refused += 1 } }
+        try? await Task.sleep(for: .milliseconds(2))
+      }
+    }
+    if !outside.isEmpty { outside[client].close() }
+  }
+  private func transaction(_ client: Int, _ body: @escaping @Sendable (any SQLSession) throws -> Void) async throws {
+    guard outside.isEmpty else { return try await outside[client].transaction(body) }
+    try await cluster.writer.transaction(.write, body)
+  }
+
+  private func read() async {
+    while goesOn {
+      if let row = try? await cluster.reader.rows("SELECT sum(balance)::bigint, count(*) FROM accounts").first {
+        let found = (try? row.get(0, as: Int.self), try? row.get(1, as: Int.self))
+        seen.withLock { seen in
+          seen.reads += 1
+          if found != (0, accounts) { seen.problems.append("a reader saw \(row) instead of 0 and \(accounts)") }
+        }
+      }
+      try? await Task.sleep(for: .milliseconds(500))
+    }
+  }
+
+  // MARK: Pauses
+
+  /// Transfers acknowledged, by client.
+  var counts: [Int] { clients.withLock { $0.map { $0.count } } }
+  func forgetPauses() { clients.withLock { for i in $0.indices { $0[i].longest = .zero } } }
+  /// The longest time that any client was without an acknowledgement since `forgetPauses`, in milliseconds.
+  var longestPause: Double {
+    let now = ContinuousClock.now
+    return clients.withLock { clients in
+      clients.map { max($0.longest, now - $0.last).seconds * 1000 }.max() ?? 0
+    }
+  }
+
+  // MARK: Auditing
+
+  /// Compares the ledger with what was acknowledged since the last time, and removes those rows from it.
+  func audit() async throws {
+    for client in clients.withLock({ $0.indices }) {
+      // All below the one under way have ended.
+      let (acknowledged, unknown, end) = clients.withLock { clients in
+        defer { clients[client].acknowledged = [] }
+        return (Set(clients[client].acknowledged), clients[client].unknown, clients[client].number)
+      }
+      let rows = try await persistently {
+        try await self.cluster.writer.rows("SELECT number FROM ledger WHERE client = $1 AND number < $2", client, end)
+      }
+      let there = Set(try rows.map { try $0.get(0, as: Int.self) })
+      let lost = acknowledged.subtracting(there)
+      let invented = there.subtracting(acknowledged).subtracting(unknown)
+      seen.withLock { seen in
+        seen.audited += acknowledged.count
+        if let first = lost.min() {
+          seen.problems.append("client \(client): \(lost.count) acknowledged transfers are lost, from \(first) on")
+        }
+        if let first = invented.min() {
+          seen.problems.append("client \(client): \(invented.count) refused transfers are there, from \(first) on")
+        }
+      }
+      _ = try await persistently {
+        try await self.cluster.writer.execute("DELETE FROM ledger WHERE client = $1 AND number < $2", client, end)
+      }
+    }
+    let rows = try await persistently {
+      try await self.cluster.writer.rows("SELECT sum(balance)::bigint, count(*) FROM accounts")
+    }
+    if try rows[0].get(0, as: Int.self) != 0 || rows[0].get(1, as: Int.self) != accounts {
+      seen.withLock { $0.problems.append("the accounts add up to \(rows[0]) instead of 0 and \(accounts)") }
+    }
+  }
+  /// Runs a statement that may be repeated, until it succeeds.
+  private func persistently<T>(_ body: () async throws -> T) async throws -> T {
+    let deadline = ContinuousClock.now + .seconds(180)
+    while true {
+      do { return try await body() } catch {
+        guard ContinuousClock.now < deadline else { throw BenchError("for three minutes: \(error)") }
+        try await Task.sleep(for: .milliseconds(20))
+      }
+    }
+  }
+}

@@ -1,0 +1,151 @@
+import Borealis
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// A PostgreSQL cluster under load, of which one part after the other is broken.
+struct Soak: Sendable {
+  struct Settings: Sendable {
+    var minutes: Double
+    var clients: Int
+    var accounts: Int
+    var seed: UInt64
+  }
+  private static let readers = 2
+  /// What `borealis up` starts by itself; its caches are soon full, and memory has to be flat from then on.
+  static let size = InstanceClass.localSmall
+  /// Bytes that a node's log may take, a quarter of the default.
+  ///
+  /// Under load nodes fold their logs once these are half full. By default that takes most of an hour, and whether the
+  /// disk grows for ever could not be told sooner.
+  static let logLimit: UInt64 = 256 << 20
+  /// Between two looks at the cluster.
+  private static let sampleSeconds = 5.0
+
+  private let settings: Settings
+  private let directory: String
+  private let bench: BenchCluster
+  private let load: TransferLoad
+  private let interruption: Interruption
+  private var cluster: Cluster { bench.cluster }
+
+  /// Runs it; the cluster's files are gone afterwards.
+  static func run(_ settings: Settings, in directory: String, interruption: Interruption) async throws -> SoakResult {
+    var nodes = Storage.defaultNodes
+    nodes.logLimit = logLimit
+    // A spare for each zone: what is gone for long is replaced.
+    return try await BenchCluster.with(
+      interruption, in: directory, spares: 3, readers: readers, size: size, nodes: nodes
+    ) { bench in
+      let load = TransferLoad(
+        bench.cluster, clients: settings.clients, accounts: settings.accounts, seed: settings.seed)
+      try await load.prepare()
+      let soak = Soak(
+        settings: settings, directory: directory, bench: bench, load: load, interruption: interruption)
+      return try await soak.run()
+    }
+  }
+
+  private func run() async throws -> SoakResult {
+    let begin = ContinuousClock.now
+    var result = SoakResult(settings: settings, began: Date())
+    let running = Task { await load.run(readers: 2) }
+    let sampling = Task { await sample(since: begin) }
+    var problems: [String] = []
+    do { try await breakThings(since: begin, &result.faults) } catch { problems.append("\(error)") }
+    // The last look is at a cluster that works.
+    sampling.cancel()
+    result.samples = await sampling.value
+    load.stop()
+    await running.value
+    do {
+      try await load.audit()
+      guard let address = cluster.writer.target()?.address else { throw BenchError("there is no writer at the end") }
+      tell("pg_amcheck")
+      problems += try await bench.clients.on(address).amcheck().map { "pg_amcheck: \($0)" }
+    } catch { problems.append("\(error)") }
+    result.totals = load.totals
+    result.failovers = await cluster.failoverReports
+    result.problems = load.totals.problems + problems + result.growth
+    return result
+  }
+
+  private func breakThings(
+    since begin: ContinuousClock.Instant, _ faults: inout [SoakResult.Fault]
+  ) async throws {
+    var random = DeterministicGenerator(seed: settings.seed)
+    let end = begin + .seconds(settings.minutes * 60)
+    var auditedAt = begin
+    try await settle("the first transfers")
+    while ContinuousClock.now < end, !interruption.isRaised {
+      try await Task.sleep(for: .milliseconds(Int(random.within(5000...15_000))))
+      let fault = SoakFault.next(readers: cluster.reader.members.count { $0.role == .reader }, &random)
+      let at = (ContinuousClock.now - begin).seconds
+      let failovers = await cluster.failoverReports.count
+      load.forgetPauses()
+      do { try await fault.happen(to: cluster, &random) } catch {
+        throw BenchError("after \(Int(at)) s: \(fault.rawValue): \(error)")
+      }
+      try await settle(fault.rawValue, failovers: failovers + (fault.endsWriter ? 1 : 0))
+      let pause = load.longestPause
+      faults.append(SoakResult.Fault(at: at, kind: fault, pause: pause))
+      let problems = load.totals.problems
+      tell(
+        note(
+          "%5.0f s  %7d transfers, %d problems  %@: %.0f ms", at, load.totals.acknowledged, problems.count,
+          fault.rawValue, pause))
+      if ContinuousClock.now - auditedAt > .seconds(60) {
+        try await load.audit()
+        auditedAt = .now
+      }
+    }
+  }
+  /// Waits until there were so many failovers, all instances work, and each client commits.
+  private func settle(_ what: String, failovers: Int = 0) async throws {
+    let deadline = ContinuousClock.now + .seconds(180)
+    var before = load.counts
+    while true {
+      if await cluster.failoverReports.count < failovers { before = load.counts }
+      let status = await cluster.status()
+      let isWell = status.instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
+      if isWell, zip(load.counts, before).allSatisfy({ $0 > $1 + 3 }) { return }
+      guard ContinuousClock.now < deadline else {
+        let states = status.instances.map { "\($0.identifier) \($0.role) \($0.state)" }.joined(separator: ", ")
+        throw BenchError("three minutes after '\(what)' the cluster does not work as before: \(states)")
+      }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  private func sample(since begin: ContinuousClock.Instant) async -> [SoakResult.Sample] {
+    var samples: [SoakResult.Sample] = []
+    var (count, last) = (load.totals.acknowledged, ContinuousClock.now)
+    while !Task.isCancelled {
+      do { try await Task.sleep(for: .seconds(Soak.sampleSeconds)) } catch { break }
+      let (now, new) = (ContinuousClock.now, load.totals.acknowledged)
+      let (servers, disk) = await onThread { (residentBytesOfChildren(), allocatedBytes(in: directory + "/volume")) }
+      func mebibytes(_ bytes: UInt64) -> Double { Double(bytes) / 1_048_576 }
+      samples.append(
+        SoakResult.Sample(
+          at: (now - begin).seconds, rate: Double(new - count) / (now - last).seconds,
+          memory: mebibytes(residentBytes()), servers: mebibytes(servers), disk: mebibytes(disk.all),
+          logs: mebibytes(disk.logs)))
+      (count, last) = (new, now)
+    }
+    return samples
+  }
+}
+
+/// Bytes that the nodes' files below a directory take on their disk, and those of their logs among them.
+private func allocatedBytes(in directory: String) -> (all: UInt64, logs: UInt64) {
+  var sum: (all: UInt64, logs: UInt64) = (0, 0)
+  for path in (try? FileManager.default.subpathsOfDirectory(atPath: directory)) ?? [] {
+    var status = stat()
+    if lstat(directory + "/" + path, &status) == 0, status.st_mode & S_IFMT == S_IFREG {
+      let bytes = UInt64(status.st_blocks) * 512
+      sum.all += bytes
+      if path.hasSuffix("/\(StorageFile.log)") { sum.logs += bytes }
+    }
+  }
+  return sum
+}

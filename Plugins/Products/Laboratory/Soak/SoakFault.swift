@@ -1,0 +1,85 @@
+import Borealis
+import BorealisSystem
+import Foundation
+
+/// What is done to a cluster while it works.
+enum SoakFault: String, CaseIterable, Sendable {
+  case killWriter = "the writer is killed"
+  case isolateWriter = "the writer cannot be reached, and still runs"
+  case hangWriter = "the writer's first process hangs, so that nobody new is let in"
+  case failover = "a planned failover"
+  case killReader = "a reader is killed"
+  case addReader = "a reader is added"
+  case removeReader = "a reader is removed"
+  case stopNode = "a storage node is killed, and is back after some seconds"
+  case loseNode = "a storage node is gone for 40 s: a spare takes its place"
+  case stopNodeAndWriter = "a storage node is killed, then the writer"
+  case loseZone = "a zone is lost, with its instances, and is back after some seconds"
+
+  /// Whether a failover has to follow.
+  var endsWriter: Bool { [.killWriter, .isolateWriter, .hangWriter, .stopNodeAndWriter].contains(self) }
+  /// How often it happens, beside the others.
+  private var weight: Int {
+    switch self {
+    case .killWriter, .stopNode: 3
+    case .failover, .loseZone: 2
+    default: 1
+    }
+  }
+  /// The next one, by chance; readers come and go between one and four.
+  static func next(readers: Int, _ random: inout DeterministicGenerator) -> SoakFault {
+    let bag = allCases.flatMap { Array(repeating: $0, count: $0.weight) }
+    while true {
+      let fault = bag[random.index(bag.count)]
+      if fault == .addReader && readers >= 4 || fault == .removeReader && readers <= 1 { continue }
+      return fault
+    }
+  }
+
+  /// Does it, and undoes what does not mend itself.
+  func happen(to cluster: Cluster, _ random: inout DeterministicGenerator) async throws {
+    let chaos = cluster.chaos
+    let readers = cluster.reader.members.filter { $0.role == .reader }.map(\.instance)
+    let some = Duration.milliseconds(Int(random.within(2000...12_000)))
+    let nodes = await cluster.status().nodes.filter { $0.segments > 0 }
+    let node = NodeID(UInt32(nodes[random.index(nodes.count)].identifier.dropFirst()) ?? 0)
+    switch self {
+    case .killWriter: try await chaos.killWriter()
+    case .isolateWriter: if let writer = cluster.writer.members.first?.instance { try await chaos.isolate(writer) }
+    case .hangWriter:
+      guard let writer = cluster.writer.members.first?.instance else { return }
+      guard let process = await onThread({ serverProcess(of: writer) }), kill(process, SIGSTOP) == 0 else {
+        throw BenchError("the server of \(writer) is not found among the processes")
+      }
+    case .failover: try await cluster.failover()
+    case .killReader: if !readers.isEmpty { try await chaos.kill(readers[random.index(readers.count)]) }
+    case .addReader: try await cluster.addReader(.provisioned(Soak.size))
+    case .removeReader: if !readers.isEmpty { try await cluster.remove(readers[random.index(readers.count)]) }
+    case .stopNode, .loseNode:
+      try await chaos.stopNode(node)
+      try await Task.sleep(for: self == .loseNode ? .seconds(40) : some)
+      try await chaos.startNode(node)
+    case .stopNodeAndWriter:
+      try await chaos.stopNode(node)
+      try await Task.sleep(for: .seconds(1))
+      try await chaos.killWriter()
+      try await Task.sleep(for: some)
+      try await chaos.startNode(node)
+    case .loseZone:
+      let zones = cluster.configuration.zones
+      let zone = zones[random.index(zones.count)]
+      try await chaos.loseZone(zone)
+      try await Task.sleep(for: some)
+      try await chaos.restoreZone(zone)
+    }
+  }
+}
+
+/// The first process of an instance's server, which has the instance's name among its arguments; nil: there is none.
+private func serverProcess(of instance: InstanceIdentifier) -> pid_t? {
+  let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+  return names.lazy.compactMap { pid_t($0) }.first { process in
+    guard let line = FileManager.default.contents(atPath: "/proc/\(process)/cmdline") else { return false }
+    return line.split(separator: 0).contains(Data("cluster_name=\(instance.name)".utf8))
+  }
+}

@@ -1,0 +1,151 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisPostgreSQL
+import BorealisRouter
+import BorealisSystem
+import Foundation
+
+/// Puts a running service together from a directory: the cluster, its endpoints, its desk, and the doors to that.
+package struct DirectoryService: Sendable {
+  private let directory: String
+  private let showsServerLog: Bool
+  #if Router
+    /// What leads clients to the instances of a server engine.
+    package var forwarding = Forwarding.automatic
+  #endif
+
+  /// Describes the service; `showsServerLog` prints every line of the servers' logs, not only what failed.
+  package init(_ directory: String, showsServerLog: Bool = false) {
+    self.directory = directory
+    self.showsServerLog = showsServerLog
+  }
+
+  /// Runs the cluster until a signal or a request stops it, and tells the terminal what happens.
+  ///
+  /// - Parameter describe: gives the cluster that is to run; called once nobody else can run one in the directory.
+  /// - Throws: `ControlError` with reason `.taken` where another process runs it; what keeps it from starting.
+  package func run(_ describe: () throws -> ClusterFile) async throws {
+    // Servers of another user have to get through the directories that are made; what is secret is closed by itself.
+    if geteuid() == 0 { umask(0o022) }
+    // Before anything is read there.
+    try ClusterDirectory.prepare(directory)
+    OpenFileLimit.raise()
+    MemoryScore.protect()
+    let lease = try await UpLease.take(directory)
+    let stopping = StopSignal()
+    let file = try describe()
+    try UpLease.checkCopy(directory, file)
+    var wasMeantToRun = false
+    do throws(ControlError) { wasMeantToRun = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
+    do { try await run(file, stopping) } catch {
+      // One that was killed is still meant to run, and one that has never run is not.
+      if !wasMeantToRun { lease.clear() }
+      await LineWriter.output.finish()
+      await LineWriter.errors.finish()
+      throw error
+    }
+    lease.clear()
+    await LineWriter.output.finish(milliseconds: 10_000)
+    await LineWriter.errors.finish()
+  }
+
+  /// Starts the cluster and serves it until somebody stops it.
+  private func run(_ described: ClusterFile, _ stopping: StopSignal) async throws {
+    var file = described
+    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog)
+    let configuration = try file.configuration(in: directory, engine: engine?.engine)
+    try PortCheck.check(file, in: directory)
+    let keeper = FileKeeper(file, directory: directory)
+    try configuration.validate()
+    if file.isBegun == true { try await keeper.make() }
+    // Who asks how it is, or wants it to stop, gets an answer from now on.
+    let start = ClusterStart()
+    let server = try ControlServer(starting: start, directory: directory, onStop: { stopping.raise() })
+    defer { server.stop() }
+    let report = StartReport(start)
+    let started: Cluster?
+    do { started = try await StartAttempt(configuration, start, stopping).run() } catch {
+      await report.finish()
+      throw error
+    }
+    guard let cluster = started else {
+      await report.finish()
+      LineWriter.output.add("The start was given up; `borealis up \(ShellWord.quoted(directory))` begins it anew.")
+      return
+    }
+    // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
+    do { try await serve(cluster, &file, keeper, engine, server, report, stopping) } catch {
+      await cluster.stop()
+      await report.finish()
+      throw error
+    }
+  }
+
+  /// Offers the cluster's endpoints and takes requests until somebody stops it.
+  private func serve(
+    _ cluster: Cluster, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
+    _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
+  ) async throws {
+    #if Router
+      let listening = try await ListeningEndpoints.start(
+        cluster, &file, engine, forwarding, in: directory)
+    #else
+      let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
+    #endif
+    do {
+      let ports = file.ports
+      try await keeper.change { file in (file.isBegun, file.ports) = (nil, ports) }
+    } catch {
+      await listening?.stop()
+      throw error
+    }
+    keeper.keepFile(of: cluster)
+    var surroundings = ManagementDesk.Surroundings()
+    surroundings.onChange = { try await keeper.save(cluster) }
+    surroundings.onStop = { stopping.raise() }
+    #if Router
+      if let listening {
+        surroundings.onStatus = { await listening.counted($0) }
+        surroundings.onEndpoints = { try await listening.follow($0) }
+      }
+    #endif
+    server.serve(ManagementDesk(cluster, surroundings))
+    let events = cluster.events
+    await report.begun(await cluster.status().picture + "\n" + greeting(listening))
+    let saving = Task {
+      for await event in events {
+        switch event.kind {
+        // Of a reader that was to be added and could not be started, too.
+        case .failoverCompleted, .instanceRemoved: try? await keeper.save(cluster)
+        default: break
+        }
+      }
+    }
+    await stopping.wait()
+    server.beginStop()
+    try? await keeper.save(cluster)
+    await listening?.stop()
+    await cluster.stop()
+    await saving.value
+    await report.finish()
+  }
+  private func greeting(_ listening: ListeningEndpoints?) -> String {
+    let word = ShellWord.quoted(directory)
+    let lines = [
+      ("sql --cluster \(word)", "SQL on the writer"),
+      ("sql --cluster \(word) --endpoint reader", "SQL on a reader"),
+      ("status \(word)", "how it is"), ("add-reader \(word)", "one reader more"),
+      ("chaos \(word) kill-writer", "see a failover"),
+    ]
+    let width = lines.map(\.0.count).max() ?? 0
+    let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }
+    return """
+
+      The cluster runs. \(listening?.help ?? "")In another terminal:
+      \(shown.joined(separator: "\n"))
+      Ctrl-C stops it.
+
+      """
+  }
+}

@@ -1,0 +1,91 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+import Foundation
+import Synchronization
+
+/// Keeps `cluster.json` as the cluster is, and as people write it for the next start.
+final class FileKeeper: Sendable {
+  private struct State: Sendable {
+    /// What this process knows of the cluster.
+    var known: ClusterFile
+    /// What the file was seen to say last.
+    var written: ClusterFile
+  }
+  private let state: Mutex<State>
+  private let directory: String
+  private let isRetrying = Atomic(false)
+
+  /// - Parameter file: what the cluster was started with.
+  init(_ file: ClusterFile, directory: String) {
+    state = Mutex(State(known: file, written: file))
+    self.directory = directory
+  }
+  /// Has it written anew where somebody deletes it: the next start would make another cluster in its place.
+  func keepFile(of cluster: Cluster) { cluster.fleet.keepFiles { [weak self] in self?.restore() ?? [] } }
+  private func restore() -> [StorageFleetEvent] {
+    let path = ClusterFile.path(in: directory)
+    guard access(directory, F_OK) == 0, access(path, F_OK) != 0, errno == ENOENT else { return [] }
+    return state.withLock { state in
+      do throws(ControlError) { try state.written.save(in: directory) } catch {
+        return [.fileLost(path, reason: "\(error)")]
+      }
+      return [.fileRestored(path)]
+    }
+  }
+
+  /// Writes the file of a cluster that is to be made.
+  func make() async throws {
+    let result: Result<Void, any Error> = await onThread { [self] in
+      state.withLock { state in Result { try state.known.save(in: directory) } }
+    }
+    try result.get()
+  }
+  /// Notes what `change` makes of what is known; durable on return.
+  func change(_ change: @escaping @Sendable (inout ClusterFile) -> Void) async throws {
+    // It waits for the disk: not on one of Swift's threads. And one after the other, or an older state could be written
+    // last.
+    let result: Result<Void, any Error> = await onThread { [self] in
+      state.withLock { state in
+        var new = state.known
+        change(&new)
+        return Result {
+          let result = try new.save(in: directory, since: state.known)
+          state = State(known: new, written: result.file)
+          guard let aside = result.putAside else { return }
+          LineWriter.errors.add(
+            "warning: \(aside.reason). The cluster has changed and had to write the file anew; what you wrote is in \(aside.path)"
+          )
+        }
+      }
+    }
+    try result.get()
+  }
+
+  /// Writes it; durable on return.
+  ///
+  /// Where that fails, it is told and tried again every few seconds.
+  func save(_ cluster: Cluster) async throws {
+    do { try await write(cluster) } catch {
+      LineWriter.errors.add("warning: \(error)")
+      if !isRetrying.exchange(true, ordering: .relaxed) {
+        Task {
+          repeat { try? await Task.sleep(for: .seconds(5)) } while (try? await write(cluster)) == nil
+          isRetrying.store(false, ordering: .relaxed)
+        }
+      }
+      throw ControlError(
+        "the cluster has changed, and would not remember it after a crash: \(error); this is tried again")
+    }
+  }
+  private func write(_ cluster: Cluster) async throws {
+    try await change { file in
+      // Within, so that the newest state is written last. The thread is none of Swift's.
+      guard let status = try? BorealisControl.wait({ await cluster.status() }), !status.instances.isEmpty else {
+        return
+      }
+      file.update(from: status, cluster.customEndpoints)
+    }
+  }
+}

@@ -1,0 +1,13 @@
+import Borealis
+import Foundation
+
+extension MountCapacity {
+  /// What the disk with the nodes' directory has for each copy.
+  package init(ofDiskWith directory: String, copies: Int = AuroraPolicy().copies) {
+    let copies = UInt64(copies)
+    let found = try? FileManager.default.attributesOfFileSystem(forPath: directory)
+    let total = (found?[.systemSize] as? NSNumber)?.uint64Value ?? 0
+    let free = (found?[.systemFreeSize] as? NSNumber)?.uint64Value ?? 0
+    self.init(total: ByteCount(total / copies), free: ByteCount(free / copies))
+  }
+}

@@ -1,0 +1,55 @@
+import BorealisClusterDirectory
+import BorealisControl
+import Foundation
+import BorealisSystem
+
+/// Looks whether the ports of a cluster can be had, before its servers are made.
+enum PortCheck {
+  /// Refuses a cluster whose endpoints could not listen.
+  static func check(_ file: ClusterFile, in directory: String) throws(ControlError) {
+    guard file.engine != "sqlite" else { return }
+    let names = ["cluster", "reader"] + file.endpoints.map(\.name) + [ClusterFile.nameServer]
+    for name in names {
+      guard let port = file.ports?[name], let code = failure(port, isDatagram: name == ClusterFile.nameServer) else {
+        continue
+      }
+      let what = name == ClusterFile.nameServer ? "the name server" : "endpoint '\(name)'"
+      throw ControlError(
+        "\(what) cannot listen on 127.0.0.1:\(port): \(String(cString: strerror(code))). \(advice(code)), or "
+          + (file.isBegun == true
+            ? "give another --port" : "change \"ports\" in \(ClusterFile.path(in: directory))"))
+    }
+  }
+  /// What can be done about a port that cannot be had.
+  static func advice(_ code: Int32) -> String {
+    code == EACCES
+      ? "Only root may take the ports below 1024, as a rule: run the cluster as root"
+      : "End the process that has the port (`ss -ltnup` shows it)"
+  }
+  /// Why nobody could listen on a port of this machine; nil where it is free.
+  static func failure(_ port: UInt16, isDatagram: Bool = false) -> Int32? {
+    #if canImport(Darwin)
+      let (stream, datagram) = (SOCK_STREAM, SOCK_DGRAM)
+    #else
+      let (stream, datagram) = (Int32(SOCK_STREAM.rawValue), Int32(SOCK_DGRAM.rawValue))
+    #endif
+    let tried = socket(AF_INET, isDatagram ? datagram : stream, 0)
+    guard tried >= 0 else { return nil }
+    defer { close(tried) }
+    // As the endpoints do: a connection that has ended keeps its port for a minute.
+    var isShared: Int32 = 1
+    if !isDatagram { setsockopt(tried, SOL_SOCKET, SO_REUSEADDR, &isShared, socklen_t(MemoryLayout<Int32>.size)) }
+    var address = sockaddr_in()
+    address.sin_family = sa_family_t(AF_INET)
+    address.sin_port = port.bigEndian
+    address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
+    let bound = withUnsafePointer(to: &address) {
+      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+        bind(tried, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
+      }
+    }
+    // Two may be bound to a port, and only one listens.
+    guard bound != 0 || !isDatagram && listen(tried, 1) != 0 else { return nil }
+    return errno
+  }
+}

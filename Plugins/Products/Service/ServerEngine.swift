@@ -1,0 +1,59 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisMount
+import BorealisPostgreSQL
+import Foundation
+
+/// The engine of a cluster whose instances are servers.
+package struct ServerEngine {
+  package let engine: PostgreSQLEngine
+  /// The cluster's name.
+  package let cluster: String
+
+  /// Makes the engine that a cluster's file names; nil for SQLite, which needs none.
+  ///
+  /// - Parameter showsLog: every line of the servers' logs is shown, not only what needs an eye.
+  package init?(_ file: ClusterFile, in directory: String, showsLog: Bool = false) throws {
+    switch file.engine {
+    case "sqlite": return nil
+    case "postgresql":
+      var options = PostgreSQLOptions()
+      options.hasAddressForEach = true
+      options.parameters = file.parameters ?? [:]
+      options.onLog = { instance, line in
+        let isShown = ["FATAL:", "PANIC:", "borealis WARNING:"].contains { line.contains($0) }
+        guard showsLog || isShown else { return }
+        // On the thread that empties the server's pipe.
+        LineWriter.errors.add("\(instance)  \(line)")
+      }
+      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
+      let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
+      options.room = { MountCapacity(ofDiskWith: path, copies: copies) }
+      engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
+      cluster = file.identifier
+    default:
+      throw ControlError("engine '\(file.engine)' is not known here; there are: sqlite, postgresql")
+    }
+  }
+  /// What psql is told of an address.
+  package func target(_ address: EngineAddress) -> String {
+    "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres sslmode=verify-full "
+      + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
+  }
+  /// The superuser's password.
+  package func password() throws -> String {
+    let path = engine.passwordFile(of: cluster)
+    guard let text = try? String(contentsOfFile: path, encoding: .utf8), let line = text.split(separator: "\n").first
+    else {
+      throw ControlError("\(path) cannot be read: the cluster's user can")
+    }
+    return String(line)
+  }
+  /// How to connect with psql to an address, for a shell.
+  package func psql(_ address: EngineAddress) -> String {
+    let target = target(address)
+    return
+      "PGPASSWORD=$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster)))) psql \(ShellWord.quoted(target, in: "\""))"
+  }
+}

@@ -1,0 +1,79 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import Foundation
+import Synchronization
+
+/// A start of the cluster that waits for who uses the storage at the moment, and that can be given up.
+struct StartAttempt: Sendable {
+  /// How long others may go on using the storage: a statement of `borealis sql`, for instance.
+  private static let patience = Duration.seconds(20)
+
+  private let configuration: ClusterConfiguration
+  private let start: ClusterStart
+  private let stopping: StopSignal
+
+  init(_ configuration: ClusterConfiguration, _ start: ClusterStart, _ stopping: StopSignal) {
+    self.configuration = configuration
+    self.start = start
+    self.stopping = stopping
+  }
+
+  /// The cluster; nil where somebody wanted the end before it ran.
+  func run() async throws -> Cluster? {
+    let result = try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Cluster?, any Error>) in
+      let once = FirstResult(continuation)
+      Task {
+        do { once.resume(.success(try await begin())) } catch {
+          // Who has given it up says when all of it has ended.
+          if !start.isGivenUp { once.resume(.failure(error)) }
+        }
+      }
+      Task {
+        await stopping.wait()
+        guard !once.isOver else { return }
+        let end = Task { await start.giveUp() }
+        // Before there are instances, the end of this process leaves nothing behind: it need not wait for storage that
+        // does not come.
+        try? await Task.sleep(for: .milliseconds(500))
+        if start.hasInstances { await end.value }
+        once.resume(.success(nil))
+      }
+    }
+    guard let cluster = result, stopping.isRaised else { return result }
+    await cluster.stop()
+    return nil
+  }
+
+  private func begin() async throws -> Cluster {
+    let begin = ContinuousClock.now
+    while true {
+      do throws(ClusterError) { return try await Cluster.start(configuration, observedBy: start) } catch {
+        guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
+        // The place that is locked.
+        let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
+        guard ContinuousClock.now - begin < Self.patience else {
+          throw ControlError(
+            "\(who) uses the storage, and has not ended within \(Self.patience.components.seconds) s: end it, and start the cluster again"
+          )
+        }
+        start.enter("waiting for \(who), which uses the storage")
+        try? await Task.sleep(for: .milliseconds(50))
+      }
+    }
+  }
+}
+
+/// Resumes a continuation with the first result of several.
+private final class FirstResult<T: Sendable>: Sendable {
+  private let waiting: Mutex<CheckedContinuation<T, any Error>?>
+  init(_ continuation: CheckedContinuation<T, any Error>) { waiting = Mutex(continuation) }
+  var isOver: Bool { waiting.withLock { $0 == nil } }
+  func resume(_ result: Result<T, any Error>) {
+    let first = waiting.withLock { waiting in
+      defer { waiting = nil }
+      return waiting
+    }
+    first?.resume(with: result)
+  }
+}

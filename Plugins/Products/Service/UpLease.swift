@@ -1,0 +1,65 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+import Foundation
+
+/// `borealis up` becomes the one that runs the cluster in a directory.
+enum UpLease {
+  /// How long the end of another process is waited for: one with gigabytes of memory takes seconds after kill -9.
+  private static let patience = Duration.seconds(30)
+
+  /// Waits for a process that is about to end; who runs the cluster already is left alone.
+  ///
+  /// - Throws: an error with reason `.taken` where another process runs it.
+  static func take(_ directory: String) async throws -> ClusterLease {
+    let begin = ContinuousClock.now
+    var isTold = false
+    while true {
+      let found = try ClusterLease.take(directory)
+      let presence = await onThread { ControlClient.presence(in: directory, seconds: 2) }
+      if case .answers = presence {
+        throw ControlError(
+          "another process runs the cluster in \(directory); `borealis status \(ShellWord.quoted(directory))` shows it",
+          .taken)
+      }
+      if let found, case .nobody = presence { return found }
+      var who = "another process"
+      if case .held(let process) = ClusterLease.state(of: directory), process > 0 { who = "process \(process)" }
+      let waited = ContinuousClock.now - begin
+      guard waited < patience else {
+        throw ControlError(
+          "\(who) has the cluster in \(directory), and has neither answered nor ended for \(waited.components.seconds) s: end it "
+            + "(`kill -9`; what was acknowledged is safe), and start the cluster again")
+      }
+      if !isTold, waited > .seconds(1) {
+        isTold = true
+        LineWriter.output.add("waiting for the end of \(who), which has the cluster in \(directory)")
+      }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  /// Refuses a directory that was copied file by file while its cluster ran, where that is certain, and warns where it
+  /// may be.
+  static func checkCopy(_ directory: String, _ file: ClusterFile) throws {
+    guard ClusterLease.isCopy(directory) else { return }
+    let advice = "copy the directory while the cluster is stopped, or from a snapshot of the whole file system"
+    let home = "\(directory)/postgresql/\(file.identifier)"
+    for instance in names(in: home) {
+      for life in names(in: "\(home)/\(instance)") where Int(life) != nil {
+        // A mount is no part of a snapshot: only who copied from the running cluster has its files here.
+        guard !names(in: "\(home)/\(instance)/\(life)/data-mount").isEmpty else { continue }
+        throw ControlError(
+          "\(directory) was copied while the cluster ran: its files are of different moments, and do not fit together. Remove it, and "
+            + advice)
+      }
+    }
+    LineWriter.output.add(
+      "warning: \(directory) is a copy of a cluster that was not stopped. If it ran meanwhile, and this is no copy of a snapshot, the "
+        + "files may not fit together: \(advice)")
+  }
+  private static func names(in directory: String) -> [String] {
+    (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []
+  }
+}

@@ -1,0 +1,224 @@
+public import BorealisCore
+public import BorealisStorageBackend
+import BorealisSystem
+
+#if canImport(Darwin)
+  import Darwin
+#elseif canImport(Musl)
+  import Musl
+#else
+  import Glibc
+#endif
+
+/// A storage backend in a directory of the file system: `log`, `pages`, `journal-a`, `journal-b`, and `lock`.
+///
+/// Writes go through the page cache, so they survive kill -9 at once and loss of power after `sync` (fdatasync). Only
+/// small writes of whole sectors into the log's reserved space, as a commit makes, go around it where the system can,
+/// and are durable when they return; `begin` takes those, for one thread of the process
+/// (`FileStorageOptions.LogWrites`). Space of the log is allocated and written with zeros when it is reserved; that of
+/// the other files is allocated. Released ranges become holes. An exclusive flock on `lock` keeps others out and ends
+/// with the process.
+///
+/// Calls may come from any threads. `close` waits for the calls under way.
+public final class FileStorageBackend: StorageBackend {
+  /// The directory, as given.
+  public let directory: String
+  private let files: [DataFile]
+  private let lock: Descriptor
+  private let names: FileNames
+  private let renewal = Guarded(DeviceFileRenewal(openedAt: SystemClock.now))
+  private let use = UseLock()
+  private let queue: FlushQueue?
+  private let flight: LogFlight?
+
+  /// Opens `directory` for this object alone, making it and its files where they are missing.
+  ///
+  /// - Throws: `.locked` when another object or process has it open, `.cannotOpen` for everything else.
+  public init(
+    directory: String, options: FileStorageOptions = FileStorageOptions()
+  ) throws(StorageBackendError) {
+    var opened: [Descriptor] = []
+    do throws(OpenFailure) {
+      if options.creation == .createIfMissing {
+        try step(directory) { () throws(SystemFailure) in try makeDirectory(directory) }
+      }
+      let place = try step(directory) { () throws(SystemFailure) in
+        try Descriptor.open(directory, flags: O_RDONLY | O_DIRECTORY)
+      }
+      opened.append(place)
+      // A directory that must be there and has lost its files is a mount point without its disk, or an empty disk.
+      let flags = O_RDWR | (options.creation == .createIfMissing ? O_CREAT : 0)
+      let lockPath = "\(directory)/lock"
+      let lock = try step(lockPath) { () throws(SystemFailure) in
+        try Descriptor.open(lockPath, flags: flags, mode: 0o600)
+      }
+      opened.append(lock)
+      if !(try step(lockPath) { () throws(SystemFailure) in try lock.lock() }) { throw .locked }
+      var files: [DataFile] = []
+      for file in StorageFile.allCases {
+        let path = "\(directory)/\(file)"
+        let descriptor = try step(path) { () throws(SystemFailure) in
+          try Descriptor.open(path, flags: flags, mode: 0o600)
+        }
+        opened.append(descriptor)
+        files.append(
+          try step(path) { () throws(SystemFailure) in
+            // First: the system tells each opening of lost pages, until one has heard of them.
+            if options.flush == .device { try descriptor.forgetLostWrites() }
+            let isDirect = file == .log && options.flush == .device
+            let direct = isDirect ? DirectWrites(path, device: descriptor.deviceFile(in: place)) : nil
+            // The log is reserved while it is flushed for commits, and the system tells of lost pages once for each
+            // opening.
+            let reserving = file == .log ? try Descriptor.open(path, flags: O_RDWR) : descriptor
+            if file == .log { opened.append(reserving) }
+            return try DataFile(file, descriptor, reserving: reserving, flush: options.flush, direct: direct)
+          })
+      }
+      // The log may be a link to another disk, and one flush serves all that are in a queue.
+      let log = files[Int(StorageFile.log.rawValue)].descriptor
+      let device = try step(directory) { () throws(SystemFailure) in try log.identity().device }
+      // Every time: the process that made the files may have been killed before it came to this.
+      try step(directory) { () throws(SystemFailure) in try place.flushDirectory() }
+      place.close()
+      self.directory = directory
+      self.files = files
+      self.lock = lock
+      names = FileNames(in: directory, files, lock)
+      queue = options.logWrites == .queued && options.flush == .device ? FlushQueue.of(device: device) : nil
+      flight = queue == nil ? nil : LogFlight(use)
+    } catch {
+      // The lock is the second one.
+      if opened.count > 1 { opened[1].unlock() }
+      for descriptor in opened { descriptor.close() }
+      switch error {
+      case .locked: throw StorageBackendError(.locked, operation: "open", file: nil, detail: directory)
+      case .failed(let path, let failure):
+        let isGone = options.creation == .mustExist && failure.number == ENOENT
+        throw StorageBackendError(
+          failure.code == .noSpace ? .noSpace : .cannotOpen, operation: "open", file: nil,
+          detail: "\(path): \(failure.detail)",
+          advice: isGone
+            ? "mount the disk that was there; if it is lost, have a spare take its place" : systemAdvice(failure.number)
+        )
+      }
+    }
+  }
+  deinit { close() }
+
+  /// The file's length.
+  public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
+    try begin("size", file)
+    defer { use.leave() }
+    return ByteCount(try files[Int(file.rawValue)].size())
+  }
+  /// Reads through the page cache; zeros beyond the end.
+  public func read(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    try begin("read", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].read(at: offset, into: buffer)
+  }
+  /// Writes to the page cache.
+  public func write(
+    _ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
+  ) throws(StorageBackendError) {
+    try begin("write", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].write(at: offset, bytes)
+  }
+  /// Flushes with fdatasync; when that fails, the file refuses all changes until the directory is opened again.
+  public func sync(_ file: StorageFile) throws(StorageBackendError) {
+    try begin("sync", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].sync()
+  }
+  /// Allocates space from the end of the file on; that of the log is written with zeros and flushed.
+  public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
+    try begin("reserve", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].reserve(upTo: size.value)
+  }
+  /// Punches a hole.
+  public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
+    try begin("release", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].release(from: offset, length: length.value)
+  }
+  /// Cuts or extends the file.
+  public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
+    try begin("truncate", file)
+    defer { use.leave() }
+    try files[Int(file.rawValue)].truncate(to: size.value)
+  }
+  /// Whether the process has a queue for writes to logs.
+  public var queuesLogJobs: Bool { queue != nil }
+  /// Of the device's queue.
+  public var leadership: (any FlushLeadership)? { queue }
+  /// Takes small writes of whole sectors into the log's reserved space, as a commit makes, with the flush behind them.
+  public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
+    guard let queue, let flight, job.operations.count == 2, case .sync(.log) = job.operations[1],
+      case .write(.log, let offset, let bytes) = job.operations[0], use.enter()
+    else { return false }
+    let file = files[Int(StorageFile.log.rawValue)]
+    guard let direct = file.directWrites(at: offset, bytes.count),
+      flight.take(bytes, at: offset, of: job, in: file, direct, for: lane)
+    else {
+      use.leave()
+      return false
+    }
+    queue.put(flight)
+    return true
+  }
+  /// Of the disk with the least room, where the files are on several.
+  public var freeBytes: ByteCount? {
+    guard use.enter() else { return nil }
+    defer { use.leave() }
+    return [StorageFile.log, .pages].compactMap { files[Int($0.rawValue)].descriptor.freeBytes }.min().map {
+      ByteCount($0)
+    }
+  }
+  /// Looks whether the files' names still lead to them, and whether somebody has cut them off.
+  ///
+  /// `lock`, which people take for a leftover, is made anew. And now and then the file through which the log's device
+  /// is flushed is renewed.
+  public func findLoss() -> StorageBackendError? {
+    guard use.enter() else { return nil }
+    defer { use.leave() }
+    renewDeviceFile(now: SystemClock.now)
+    return names.findLoss(files, lock)
+  }
+  /// Waits for the calls and queued jobs under way, closes the files and gives the lock back.
+  public func close() {
+    use.end {
+      for file in files { file.close() }
+      lock.unlock()
+      lock.close()
+    }
+  }
+
+  /// Renews the file through which the log's device is flushed, where it is time to; whether it was.
+  @discardableResult func renewDeviceFile(now: Instant) -> Bool {
+    guard renewal.withLock({ $0.isDue(now) }) else { return false }
+    files[Int(StorageFile.log.rawValue)].renewDeviceFile()
+    return true
+  }
+
+  /// Enters the use lock: every descriptor stays open until `use.leave()`.
+  private func begin(_ operation: String, _ file: StorageFile) throws(StorageBackendError) {
+    if !use.enter() { throw StorageBackendError(.closed, operation: operation, file: file) }
+  }
+}
+
+/// Why opening failed.
+private enum OpenFailure: Error {
+  case locked
+  case failed(String, SystemFailure)
+}
+
+/// Runs one step of opening; a failure is told with the path that it concerns.
+private func step<Result>(
+  _ path: String, _ body: () throws(SystemFailure) -> Result
+) throws(OpenFailure) -> Result {
+  do throws(SystemFailure) { return try body() } catch { throw .failed(path, error) }
+}

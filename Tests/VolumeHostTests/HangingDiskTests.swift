@@ -1,0 +1,122 @@
+import Borealis
+import BorealisSystem
+import BorealisTransport
+import BorealisWire
+import Foundation
+import Synchronization
+import Testing
+
+/// Reads that hang for as long as somebody wants.
+private final class Hang: Sendable {
+  private struct State: Sendable {
+    var isHanging = false
+    var waiting = 0
+  }
+  private let state = Mutex(State())
+
+  func setHanging(_ isHanging: Bool) { state.withLock { $0.isHanging = isHanging } }
+  var waiting: Int { state.withLock { $0.waiting } }
+  func pass() {
+    state.withLock { $0.waiting += 1 }
+    while state.withLock({ $0.isHanging }) { usleep(1000) }
+    state.withLock { $0.waiting -= 1 }
+  }
+}
+
+/// Keeps what a node was asked for last that it reads from its disk.
+private final class Listener: MessageReceiver {
+  private let host: StorageNodeHost
+  private let heard = Mutex<[UInt8]?>(nil)
+  var last: [UInt8]? { heard.withLock { $0 } }
+  init(_ host: StorageNodeHost) { self.host = host }
+  func receive(_ bytes: [UInt8]) {
+    if Message.asksForData(bytes) { heard.withLock { $0 = bytes } }
+    host.receive(bytes)
+  }
+  func endOfBurst() { host.endOfBurst() }
+}
+
+@Suite("A disk that hangs")
+struct HangingDiskTests {
+  /// Timers, for instance: without them nothing is asked for again, from nobody.
+  @Test("does not hold up a thread that others need, whatever that asks its node for")
+  func sharedThreads() throws {
+    let disk = Hang()
+    var configuration = StorageNodeConfiguration()
+    configuration.scrubInterval = 0
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: SingleCopyPolicy()),
+      metadataStore: InMemoryMetadataStore(),
+      configuration: configuration
+    ) { (_) throws(StorageBackendError) -> any StorageBackend in
+      HookedBackend(InMemoryStorageBackend()) { _, _ in disk.pass() }
+    }
+    var options = VolumeOptions()
+    options.policy = SingleCopyPolicy()
+    options.cacheBytes = .mebibytes(1)
+    let volume = try Volume.create(on: fleet, options: options)
+    let host = try #require(fleet.host(NodeID(0)))
+    let listener = Listener(host)
+    fleet.transport.register(.node(NodeID(0)), listener)
+    // More than the volume's cache holds.
+    for i in 0..<500 { try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(i)), at: 0, [1]) }) }
+    for i in 0..<500 { #expect(try volume.bytes(page(UInt64(i))).first == 1) }
+    let message = try #require(listener.last)
+    disk.setHanging(true)
+    let hasReturned = Atomic(false)
+    Thread.detachNewThread {
+      WorkerThread.serveOthers()
+      host.receive(message)
+      hasReturned.store(true, ordering: .sequentiallyConsistent)
+    }
+    #expect(eventually { hasReturned.load(ordering: .sequentiallyConsistent) })
+    #expect(eventually { disk.waiting > 0 }, "another thread reads the disk for it")
+    disk.setHanging(false)
+    #expect(eventually { disk.waiting == 0 })
+    volume.close()
+    fleet.stop()
+  }
+
+  @Test("holds up nobody but its node: commits go on, and it catches up", arguments: [false, true])
+  func othersGoOn(onFiles: Bool) throws {
+    let directory = try TemporaryDirectory()
+    defer { withExtendedLifetime(directory) {} }
+    let path = directory.path
+    let disk = Hang()
+    var configuration = StorageNodeConfiguration()
+    // The node looks over its log all the time, with its lock held.
+    configuration.scrubInterval = 1_000_000
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: AuroraPolicy()), metadataStore: InMemoryMetadataStore(),
+      configuration: configuration
+    ) { (place) throws(StorageBackendError) -> any StorageBackend in
+      let backend: any StorageBackend =
+        onFiles ? try FileStorageBackend(directory: path + "/\(place.node)") : InMemoryStorageBackend()
+      return place.node == NodeID(0) ? HookedBackend(backend) { _, _ in disk.pass() } : backend
+    }
+    let volume = try Volume.create(on: fleet)
+    try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
+    disk.setHanging(true)
+    #expect(eventually { disk.waiting > 0 })
+    let committed = Atomic<Int>(0)
+    // On a thread of its own: where commits hang, this test must not.
+    Thread.detachNewThread {
+      for i in 0..<200 {
+        guard let lsn = try? volume.write({ $0.write(page(UInt64(i)), at: 0, [UInt8(i)]) }),
+          (try? volume.waitUntilDurable(lsn)) != nil
+        else { return }
+        committed.add(1, ordering: .sequentiallyConsistent)
+      }
+    }
+    #expect(eventually { committed.load(ordering: .sequentiallyConsistent) == 200 })
+    disk.setHanging(false)
+    let group = ProtectionGroupID(0)
+    #expect(
+      eventually {
+        let complete = fleet.host(NodeID(1))?.status(of: group)?.scl
+        return complete != nil && fleet.host(NodeID(0))?.status(of: group)?.scl == complete
+      })
+    volume.close()
+    fleet.stop()
+  }
+}

@@ -1,0 +1,48 @@
+import BorealisSystem
+import Glibc
+import Synchronization
+import Testing
+
+@Suite("Memory that was freed")
+struct HeapMemoryTests {
+  /// How many of these blocks have memory of the machine.
+  private static func resident(_ blocks: [UInt]) -> Int {
+    blocks.filter { block in
+      var byte: UInt8 = 0
+      return mincore(UnsafeMutableRawPointer(bitPattern: (block + 4095) & ~4095), 4096, &byte) == 0 && byte & 1 != 0
+    }.count
+  }
+
+  /// Of 4,000 blocks that a thread has freed: how many had memory before it was given back, and after.
+  private static func giveBack() -> (before: Int, after: Int) {
+    let counts = Mutex((before: 0, after: 0))
+    // On a thread that has a heap of its own, as threads of storage nodes do.
+    WorkerThread {
+      let zeros = open("/dev/zero", O_RDONLY | O_CLOEXEC)
+      let blocks = (0..<4000).compactMap { _ in
+        // By the system: a compiler may leave out memory that nobody reads.
+        malloc(8192).map { read(zeros, $0, 8192) == 8192 ? UInt(bitPattern: $0) : 0 }
+      }
+      // It keeps what is free from the end of the heap.
+      let last = malloc(8192)
+      if let last { _ = read(zeros, last, 1) }
+      close(zeros)
+      for block in blocks { free(UnsafeMutableRawPointer(bitPattern: block)) }
+      let before = resident(blocks)
+      HeapMemory.giveBack()
+      counts.withLock { $0 = (before, resident(blocks)) }
+      free(last)
+    }.join()
+    return counts.withLock { $0 }
+  }
+
+  @Test("is given back to the system, from the middle of a heap too")
+  func middle() {
+    // Other threads may get such a heap, too, and take what is free in it.
+    let isGivenBack = (0..<50).contains { _ in
+      let (before, after) = Self.giveBack()
+      return before > 3600 && after < 400
+    }
+    #expect(isGivenBack)
+  }
+}

@@ -1,0 +1,22 @@
+#if os(Linux)
+  import BorealisSystem
+  import Foundation
+  import Testing
+
+  @Suite struct ThreadTests {
+    /// Parts of this process's address space.
+    private func mappings() throws -> Int {
+      try String(contentsOfFile: "/proc/self/maps", encoding: .utf8).utf8.count { $0 == UInt8(ascii: "\n") }
+    }
+    @Test("threads that have ended leave nothing behind, whether somebody waited for them or not")
+    func ended() async throws {
+      let before = try mappings()
+      for i in 0..<3000 {
+        #expect(await onThread { i } == i)
+        if i % 3 == 0 { WorkerThread {}.join() }
+      }
+      // Each took two: its stack, and the guard below. Tests beside this one have threads, too.
+      #expect(try mappings() < before + 1500)
+    }
+  }
+#endif
