@@ -2,21 +2,15 @@
 # PostgreSQL, too. Each target installs what it needs.
 SWIFT ?= swift
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
-# Release builds: the simulator and the crash harness do real work. The tests have a build of their own, with the plugins
-# that are behind traits.
 BUILD := -c release --traits Router --scratch-path .build
+# The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
 TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store
-# Clusters are tasks, and Swift has a thread for each processor: simulator runs, which never suspend, would keep those from them
-# for minutes, and tests of mounts and of the router, whose clients block, for seconds. So each of the four has a process. Of the tests
-# with clusters four run at a time: sixty at once looked like lost instances to each other.
-CLUSTER_TESTS := ClusterTests|ClusterSeamTests|ControlTests|ObservabilityTests|PostgreSQLTests
-BLOCKING_TESTS := MountTests|RouterTests
 SEEDS ?= 3000
 SIM_MINUTES ?= 0.75
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: package test-package setup-package setup setup-server tool test sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean
+.PHONY: package test-package setup-package setup setup-server tool test test-only sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -50,16 +44,14 @@ setup-server: setup
 # Builds everything, runs every test, then the simulator twice for $(SIM_MINUTES) minutes, with pages and as a database, then the
 # examples and, each for a moment, the benchmarks; and holds the build against what was released.
 test: setup-server
-	$(SWIFT) build $(TEST_BUILD) --build-tests
-	$(SWIFT) test $(TEST_BUILD) --skip-build --skip '$(CLUSTER_TESTS)|$(BLOCKING_TESTS)'
-	$(SWIFT) test $(TEST_BUILD) --skip-build --filter MountTests
-	$(SWIFT) test $(TEST_BUILD) --skip-build --no-parallel --filter RouterTests
-	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4 $(SWIFT) test $(TEST_BUILD) --skip-build --filter '$(CLUSTER_TESTS)'
-	.build-tests/release/borealis sim --minutes $(SIM_MINUTES)
-	.build-tests/release/borealis sim --workload sql --minutes $(SIM_MINUTES)
-	@set -e; for name in $(EXAMPLES); do echo "== $$name"; .build-tests/release/$$name; done
-	@set -e; for kind in volume sqlite postgresql; do .build-tests/release/borealis bench $$kind --trial; done
-	SWIFT=$(SWIFT) Tests/Released/run.sh .build-tests/release/borealis
+	BOREALIS_TEST_BUILD=1 $(SWIFT) build $(TEST_BUILD) --build-tests
+	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug
+
+# For a changed line: `make test-only SUITES=VolumeTests [FILTER=name]` builds only those suites and what they need, without
+# optimisation and file by file, and runs them.
+test-only: setup-server
+	BOREALIS_SUITES=$(SUITES) $(SWIFT) build $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
+	.build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing $(if $(FILTER),--filter '$(FILTER)')
 
 # Builds the examples and runs each: it ends by itself, and fails where what it says is not so.
 examples: setup-server
@@ -99,7 +91,7 @@ setup-package:
 # Installs the package with the toolchain hidden, runs the first hour with it, and takes it away again. For root, after `make test`,
 # whose build it takes.
 test-package: setup-package
-	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build-tests/release .build-tests/package/borealis
+	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build-tests/debug .build-tests/package/borealis
 	$(PACKAGE)/make.sh .build-tests/package/borealis .build-tests/package
 	Tests/Package/first-hour.sh .build-tests/package/borealis_*.deb
 
@@ -131,4 +123,4 @@ mount-stress: tool
 
 clean:
 	$(SWIFT) package clean
-	rm -rf .build .build-tests Tests/Released/client/.build
+	rm -rf .build .build-tests .build-quick Tests/Released/client/.build

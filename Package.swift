@@ -76,14 +76,13 @@ let package = Package(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
       path: "Modules/EndpointResolver"),
     .target(
-      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem"],
+      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore"],
       path: "Modules/CapacityScaler"),
 
     // MARK: Pure logic, and the hosts that run it
 
     .target(
-      name: "BorealisStorageNode",
-      dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire"],
+      name: "BorealisStorageNode", dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisWire"],
       path: "Modules/StorageNode"),
     .target(
       name: "BorealisStorageNodeHost",
@@ -92,8 +91,7 @@ let package = Package(
         "BorealisWire",
       ], path: "Modules/StorageNodeHost"),
     .target(
-      name: "BorealisVolume",
-      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisWire"],
+      name: "BorealisVolume", dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
       path: "Modules/Volume"),
     .target(
       name: "BorealisVolumeHost",
@@ -144,8 +142,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem",
-        "BorealisVolume", "BorealisWire",
+        "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume",
+        "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
@@ -306,15 +304,13 @@ let package = Package(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
       path: "Tests/AllocationTests"),
     .testTarget(
-      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance", "BorealisSystem"],
-      path: "Tests/ClusterSeamTests"),
+      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance"], path: "Tests/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem"], path: "Tests/ClusterTests"),
     .testTarget(
-      name: "ControlTests",
-      dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
+      name: "ControlTests", dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl"],
       path: "Tests/ControlTests"),
-    .testTarget(name: "CoreTests", dependencies: ["BorealisCore", "BorealisSystem"], path: "Tests/CoreTests"),
+    .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
     .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
     .testTarget(
       name: "FileSystemTests",
@@ -373,9 +369,8 @@ let package = Package(
       ], path: "Tests/ShellTests"),
     .testTarget(
       name: "SimulationTests",
-      dependencies: [
-        "BorealisCore", "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend", "BorealisSystem",
-      ], path: "Tests/SimulationTests"),
+      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend"],
+      path: "Tests/SimulationTests"),
     .testTarget(
       name: "StorageBackendTests",
       dependencies: [
@@ -384,9 +379,8 @@ let package = Package(
       ], path: "Tests/StorageBackendTests"),
     .testTarget(
       name: "StorageNodeTests",
-      dependencies: [
-        "BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem", "BorealisWire",
-      ], path: "Tests/StorageNodeTests"),
+      dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisWire"],
+      path: "Tests/StorageNodeTests"),
     .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
     .testTarget(
       name: "VolumeHostTests",
@@ -395,7 +389,7 @@ let package = Package(
       ], path: "Tests/VolumeHostTests"),
     .testTarget(
       name: "VolumeTests",
-      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisVolume", "BorealisWire"],
+      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisVolume", "BorealisWire"],
       path: "Tests/VolumeTests"),
     .testTarget(
       name: "WireTests", dependencies: ["BorealisCore", "BorealisWire"], path: "Tests/WireTests",

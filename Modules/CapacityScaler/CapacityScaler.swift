@@ -1,6 +1,5 @@
 public import BorealisClusterModel
 public import BorealisCore
-import BorealisSystem
 
 /// Decides how big an instance is.
 ///

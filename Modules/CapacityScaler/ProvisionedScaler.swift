@@ -1,6 +1,5 @@
 public import BorealisClusterModel
 import BorealisCore
-import BorealisSystem
 
 /// An instance of one class: its size changes when somebody changes the class.
 public struct ProvisionedScaler: CapacityScaler, Hashable {

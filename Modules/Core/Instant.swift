@@ -1,2 +1,33 @@
-// Machines are told the time, and see nothing else of the system: neither its clocks nor its C library.
-@_exported public import struct BorealisSystem.Instant
+/// A point of monotonic time in nanoseconds from an arbitrary start; virtual in the simulator.
+///
+/// The machines never read a clock: each event brings its `now`.
+public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
+  /// Nanoseconds since the start.
+  public let nanoseconds: UInt64
+  /// Makes an instant from nanoseconds since the start.
+  @inlinable public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
+  /// The start.
+  @inlinable public static var zero: Instant { Instant(nanoseconds: 0) }
+  /// The instant this much later; saturates.
+  @inlinable public func advanced(byNanoseconds count: UInt64) -> Instant {
+    let (sum, overflow) = nanoseconds.addingReportingOverflow(count)
+    return Instant(nanoseconds: overflow ? .max : sum)
+  }
+  /// The instant this many milliseconds later; saturates.
+  @inlinable public func advanced(byMilliseconds count: UInt64) -> Instant {
+    let (product, overflow) = count.multipliedReportingOverflow(by: 1_000_000)
+    return advanced(byNanoseconds: overflow ? .max : product)
+  }
+  /// Nanoseconds from `earlier` to here; 0 where `earlier` is later.
+  @inlinable public func nanoseconds(since earlier: Instant) -> UInt64 {
+    nanoseconds > earlier.nanoseconds ? nanoseconds - earlier.nanoseconds : 0
+  }
+  /// Whether `lhs` is earlier.
+  @inlinable public static func < (lhs: Instant, rhs: Instant) -> Bool { lhs.nanoseconds < rhs.nanoseconds }
+  /// Milliseconds with three decimals.
+  public var description: String {
+    let micro = nanoseconds / 1000
+    let fraction = String(micro % 1000)
+    return "\(micro / 1000).\(String(repeating: "0", count: 3 - fraction.count))\(fraction)ms"
+  }
+}

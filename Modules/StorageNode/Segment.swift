@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 /// One copy of a protection group at this node: what the node knows of it besides its durable bytes.

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 // The foreground: take records in, make them durable, ack with SCL (protocol §5.3).

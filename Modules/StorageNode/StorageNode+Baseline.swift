@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 // Copies of pages, for a segment whose missing records are no longer in any peer's log (protocol §5.9). Here is the

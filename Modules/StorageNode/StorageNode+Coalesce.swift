@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 // Folding the log into pages, and giving its chunks back (protocol §5.11).

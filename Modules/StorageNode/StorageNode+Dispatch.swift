@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 // What comes in, who may say it, and what goes out.

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 // Peers tell each other where they stand, and fetch what they lack (protocol §5.9).

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 // What a node's host asks and tells it, besides messages, jobs and time.

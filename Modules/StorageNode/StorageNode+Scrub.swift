@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 // Bytes that are not what was written: found by reads and by the scrub, never served, fetched again from peers.

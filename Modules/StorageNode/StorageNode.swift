@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisSystem
 import BorealisWire
 
 /// A storage node: one log shared by the segments that it holds, at most one of each protection group.

@@ -1,6 +1,5 @@
 import BorealisCore
 public import BorealisStorageBackend
-import BorealisSystem
 
 /// What a look at a node's disk has found.
 public enum DiskFinding: Sendable {

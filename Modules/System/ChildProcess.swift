@@ -185,13 +185,13 @@ package final class ChildProcess: Sendable {
 
   /// Blocks until it has ended, and its output with it, or the time is over; how it ended.
   package func waitForEnd(milliseconds: UInt64) -> Ending? {
-    let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
+    let deadline = SystemClock.monotonic(after: milliseconds)
     while true {
       let (ending, isOutputOver) = state.withLock { ($0.ending, $0.isOutputOver) }
       if ending != nil, isOutputOver { return ending }
       // A program that it has left behind may hold the output open.
-      if SystemClock.now >= deadline { return ending }
-      changed.wait(until: min(deadline, SystemClock.now.advanced(byMilliseconds: 20)))
+      if SystemClock.monotonic >= deadline { return ending }
+      changed.wait(untilMonotonic: min(deadline, SystemClock.monotonic(after: 20)))
     }
   }
 

@@ -1,10 +1,15 @@
 /// The clocks of the machine.
 package enum SystemClock {
-  /// Monotonic time.
-  package static var now: Instant {
+  /// Nanoseconds of monotonic time.
+  package static var monotonic: UInt64 {
     var t = timespec()
     clock_gettime(CLOCK_MONOTONIC, &t)
-    return Instant(nanoseconds: UInt64(t.tv_sec) * 1_000_000_000 + UInt64(t.tv_nsec))
+    return UInt64(t.tv_sec) * 1_000_000_000 + UInt64(t.tv_nsec)
+  }
+  /// The monotonic time that it will be after so many milliseconds; saturates.
+  static func monotonic(after milliseconds: UInt64) -> UInt64 {
+    let now = monotonic
+    return now + min(milliseconds, (.max - now) / 1_000_000) * 1_000_000
   }
   /// Nanoseconds since 1970.
   package static var wallClock: UInt64 {

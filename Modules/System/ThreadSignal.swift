@@ -49,16 +49,16 @@ package final class ThreadSignal: @unchecked Sendable {
   /// Blocks until raised or until `milliseconds` have passed, then lowers; whether it was raised.
   @discardableResult
   package func wait(milliseconds: UInt64) -> Bool {
-    wait(until: SystemClock.now.advanced(byMilliseconds: milliseconds))
+    wait(untilMonotonic: SystemClock.monotonic(after: milliseconds))
   }
 
-  /// Blocks until raised or until it is `instant`, then lowers; whether it was raised.
+  /// Blocks until raised or until the monotonic clock shows `end`, then lowers; whether it was raised.
   @discardableResult
-  package func wait(until instant: Instant) -> Bool {
-    var nanoseconds = instant.nanoseconds
+  package func wait(untilMonotonic end: UInt64) -> Bool {
+    var nanoseconds = end
     #if canImport(Darwin)
       // Darwin's conditions wait by the wall clock.
-      let now = SystemClock.now.nanoseconds
+      let now = SystemClock.monotonic
       nanoseconds = SystemClock.wallClock + (nanoseconds > now ? nanoseconds - now : 0)
     #endif
     var deadline = timespec()

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 
 /// Group commit: how long open batches wait for the clients that were just woken.
 ///

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 /// Where a change of a group's members stands.

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 /// When each node of the topology was last heard of, and since when it is up: what `RepairPlanner` decides by.

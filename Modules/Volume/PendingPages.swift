@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 /// Pages on their way from storage to the cache, with the changes that arrive meanwhile.

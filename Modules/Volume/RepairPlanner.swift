@@ -1,6 +1,5 @@
 public import BorealisCore
 public import BorealisReplicationPolicy
-import BorealisSystem
 public import BorealisWire
 
 /// Decides which group changes its members next, and how: whom to repair first, when to give up a zone, when to take it

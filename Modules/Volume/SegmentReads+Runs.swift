@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 // Pages that lie one behind the other, asked for in one message. A run is tried once, at one segment: whatever goes

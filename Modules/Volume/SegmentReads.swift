@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 /// What reads need to know of a group: who its members are, and which of them are complete far enough.

@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisSystem
 public import BorealisWire
 
 /// Creates a volume: gives its first groups their members.

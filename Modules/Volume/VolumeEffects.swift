@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisSystem
 public import BorealisWire
 
 /// Names somebody who waits for an LSN to become durable; chosen by the shell.

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 // As for the writer (VolumeWriter+ReadAhead): pending pages, at the applied VDL; the stream's records are queued for

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 package import BorealisWire
 
 extension VolumeReader {

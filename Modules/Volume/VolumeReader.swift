@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisSystem
 public import BorealisWire
 
 /// A group as a reader sees it: it knows no SCLs, so any full member may be asked.

@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisSystem
 public import BorealisWire
 
 /// Opens an existing volume for writing: fences the old writer, finds the end of the kept log, repairs, voids the rest.

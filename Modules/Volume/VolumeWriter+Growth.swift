@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 /// Growing by one protection group: the new group is configured on a write quorum of its members, then group 0 with

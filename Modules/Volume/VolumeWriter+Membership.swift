@@ -1,6 +1,5 @@
 public import BorealisCore
 public import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 extension VolumeWriter {

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 // Pages are asked for before anybody wants them, in runs: each is registered as pending like any other page on its way,

@@ -1,5 +1,4 @@
 public import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 extension VolumeWriter {

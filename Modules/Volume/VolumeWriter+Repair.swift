@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 /// Drives repair: asks the nodes how they are, asks the planner what to do, and begins it, about once a second.

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import BorealisWire
 
 /// A node whose disk takes nothing, as it says at each request.

@@ -1,6 +1,5 @@
 public import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 public import BorealisWire
 
 /// The one writer of a volume: gives LSNs, keeps the chains, sends batches, counts quorums, wakes waiters, feeds

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisReplicationPolicy
-import BorealisSystem
 import BorealisWire
 
 /// A batch that was sent and whose records are not all below VDL.

@@ -1,5 +1,4 @@
 import Borealis
-import BorealisSystem
 
 // Scalers as they will come: small ones, which show that the seam has what they need.
 

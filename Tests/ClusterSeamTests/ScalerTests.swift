@@ -1,6 +1,5 @@
 import Borealis
 import BorealisConformance
-import BorealisSystem
 import Synchronization
 import Testing
 

@@ -82,12 +82,12 @@ import Testing
         group.addTask {
           for id in 1...200 {
             do {
-              try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
+              _ = try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
             } catch let error as SQLError {
               // Whether it was committed is looked up, as an application does.
               guard error.isOutcomeUnknown else { throw error }
               if try await writer.rows("SELECT 1 FROM t WHERE id = $1", id).isEmpty {
-                try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
+                _ = try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
               }
             }
           }
@@ -103,7 +103,7 @@ import Testing
   }
   @Test func theErrorOfTheBodyIsNotTriedAgain() async throws {
     struct Refusal: Error {}
-    try await Cluster.with(Self.configuration) { cluster in
+    _ = try await Cluster.with(Self.configuration) { cluster in
       await #expect(throws: Refusal.self) { try await cluster.writer.transaction(tries: 5) { _ in throw Refusal() } }
     }
   }

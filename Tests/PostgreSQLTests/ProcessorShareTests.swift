@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 import Synchronization
 import Testing
 

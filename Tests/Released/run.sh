@@ -1,8 +1,8 @@
 #!/bin/bash
-# run.sh BINARY: opens the clusters that released versions have made, and holds the command line tool and a program against them.
+# run.sh BINARY: opens the clusters that released versions have made, and holds the command line tool against them.
 #
 # Exit code 1 where anything that was released no longer works; each difference is told. Needs python3, zstd, psql and PostgreSQL.
-# SWIFT: the toolchain's command (swift). PORT: the first of eleven ports (24700).
+# PORT: the first of eleven ports (24700).
 set -euo pipefail
 binary=$(realpath "${1:?usage: run.sh BINARY}")
 here=$(cd "$(dirname "$0")" && pwd)
@@ -60,7 +60,3 @@ for version in 52eb01a; do
 done
 
 PORT=$port "$here/cli-compat.sh" "$binary"
-
-cd "$here/client"
-BOREALIS_PATH=$(cd "$here/../.." && pwd) BOREALIS_TRAITS=1 ${SWIFT:-swift} build --scratch-path .build
-.build/debug/Consumer 2>/dev/null

@@ -1,5 +1,4 @@
 import Borealis
-import BorealisSystem
 import Testing
 
 @testable import BorealisLaboratory

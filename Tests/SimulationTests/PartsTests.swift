@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisSimulation
-import BorealisSystem
 import Testing
 
 @Suite struct PartsTests {

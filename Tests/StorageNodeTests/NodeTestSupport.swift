@@ -1,7 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
 import BorealisStorageNode
-import BorealisSystem
 import BorealisWire
 import Testing
 

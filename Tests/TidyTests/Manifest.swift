@@ -29,6 +29,17 @@ struct Manifest {
     targets.filter { file.hasPrefix($0.path + "/") }.max { $0.path.count < $1.path.count }
   }
 
+  /// A target and all that it depends on, by whatever detour.
+  func reached(from root: String) -> [String] {
+    var (reached, next) = ([root], 0)
+    while next < reached.count {
+      let found = targets.first { $0.name == reached[next] }?.dependencies ?? []
+      reached += found.filter { !reached.contains($0) }
+      next += 1
+    }
+    return reached
+  }
+
   /// Text up to the bracket that closes the one just before it.
   private static func balanced(_ text: Substring, open: Character, close: Character) -> Substring {
     var depth = 1

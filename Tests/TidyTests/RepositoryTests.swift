@@ -35,6 +35,8 @@ import Testing
   }
   @Test func filesAreShort() { expectNone(Self.files.flatMap { TidyRules.length($0) }) }
   @Test func commentsAreNarrow() { expectNone(Self.files.flatMap { TidyRules.commentWidth($0) }) }
+  @Test func functionsAreShort() { expectNone(Self.files.flatMap { TidyRules.functionLength($0) }) }
+  @Test func declarationsHaveUsers() { expectNone(TidyRules.unused(Self.files)) }
   @Test func machinesAreDeterministic() { expectNone(Self.files.flatMap { TidyRules.determinism($0) }) }
   @Test func importsFollowTheArrows() {
     expectNone(Self.files.flatMap { TidyRules.layering($0, Self.manifest) })

@@ -29,6 +29,10 @@ struct SourceText {
       return (index + 1, String(name.prefix { $0 != "." && $0 != ";" }))
     }
   }
+  /// The identifiers and keywords of a line.
+  static func words(_ line: Substring) -> [Substring] {
+    line.utf8.split { !($0 == 95 || $0 &- 48 < 10 || $0 | 32 >= 97 && $0 | 32 <= 122) }.map { Substring($0) }
+  }
   private static let accessLevels: [Substring] = ["public", "package", "internal", "fileprivate", "private"]
 
   private enum State {

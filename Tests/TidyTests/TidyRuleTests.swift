@@ -11,7 +11,7 @@ import Testing
           dependencies: ["BorealisCore", .product(name: "Other", package: "other-package")],
           path: "Modules/Wire"),
         .target(name: "FilePlugin", dependencies: ["BorealisCore"], path: "Plugins/File"),
-        .target(name: "Borealis", dependencies: ["FilePlugin"], path: "Modules/Borealis"),
+        .target(name: "Borealis", dependencies: ["FilePlugin"], path: "Plugins/Products/Borealis"),
         .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests", resources: [.copy("X")]),
       ])
       """)
@@ -51,7 +51,7 @@ import Testing
     #expect(determinism(code).count == 1, "\(code)")
     for folder in TidyRules.machineFolders { #expect(determinism("\n" + code, at: folder + "X.swift").count == 1) }
     // A shell may.
-    #expect(determinism(code, at: "Modules/Runtime/X.swift").isEmpty)
+    #expect(determinism(code, at: "Modules/VolumeHost/X.swift").isEmpty)
     #expect(determinism(code, at: "Tests/CoreTests/X.swift").isEmpty)
   }
 
@@ -88,11 +88,10 @@ import Testing
         layering(code, at: "Modules/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)")
     }
     #expect(layering("import BorealisWire", at: "Modules/Core/X.swift").first?.contains("does not depend on") == true)
-    #expect(
-      layering("import FilePlugin", at: "Modules/Wire/X.swift").first?.contains("must not import the plugin") == true)
-    #expect(layering("@_exported public import FilePlugin", at: "Modules/Borealis/X.swift") == [])
+    #expect(layering("import Glibc", at: "Plugins/File/X.swift") == ["import BorealisSystem: it has the C library"])
+    #expect(layering("import BorealisSystem", at: "Modules/Wire/X.swift").first?.contains("a machine") == true)
+    #expect(layering("@_exported public import FilePlugin", at: "Plugins/Products/Borealis/X.swift") == [])
     #expect(layering("import Foundation", at: "Plugins/File/X.swift") == [])
-    #expect(layering("import BorealisConformance", at: "Plugins/File/X.swift").first?.contains("test support") == true)
     #expect(layering("import Foundation\nimport Testing\nimport BorealisCore", at: "Tests/CoreTests/X.swift") == [])
     #expect(layering("import BorealisWire", at: "Tests/CoreTests/X.swift").count == 1)
     #expect(
@@ -106,6 +105,45 @@ import Testing
         "BorealisCore must not depend on CBorealisSystem, outside Modules/",
         "BorealisWire must not depend on Other, outside Modules/",
       ])
+  }
+
+  @Test func dependenciesAgainstTheFoldersAreSeen() {
+    let crossed = Manifest(
+      text: """
+        .target(name: "A", dependencies: ["B", "CA", "Suite"], path: "Plugins/Seam/A"),
+        .target(name: "CA", path: "Plugins/Seam/A/C"),
+        .target(name: "B", path: "Plugins/Seam/B"),
+        .target(name: "Suite", path: "Modules/Testing/Suite"),
+        .target(name: "Tool", dependencies: ["A", "B"], path: "Plugins/Products/Tool"),
+        .target(name: "BorealisSystem", dependencies: ["Middle"], path: "Modules/System"),
+        .target(name: "BorealisVolumeHost", dependencies: ["Middle"], path: "Modules/VolumeHost"),
+        .target(name: "Middle", dependencies: ["BorealisStorageNode"], path: "Modules/Middle"),
+        .target(name: "BorealisStorageNode", path: "Modules/StorageNode"),
+        """)
+    #expect(
+      TidyRules.arrows(crossed).map(\.message) == [
+        "A must not depend on B, outside Modules/", "A must not depend on Suite, which is for tests",
+        "BorealisSystem must not depend on Middle, outside Modules/System/",
+        "BorealisVolumeHost must not depend on BorealisStorageNode: messages and orders cross that line",
+      ])
+  }
+
+  @Test func longFunctionsAreSeen() {
+    func found(_ head: String, body: Int) -> [Int] {
+      let text = "struct S {\n  func short() {}\n\(head)\n" + String(repeating: "    step()\n", count: body) + "  }\n}\n"
+      return TidyRules.functionLength(SourceText(path: "Modules/X.swift", text: text)).map(\.line)
+    }
+    #expect(found("  func f() {", body: 68) == [])
+    #expect(found("  func f() {", body: 69) == [3])
+    #expect(found("  public init(\n    a: Int\n  ) {", body: 67) == [3])
+  }
+
+  @Test func declarationsWithoutAUserAreSeen() {
+    let library = SourceText(
+      path: "Modules/X.swift",
+      text: "public func offered() {}\nfunc tested() {}\n/// forgotten\nfunc forgotten() {}\nlet shown = 1\nf(\"\\(shown)\")")
+    let test = SourceText(path: "Tests/X.swift", text: "func check() { tested() }")
+    #expect(TidyRules.unused([library, test]).map(\.message) == ["nobody uses `forgotten`: remove it"])
   }
 
   @Test func heavyPluginsInTheQuickStartAreSeen() {

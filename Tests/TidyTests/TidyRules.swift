@@ -30,9 +30,51 @@ enum TidyRules {
     }
   }
 
+  static let functionLinesMax = 70
+
+  /// A function fits on a screen. The sources are formatted, so its end is the next brace that stands below its start.
+  static func functionLength(_ file: SourceText) -> [Violation] {
+    guard !file.path.hasPrefix("Tests/") else { return [] }
+    func indent(_ line: String) -> Int { line.utf8.prefix { $0 == 32 }.count }
+    return file.code.indices.compactMap { start in
+      let words = SourceText.words(file.code[start].prefix { $0 != "(" && $0 != "=" })
+      guard words.contains("func") || words.last == "init" && !file.code[start].contains(".init") else { return nil }
+      let depth = indent(file.code[start])
+      let end = file.code[(start + 1)...].firstIndex { line in
+        let first = line.utf8.dropFirst(indent(line)).first
+        return indent(line) <= depth && first != nil && first != UInt8(ascii: ")") && first != UInt8(ascii: "{")
+      }
+      guard let end, file.code[end].dropFirst(depth).hasPrefix("}"), end - start >= functionLinesMax else { return nil }
+      let message = "a function of \(end - start + 1) lines, at most \(functionLinesMax): give its steps names"
+      return Violation(path: file.path, line: start + 1, message: message)
+    }
+  }
+
+  /// Whatever is declared and not public has a user: its name stands somewhere else, and not only in a comment.
+  static func unused(_ files: [SourceText]) -> [Violation] {
+    var counts: [Substring: Int] = [:]
+    for file in files {
+      for line in file.lines where !line.drop(while: { $0 == " " }).hasPrefix("//") {
+        for word in SourceText.words(line) { counts[word, default: 0] += 1 }
+      }
+    }
+    let kinds: Set<Substring> = ["func", "var", "let", "struct", "class", "enum", "actor", "protocol", "typealias"]
+    return files.filter { !$0.path.hasPrefix("Tests/") }.flatMap { file in
+      file.code.enumerated().compactMap { index, line in
+        let words = SourceText.words(line[...])
+        guard !words.contains("public"), !words.contains("main"), let kind = words.firstIndex(where: kinds.contains),
+          kind + 1 < words.count, counts[words[kind + 1]] == 1, !witnesses.contains(words[kind + 1])
+        else { return nil }
+        return Violation(path: file.path, line: index + 1, message: "nobody uses `\(words[kind + 1])`: remove it")
+      }
+    }
+  }
+  /// Names that protocols of other packages ask for, and only those call.
+  private static let witnesses: Set<Substring> = []
+
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [
-    "Modules/Core/", "Modules/Wire/", "Modules/StorageNode/", "Modules/Volume/", "Modules/Simulation/",
+    "Modules/Core/", "Modules/Wire/", "Modules/StorageNode/", "Modules/Volume/", "Modules/Testing/Simulation/",
   ]
 
   /// What would make a machine depend on the process, the clock or the scheduler, and what to use instead.
@@ -52,7 +94,7 @@ enum TidyRules {
   ]
 
   static func determinism(_ file: SourceText) -> [Violation] {
-    guard machineFolders.contains(where: { file.path.hasPrefix($0) }) else { return [] }
+    guard isMachine(file.path) else { return [] }
     var found: [Violation] = []
     for (index, line) in file.code.enumerated() {
       for (call, replacement) in banned where uses(call, in: line) {
@@ -90,53 +132,70 @@ enum TidyRules {
   }
 
   /// What every file may import without declaring it.
-  static let systemModules = ["Swift", "Synchronization", "Glibc", "Musl", "Darwin", "WinSDK", "_Concurrency"]
+  static let systemModules = ["Swift", "Synchronization", "_Concurrency"]
   /// What plugins and tests may import besides.
   static let outerModules = ["Foundation", "Testing", "XCTest", "Dispatch", "PackageDescription"]
-  /// The one module that puts plugins together for users.
-  static let compositionRoot = "Modules/Borealis/"
+  /// The one file that imports the C library by its name.
+  static let cLibrary = "Modules/System/CLibrary.swift"
 
   /// Imports go along the arrows of `Package.swift`, and Modules/ needs the toolchain only.
   static func layering(_ file: SourceText, _ manifest: Manifest) -> [Violation] {
     guard let target = manifest.target(owning: file.path) else {
       return [Violation(path: file.path, line: 1, message: "belongs to no target: add its folder to Package.swift")]
     }
-    let isModule = file.path.hasPrefix("Modules/")
     return file.imports.compactMap { line, module in
       func broken(_ message: String) -> Violation { Violation(path: file.path, line: line, message: message) }
-      if systemModules.contains(module) { return nil }
-      if isModule, outerModules.contains(module) {
-        return broken(
-          "Modules/ must not import \(module): use the standard library, Synchronization or CBorealisSystem")
+      if systemModules.contains(module) || file.path == cLibrary { return nil }
+      if ["Glibc", "Musl", "Darwin"].contains(module) { return broken("import BorealisSystem: it has the C library") }
+      if outerModules.contains(module) {
+        guard file.path.hasPrefix("Modules/") else { return nil }
+        return broken("Modules/ must not import \(module): use the standard library, Synchronization or BorealisSystem")
       }
-      if outerModules.contains(module) { return nil }
-      if isModule, !file.path.hasPrefix(compositionRoot),
-        manifest.targets.contains(where: { $0.name == module && $0.path.hasPrefix("Plugins/") })
-      {
-        return broken("Modules/ must not import the plugin \(module): go through its seam")
-      }
-      if file.path.hasPrefix("Plugins/"), module == "BorealisConformance" {
-        return broken("production must not import test support: move this to Tests/")
+      if module == "BorealisSystem", isMachine(file.path), file.path != "Modules/Core/Instant+System.swift" {
+        return broken("a machine must not import BorealisSystem: its host has the threads, clocks and files")
       }
       if target.dependencies.contains(module) { return nil }
       return broken("\(target.name) does not depend on \(module): add it to Package.swift if the arrow points down")
     }
   }
+  static func isMachine(_ path: String) -> Bool { machineFolders.contains { path.hasPrefix($0) } }
 
-  /// Targets in Modules/ depend on targets in Modules/ alone, none on itself by a detour.
+  /// What a target may depend on, by the folder that it is in. The first line that fits counts.
+  private static let folders: [(folder: String, mayUse: [String])] = [
+    ("Modules/System", ["Modules/System/"]),
+    ("Modules/", ["Modules/"]),
+    ("Plugins/Products/", ["Modules/", "Plugins/"]),
+    ("Plugins/Integrations/", ["Modules/", "Plugins/ComputeEngine/"]),
+    ("Plugins/", ["Modules/"]),
+  ]
+  /// Modules that must not know each other, by no detour: the lines at which the system comes apart.
+  private static let strangers = [
+    ("BorealisVolumeHost", "BorealisStorageNode"), ("BorealisInstanceHost", "BorealisStorageNode"),
+    ("BorealisStorageNodeHost", "BorealisVolume"), ("BorealisFileStorageBackend", "BorealisVolume"),
+    ("BorealisInstanceHost", "BorealisCluster"),
+  ]
+
+  /// Each target depends on what its folder allows, and on its own C.
   static func arrows(_ manifest: Manifest) -> [Violation] {
-    var found: [Violation] = []
-    for target in manifest.targets where target.path.hasPrefix("Modules/") && target.path + "/" != compositionRoot {
+    var found: [String] = []
+    for target in manifest.targets {
+      guard let rule = folders.first(where: { target.path.hasPrefix($0.folder) }) else { continue }
       for name in target.dependencies {
+        // Other packages and the system's libraries have no path.
         let path = manifest.targets.first { $0.name == name }?.path
-        if path?.hasPrefix("Modules/") != true {
-          found.append(
-            Violation(
-              path: "Package.swift", line: 1, message: "\(target.name) must not depend on \(name), outside Modules/"))
+        let isForTests = path?.hasPrefix("Modules/Testing/") == true
+        if isForTests, !target.path.hasPrefix("Modules/Testing/"), target.name != "BorealisLaboratory" {
+          found.append("\(target.name) must not depend on \(name), which is for tests")
         }
+        let isAllowed = path.map { path in (rule.mayUse + [target.path + "/"]).contains { path.hasPrefix($0) } }
+        guard !(isAllowed ?? target.path.hasPrefix("Plugins/")) else { continue }
+        found.append("\(target.name) must not depend on \(name), outside \(rule.mayUse.joined(separator: " and "))")
       }
     }
-    return found
+    for (name, other) in strangers where manifest.reached(from: name).contains(other) {
+      found.append("\(name) must not depend on \(other): messages and orders cross that line")
+    }
+    return found.map { Violation(path: "Package.swift", line: 1, message: $0) }
   }
 
   /// What the quick start builds.
@@ -147,13 +206,7 @@ enum TidyRules {
   /// The quick start depends on no heavy plugin, by no detour.
   static func quickStart(_ manifest: Manifest) -> [Violation] {
     quickStart.flatMap { root in
-      var reached = [root]
-      var next = 0
-      while next < reached.count {
-        let found = manifest.targets.first { $0.name == reached[next] }?.dependencies ?? []
-        reached += found.filter { !reached.contains($0) }
-        next += 1
-      }
+      let reached = manifest.reached(from: root)
       return heavy.filter { reached.contains($0) }.map { name in
         Violation(
           path: "Package.swift", line: 1, message: "\(root) must not depend on \(name): the quick start builds it")

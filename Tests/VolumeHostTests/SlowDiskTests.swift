@@ -1,6 +1,5 @@
 import Borealis
 import BorealisCore
-import BorealisSystem
 import Foundation
 import Synchronization
 import Testing

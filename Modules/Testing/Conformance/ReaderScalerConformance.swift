@@ -1,7 +1,6 @@
 public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
-import BorealisSystem
 
 /// The checks that every `ReaderScaler` has to pass; the numbers are those of the protocol's contract.
 ///

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 
 /// What is to happen, in order of virtual time; of two things at the same instant the one scheduled first happens
 /// first.

@@ -1,6 +1,5 @@
 import BorealisCore
 import BorealisStorageNode
-import BorealisSystem
 import BorealisVolume
 import BorealisWire
 

@@ -2,7 +2,6 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageNode
-import BorealisSystem
 import BorealisVolume
 import BorealisWire
 

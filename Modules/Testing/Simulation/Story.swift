@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 
 /// What happened, for people: the last notable events, or all of them with every message when replaying a seed.
 struct Story {

@@ -1,5 +1,4 @@
 import BorealisCore
-import BorealisSystem
 
 /// Collects violations; the run ends at the first few.
 struct Verdicts {

@@ -1,5 +1,4 @@
 import Borealis
-import BorealisSystem
 
 /// How long after their begin a reader shows commits that come one after the other.
 struct CommitLags: Sendable {

@@ -1,0 +1,14 @@
+package import BorealisSystem
+
+// The system's clock as an `Instant`, for hosts. Machines do not import BorealisSystem, and so cannot call these.
+
+extension SystemClock {
+  /// Monotonic time.
+  package static var now: Instant { Instant(nanoseconds: monotonic) }
+}
+
+extension ThreadSignal {
+  /// Blocks until raised or until it is `instant`, then lowers; whether it was raised.
+  @discardableResult
+  package func wait(until instant: Instant) -> Bool { wait(untilMonotonic: instant.nanoseconds) }
+}

@@ -1,0 +1,57 @@
+#!/bin/bash
+# run.sh BUILD: runs everything that `make test` has built in the folder BUILD. Exit code 1 where anything fails.
+#
+# Two lanes run side by side. The first only computes, and takes the processor time that the second leaves. The second waits
+# for disks, servers and time limits, and is sensitive to a crowded machine. Each part prints one line; a part that fails
+# prints its output, too. SIM_MINUTES: how long each campaign of the simulator runs.
+set -uo pipefail
+build=$(realpath "${1:?usage: run.sh BUILD}")
+cd "$(dirname "$0")/.."
+logs=$build/test-logs
+rm -rf "$logs" && mkdir -p "$logs"
+
+part() { # part NAME COMMAND...
+  local name=$1 begin=$SECONDS
+  shift
+  if "$@" >"$logs/$name" 2>&1 </dev/null; then
+    printf 'ok      %-12s %4d s  %s\n' "$name" $((SECONDS - begin)) "$(tail -1 "$logs/$name" | cut -c1-110)"
+  else
+    printf 'FAILED  %-12s %4d s  %s\n' "$name" $((SECONDS - begin)) "$logs/$name"
+    { grep -A3 '^✘' "$logs/$name" | head -100; grep -v '^[◇✔]' "$logs/$name" | tail -60; } | cut -c1-1000
+    touch "$logs/failed"
+  fi
+}
+tests=("$build/borealisPackageTests.xctest" --testing-library swift-testing)
+examples() { for name in Examples/*; do echo "== $name"; "$build/${name#*/}" || return; done; }
+benchmarks() { for kind in volume sqlite postgresql; do "$build/borealis" bench $kind --trial || return; done; }
+
+# Swift has one thread for each processor, and clusters are tasks. Tests of machines never suspend, and clients of mounts and
+# of the router block. So each of these groups has a process of its own.
+machines='^(Core|Wire|ReplicationPolicy|StorageNode|Volume|Simulation|Archive|Tidy)Tests\.'
+mounts='^MountTests\.'
+router='^RouterTests\.'
+clusters='^(Cluster|ClusterSeam|Control|Observability|PostgreSQL|Backup)Tests\.'
+
+computing() {
+  part machines nice -n 19 "${tests[@]}" --filter "$machines"
+  part client nice -n 19 Tests/Released/client.sh build
+  part pages nice -n 19 "$build/borealis" sim --minutes "${SIM_MINUTES:-0.75}"
+  part sql nice -n 19 "$build/borealis" sim --workload sql --minutes "${SIM_MINUTES:-0.75}"
+}
+waiting() {
+  part threads "${tests[@]}" --skip "$machines|$mounts|$router|$clusters"
+  part mounts "${tests[@]}" --filter "$mounts"
+  part router "${tests[@]}" --no-parallel --filter "$router"
+  # Four at a time: sixty clusters at once look like lost instances to each other.
+  part clusters env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4 "${tests[@]}" --filter "$clusters"
+  part examples examples
+  part benchmarks benchmarks
+  part released Tests/Released/run.sh "$build/borealis"
+}
+computing &
+lane=$!
+waiting
+wait $lane
+part consumer Tests/Released/client.sh run
+echo "$SECONDS s; the output of each part is in $logs"
+[ ! -e "$logs/failed" ]
