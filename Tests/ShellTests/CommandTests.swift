@@ -56,6 +56,53 @@ struct CommandTests {
     }
   }
 
+  @Test("a backup is a file of the machine, however its name is written")
+  func backups() throws {
+    try withLocalPath { path in
+      let folder = (path as NSString).deletingLastPathComponent
+      let sql = ["sql", "--volume", folder + "/volume"]
+      #expect(try run(["format", folder + "/volume"]).status == 0)
+      let targets = [
+        "a 1.db": "INTO '\(folder)/a ' || (0 + 1) || '.db'", "b.db": "INTO \"\(folder)/b.db\"",
+        "c.db": "main INTO printf('%s/c.db', '\(folder)')", "d.db": "/* into */ INTO '\(folder)/d.db' -- x\n",
+        "e;'.db": "into('\(folder)/e;''.db')", "f g.db": "INTO 'file:\(folder)/f%20g.db'",
+        "h.db": "\"main\"INTO'file://localhost\(folder)/h.db?cache=private#x'",
+        "i.db": "INTO 'file:\(folder)/i.db?vfs=unix'",
+      ]
+      let script = "CREATE TABLE t (v);\n" + targets.values.map { "/* c */ VACUUM \($0);\n" }.joined()
+      let made = try run(sql, input: script + "VACUUM; VACUUM INTO '\(folder)/last.db' -- without a semicolon")
+      #expect(made.status == 0, "\(made.errors)")
+      for name in Array(targets.keys) + ["last.db"] {
+        #expect(FileManager.default.fileExists(atPath: "\(folder)/\(name)"), "\(name)")
+      }
+      for none in ["NULL", "5", "''", "':memory:'", "'file:x?mode=memory'", "'file://elsewhere/x'", ""] {
+        #expect(try run(sql + ["VACUUM INTO \(none)"]).status == 1, "\(none)")
+      }
+      // ATTACH means the volume, and says so where the machine has such a file.
+      for name in [
+        "DATABASE /* c */ CAST('\(folder)/b' AS TEXT) || '.db'", "[\(folder)/b.db]", "'file:\(folder)/b.db'",
+      ] {
+        #expect(try run(sql + ["ATTACH \(name) AS b"]).errors.contains("'file:\(folder)/b.db?vfs=unix'"), "\(name)")
+      }
+    }
+  }
+
+  @Test("a database that is cut off replaces nothing")
+  func cutDatabases() throws {
+    try withLocalPath { path in
+      let directory = (path as NSString).deletingLastPathComponent + "/volume"
+      #expect(try run(["format", directory]).status == 0)
+      #expect(try run(["sql", "--volume", directory, "CREATE TABLE t (v)", "VACUUM INTO '\(path)'"]).status == 0)
+      let whole = try Data(contentsOf: URL(filePath: path))
+      for length in [50, 6000, whole.count / 2, whole.count - 1, whole.count] {
+        try whole.prefix(length).write(to: URL(filePath: path))
+        let put = try run(["fs", "put", directory, path, "/main.db"])
+        #expect(length == whole.count ? put.status == 0 : put.status == 1 && put.errors.contains("not whole"))
+        #expect(try run(["sql", "--volume", directory, ".tables"]).output == "t\n")
+      }
+    }
+  }
+
   private func run(
     _ arguments: [String], input: String = ""
   ) throws -> (status: Int32, output: String, errors: String) {

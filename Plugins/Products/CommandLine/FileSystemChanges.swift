@@ -64,10 +64,31 @@ struct PutCommand: ParsableCommand {
       part = try read(handle)
     }
     try files.close(file)
+    // Only now is the length known of what comes through a pipe.
+    try checkLength(at, ofFileWith: Array(first.prefix(100)))
+  }
+  /// How every SQLite database begins.
+  private static let mark = Array("SQLite format 3\0".utf8)
+  /// Refuses a SQLite database that is shorter than its header says: no cluster would start with it.
+  ///
+  /// Source: SQLite's "Database File Format", section 1.3.
+  private func checkLength(_ length: UInt64, ofFileWith header: [UInt8]) throws {
+    guard header.starts(with: Self.mark) else { return }
+    func refusal(_ why: String) -> ControlError {
+      ControlError("\(source) is a SQLite database that is not whole: \(why); copy it anew from where it came")
+    }
+    func number(_ place: Range<Int>) -> UInt64 { header[place].reduce(0) { $0 << 8 | UInt64($1) } }
+    guard header.count == 100 else { throw refusal("it ends within its header") }
+    let pageSize = number(16..<18) == 1 ? 65536 : number(16..<18)
+    guard pageSize >= 512, pageSize.nonzeroBitCount == 1 else { throw refusal("its header has no page size") }
+    // Versions before 3.7.0 leave the count of pages as it was, which the two counters of changes then show.
+    let isCounted = number(28..<32) > 0 && number(24..<28) == number(92..<96)
+    let pages = isCounted ? number(28..<32) : (length + pageSize - 1) / pageSize
+    guard length >= pages * pageSize else { throw refusal("it has \(length) of \(pages * pageSize) bytes") }
   }
   /// Refuses to put something else in the place of a database, as a misspelt call would.
   private func checkReplaced(_ path: String, _ first: Data, _ files: VolumeFileSystem) throws {
-    let mark = Array("SQLite format 3\0".utf8)
+    let mark = Self.mark
     guard !first.starts(with: mark), let old = try? files.attributes(at: path), old.type == .file else { return }
     let file = try files.open(old.inode)
     let head = try files.read(file, at: 0, count: mark.count)
