@@ -18,8 +18,12 @@ extension ComputeEngineConformance {
       let (writer, _) = try await trial.startWithTable()
       let connection = try await writer.connect()
       defer { connection.close() }
-      try await trial.sqlError(of: "an INSERT with one value for two parameters") {
-        try await connection.execute("INSERT INTO t (id, v) VALUES ($1, $2)", parameters: [.integer(1)])
+      for values: [SQLValue] in [[.integer(1)], [], [.integer(1), .text("row 1"), .text("more")]] {
+        let what = "an INSERT with two parameters and the values \(values)"
+        let error = try await trial.sqlError(of: what) {
+          try await connection.execute("INSERT INTO t (id, v) VALUES ($1, $2)", parameters: values)
+        }
+        try demand(!error.isRetryable, "\(what) says that it should be run again: \(error)")
       }
       try demand(try await connection.ids().isEmpty, "it has left a row")
     },

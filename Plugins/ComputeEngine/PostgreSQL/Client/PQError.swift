@@ -10,6 +10,8 @@ enum SQLState {
     switch state {
     case "25006": return .readOnly
     case "40001", "40P01", "55P03", "55006": return .busy
+    // The server says this of a wrong number of values, and keeps the connection: another try would end the same way.
+    case "08P01": return .statement
     case "53300": return .tooManyConnections
     case "57P03": return .unavailable
     case "57P01", "57P02", "57P05": return .connectionLost
