@@ -1,5 +1,6 @@
 import Borealis
 import BorealisComputeEngine
+import BorealisService
 import BorealisSystem
 import Foundation
 import Glibc
@@ -135,6 +136,37 @@ extension PostgreSQLTests {
           try await psql(lines[0], name) == "demo-3|f\n"
         }
         _ = try await borealis("down", directory)
+        #expect(up.status == 0)
+      } catch {
+        await removeWhenUnmounted(directory)
+        throw error
+      }
+      await removeWhenUnmounted(directory)
+    }
+
+    @Test("`borealis sql` needs no password, and takes a dump of the whole cluster that has the cluster's own role")
+    func scriptsAfterANewPassword() async throws {
+      let directory = "/tmp/bpg-up-\(getpid())-\(UInt32.random(in: 0...UInt32.max))"
+      do {
+        let up = try Tool("up", directory, "--engine", "postgresql", "--readers", "0")
+        let isUp = await onThread { up.wait(for: "Ctrl-C stops it") }
+        let line = try #require(up.text.split(separator: "\n").first { isUp && $0.contains("PGPASSWORD=") })
+        let script = """
+          set -e
+          sql() { "$0" sql --cluster \(directory) "$@"; }
+          \(line.replacing(" psql ", with: " pg_dumpall --clean --if-exists -d ")) > \(directory)/all.sql
+          grep -q 'CREATE ROLE borealisadmin' \(directory)/all.sql
+          sql < \(directory)/all.sql
+          sql "ALTER ROLE postgres PASSWORD 'mine'"
+          printf '%s\\n' '\\connect postgres' 'CREATE TABLE orders (id int);' | sql
+          sql '\\dt'
+          sql .dump
+          """
+        let shell = try Tool(program: "/bin/sh", ["-c", script, Tool.borealis])
+        let said = await onThread { shell.readToEnd() }
+        #expect(shell.status == 0 && said.contains("CREATE TABLE public.orders"), "\(said)")
+        let down = try Tool("down", directory)
+        _ = await onThread { down.readToEnd() }
         #expect(up.status == 0)
       } catch {
         await removeWhenUnmounted(directory)

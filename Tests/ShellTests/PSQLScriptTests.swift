@@ -36,4 +36,32 @@ import Testing
     #expect(translated(head + roles, owner: "postgres") == head + "CREATE ROLE clerk;\n\n\n")
     #expect(translated(roles, owner: "postgres") == roles)
   }
+  @Test(arguments: ["borealisadmin", "\"borealisadmin\""])
+  func aDumpOfAWholeServerLeavesTheClustersRoleAlone(name: String) {
+    let head = "--\n-- PostgreSQL database cluster dump\n--\n"
+    let own = """
+      DROP ROLE IF EXISTS \(name);
+      DROP ROLE \(name);
+      CREATE ROLE \(name);
+      ALTER ROLE \(name) WITH SUPERUSER PASSWORD 'other';
+      ALTER ROLE \(name) SET statement_timeout TO '1';
+
+      """
+    let others = "CREATE ROLE borealisadmin_1;\nALTER ROLE postgres SET work_mem TO '8MB';\n"
+    #expect(translated(head + own + others, owner: "postgres") == head + "\n\n\n\n\n" + others)
+  }
+  @Test func aDumpThatCleansEndsTheClustersConnections() {
+    let (head, drop) = ("-- PostgreSQL database cluster dump\n", "DROP DATABASE shop;\nDROP DATABASE postgres")
+    #expect(translated(head + drop + ";\n") == head + drop + " WITH (FORCE);\n")
+    #expect(translated(drop + ";\n") == drop + ";\n")
+  }
+  @Test(arguments: ["\\restrict abc", "\\connect shop"])
+  func theShellSaysWhoKnowsACommandOfPsql(command: String) throws {
+    var errors = ""
+    let shell = SQLShell(
+      try Terminal().executor, name: "shop", dialect: .postgresql, output: { _ in }, errors: { errors += $0 })
+    shell.otherShell = "psql host=there"
+    #expect(!shell.run(TextInput(command)))
+    #expect(errors.contains("psql host=there"), "\(errors)")
+  }
 }

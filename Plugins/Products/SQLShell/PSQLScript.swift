@@ -26,7 +26,8 @@ public struct PSQLScript {
       return Self.withFeed(line)
     }
     if !reader.isInside {
-      if isOfWholeServer, changesOwner(line) { return [10] }
+      if isOfWholeServer, changesOwnRole(line) { return [10] }
+      if isOfWholeServer, let forced = Self.forcedDrop(line) { return forced }
       if line.starts(with: Self.mark) { isOfWholeServer = true }
       let text = line.drop { $0 == 32 || $0 == 9 }
       if text.first == UInt8(ascii: "\\") {
@@ -45,12 +46,31 @@ public struct PSQLScript {
   }
   /// How a script of `pg_dumpall` begins, which has each statement about a role on a line of its own.
   private static let mark = Array("-- PostgreSQL database cluster dump".utf8)
-  private func changesOwner(_ line: ArraySlice<UInt8>) -> Bool {
-    guard let owner else { return false }
-    let orders = [
-      "CREATE ROLE \(owner);", "ALTER ROLE \(owner) WITH ", "DROP ROLE \(owner);", "DROP ROLE IF EXISTS \(owner);",
-    ]
-    return orders.contains { line.starts(with: Array($0.utf8)) }
+  /// The role as which readers stream from their writer; a dump of another cluster has it, too.
+  private static let clusterRole = "borealisadmin"
+  /// Whether a line makes, changes or drops the owner or the cluster's role; the owner takes the dump's settings.
+  private func changesOwnRole(_ line: ArraySlice<UInt8>) -> Bool {
+    guard let owner, ["CREATE ROLE ", "ALTER ROLE ", "DROP ROLE "].contains(where: { line.starts(with: $0.utf8) }),
+      line.last(where: { $0 > 32 }) == UInt8(ascii: ";")
+    else { return false }
+    return [(owner, "WITH "), (Self.clusterRole, "")].contains { role, change in
+      [role, SQLDump.identifier(role)].contains { name in
+        let orders = [
+          "CREATE ROLE \(name);", "ALTER ROLE \(name) \(change)", "DROP ROLE \(name);", "DROP ROLE IF EXISTS \(name);",
+        ]
+        return orders.contains { line.starts(with: $0.utf8) }
+      }
+    }
+  }
+  /// The line with which `pg_dumpall --clean` drops the database `postgres`, made to succeed; nil for other lines.
+  ///
+  /// It has to end the connections there: the cluster always has some, and makes them anew.
+  private static func forcedDrop(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
+    guard line.starts(with: "DROP DATABASE ".utf8),
+      let order = String(decoding: line, as: UTF8.self).wholeMatch(
+        of: /(DROP DATABASE (?:IF EXISTS )?"?postgres"?);\s*/)
+    else { return nil }
+    return Array("\(order.output.1) WITH (FORCE);\n".utf8)[...]
   }
   /// psql knows no other end of a line.
   private static func withFeed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {

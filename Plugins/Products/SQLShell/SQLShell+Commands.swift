@@ -54,6 +54,9 @@ extension SQLShell {
     case ".quit", ".exit", "\\q": isEnding = true
     default:
       if try set(words) { return }
+      guard dialect == .sqlite || !word.hasPrefix("\\") else {
+        throw ShellError("\(word) needs psql, which borealis sql uses where no --mode is given: \(otherShell)")
+      }
       throw ShellError("there is no command \(words[0]); .help tells which there are")
     }
   }

@@ -15,6 +15,8 @@ struct PSQL {
   private let folders: [String]
   private let engine: ServerEngine
   private let address: EngineAddress
+  private let directory: String
+  private let endpoint: String
 
   /// nil where the endpoint has no address, as one that leads to nobody.
   init?(_ file: ClusterFile, in directory: String, endpoint: String) throws {
@@ -28,7 +30,7 @@ struct PSQL {
     guard let text, let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]),
       let engine = try ServerEngine(file, in: directory)
     else { return nil }
-    self.engine = engine
+    (self.engine, self.directory, self.endpoint) = (engine, directory, endpoint)
     address = EngineAddress(host: String(text[..<colon]), port: port)
     folders = PostgreSQLInstallation.all().map(\.directory) + Self.places
   }
@@ -47,30 +49,67 @@ struct PSQL {
   /// - Returns: whether it has ended without an error.
   func run(_ sql: [String]) throws -> Bool? {
     guard let program = program("psql") else { return nil }
-    let options = [engine.target(address)] + Self.scriptOptions
     if sql.isEmpty {
-      if isatty(STDIN_FILENO) != 0 { return try start(program, [engine.target(address)]) }
+      if isatty(STDIN_FILENO) != 0 { return try start(program, [promptTarget(program)]) }
       guard try Self.takesInput() else { return nil }
     } else if sql.count == 1, let path = Self.file(read: sql[0]) {
       try Self.take(file: path)
     } else if sql.contains(where: PSQLScript.copiesFromInput) {
       // The data is on standard input.
-      return try start(program, options + sql.flatMap { ["-c", $0] })
+      return try start(program, [ownTarget()] + Self.scriptOptions + sql.flatMap { ["-c", $0] })
     } else if sql.contains(where: PSQLScript.isNeeded) {
       try Self.take(text: sql.joined(separator: "\n;\n") + "\n")
     } else {
       return nil
     }
+    let target = try ownTarget()
     try translateInput()
-    return try start(program, options)
+    return try start(program, [target] + Self.scriptOptions)
   }
   /// As the shell here: no tags, NULL can be seen, and the first error ends a script.
   private static let scriptOptions = [
     "-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "null=[null]", "-P", "pager=off",
   ]
   private func start(_ program: String, _ arguments: [String]) throws -> Bool {
-    setenv("PGPASSWORD", try engine.password(), 1)
-    return try ForegroundProcess(program, arguments).wait()
+    try ForegroundProcess(program, arguments).wait()
+  }
+
+  // MARK: Logging in
+
+  /// The socket of the instance that the endpoint leads to now, where the cluster's user is the superuser without a
+  /// password, as for the cluster's own connections: people may change the password, and so may the script itself.
+  private func ownTarget() throws -> String {
+    let question = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
+    let row = try ControlExecutor(directory: directory, endpoint: endpoint).rows(question).first
+    guard case .text(let folder)? = row?.first, case .text(let port)? = row?.last else {
+      throw ControlError("endpoint '\(endpoint)' does not tell where its socket is; this does without: \(line)")
+    }
+    // What is set for other servers would lead elsewhere, or ask for a password.
+    for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
+    // Of two values libpq takes the later one.
+    return "\(engine.target(address)) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
+  }
+  /// The endpoint itself where a password is known that it takes, since psql then connects anew after a failover.
+  private func promptTarget(_ psql: String) throws -> String {
+    let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
+    for password in [try? engine.password(), given].compactMap({ $0 }) {
+      let trial = Process()
+      trial.executableURL = URL(fileURLWithPath: psql)
+      trial.arguments = [engine.target(address), "-X", "-w", "-c", ""]
+      trial.environment = ProcessInfo.processInfo.environment.merging(["PGPASSWORD": password]) { $1 }
+      trial.standardOutput = FileHandle.nullDevice
+      trial.standardError = FileHandle.nullDevice
+      try trial.run()
+      trial.waitUntilExit()
+      guard trial.terminationStatus == 0 else { continue }
+      setenv("PGPASSWORD", password, 1)
+      return engine.target(address)
+    }
+    let target = try ownTarget()
+    let file = engine.engine.passwordFile(of: engine.cluster)
+    tell(
+      "note: this prompt stays with one instance; it follows failovers with the password in PGPASSWORD or in \(file)")
+    return target
   }
 
   // MARK: Input
@@ -134,7 +173,7 @@ struct PSQL {
   /// Writes the database, or one table, as SQL to standard output.
   func dump(_ table: String?, hasData: Bool) throws {
     guard let program = program("pg_dump") else { throw ControlError("pg_dump is not installed") }
-    var arguments = ["-d", engine.target(address)]
+    var arguments = ["-d", try ownTarget()]
     if !hasData { arguments.append("--schema-only") }
     if let table { arguments += ["-t", table] }
     guard try start(program, arguments) else { throw ControlError("pg_dump has failed") }
