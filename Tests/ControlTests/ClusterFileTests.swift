@@ -34,6 +34,13 @@ import Testing
       Data([0xFE, 0xFF]) + windows.data(using: .utf16BigEndian)!, Data(("\n\n" + Self.plain + "\n\n").utf8),
     ] { #expect(try load(data) == right) }
   }
+  @Test func letterCaseMeansNothingInTheProgramsOwnWords() throws {
+    var text = Self.plain
+    for word in ["postgresql", "engine", "aurora", "instances", "role", "writer", "local.small"] {
+      text.replace(word, with: word.uppercased())
+    }
+    #expect(try load(Data(text.utf8)) == load(Data(Self.plain.utf8)))
+  }
   @Test func parametersAreTakenAsTheyAreShown() throws {
     let text = Self.plain.replacing(
       "\"work_mem\": \"64MB\"",
@@ -58,6 +65,8 @@ import Testing
     ("\"work_mem\": ", "\"WORK_MEM\": \"1MB\", \"work_mem\": ", ["line 6", "twice"]),
     ("\"endpoints\": []", "\"spares\": 1", ["line 5", "'spares' is there twice"]),
     ("\"writer\"", "\"master\"", ["line 4", "'master' is no role", "writer"]),
+    ("postgresql", "mysql", ["line 2", "'mysql' is no engine", "sqlite, postgresql"]),
+    ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is there twice"]),
     ("local.small", "local.smal", ["line 4", "'local.smal' is no size"]),
     ("\"aurora\"", "aurora", ["line 2", "aurora"]),
     ("5432", "\"5432\"", ["line 5", "number"]), ("[\"a\", \"b\", \"c\"]", "3", ["line 3", "zones must be a list"]),

@@ -11,6 +11,11 @@ extension ClusterFile {
   ]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
+  /// The settings whose value is one of some words.
+  private static let choices = [
+    "engine": ["sqlite", "postgresql"], "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
+    "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"],
+  ]
 
   /// Understands the text of a file.
   ///
@@ -22,6 +27,7 @@ extension ClusterFile {
       throw ControlError("\(path) is no valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
+    root = respelled(root, settings)
     guard case .object(var members) = root.value else {
       throw refusal(root.line, "the file must hold an object, between { and }")
     }
@@ -32,10 +38,13 @@ extension ClusterFile {
           member.line,
           "there is no setting '\(member.name)'\(place)\(near ?? "; there are \(known.joined(separator: ", "))")")
       }
-    }
-    func check(_ object: WrittenJSON, _ name: String, isOneOf known: [String]) throws(ControlError) {
-      guard let value = object[name], case .string(let text) = value.value, !known.contains(text) else { return }
-      throw refusal(value.line, "'\(text)' is no \(name); there are \(known.joined(separator: ", "))")
+      var seen: Set<String> = []
+      for member in object.members ?? [] {
+        guard seen.insert(member.name).inserted else { throw refusal(member.line, "'\(member.name)' is there twice") }
+        guard let words = choices[member.name], case .string(let text) = member.value.value, !words.contains(text)
+        else { continue }
+        throw refusal(member.value.line, "'\(text)' is no \(member.name); there are \(words.joined(separator: ", "))")
+      }
     }
     func check(_ object: WrittenJSON, _ name: String, isIn range: ClosedRange<Int>) throws(ControlError) {
       guard let value = object[name] else { return }
@@ -45,19 +54,15 @@ extension ClusterFile {
     }
     try check(root, settings, "")
     try check(root, "spares", isIn: 0...100)
-    try check(root, "replication", isOneOf: BuiltInPolicies.all.map(\.name))
     if case .array(let instances)? = root["instances"]?.value {
       for instance in instances {
         try check(instance, settingsOfInstance, " of an instance")
         try check(instance, "tier", isIn: 0...15)
-        try check(instance, "role", isOneOf: ["writer", "reader"])
-        try check(instance, "size", isOneOf: InstanceClass.all.map(\.name))
       }
     }
     if case .array(let endpoints)? = root["endpoints"]?.value {
       for endpoint in endpoints {
         try check(endpoint, settingsOfEndpoint, " of an endpoint")
-        try check(endpoint, "kind", isOneOf: ["any", "reader"])
       }
     }
     for port in root["ports"]?.members ?? [] {
@@ -67,20 +72,7 @@ extension ClusterFile {
     }
     if let place = members.firstIndex(where: { $0.name == "parameters" }), let parameters = members[place].value.members
     {
-      var texts: [WrittenJSON.Member] = []
-      for var parameter in parameters {
-        guard let text = parameter.value.text else {
-          throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a text, a number, or true or false")
-        }
-        // Their names have no case: `TimeZone`.
-        parameter.name = parameter.name.lowercased()
-        parameter.value.value = .string(text)
-        guard !texts.contains(where: { $0.name == parameter.name }) else {
-          throw refusal(parameter.line, "the parameter '\(parameter.name)' is there twice")
-        }
-        texts.append(parameter)
-      }
-      members[place].value.value = .object(texts)
+      members[place].value.value = .object(try asTexts(parameters, refusal))
       root.value = .object(members)
     }
     do { return try JSONDecoder().decode(ClusterFile.self, from: Data(root.strict.utf8)) } catch let error
@@ -89,6 +81,50 @@ extension ClusterFile {
       let (place, why) = explanation(of: error)
       throw refusal(root.line(of: place), why)
     } catch { throw ControlError("\(path) is not understood: \(error)") }
+  }
+
+  /// The parameters of a server with their names in small letters, and texts for their values.
+  private static func asTexts(
+    _ parameters: [WrittenJSON.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
+  ) throws(ControlError) -> [WrittenJSON.Member] {
+    var texts: [WrittenJSON.Member] = []
+    for var parameter in parameters {
+      guard let text = parameter.value.text else {
+        throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a text, a number, or true or false")
+      }
+      // Their names have no case: `TimeZone`.
+      parameter.name = parameter.name.lowercased()
+      parameter.value.value = .string(text)
+      guard !texts.contains(where: { $0.name == parameter.name }) else {
+        throw refusal(parameter.line, "the parameter '\(parameter.name)' is there twice")
+      }
+      texts.append(parameter)
+    }
+    return texts
+  }
+  /// An object with the letter case of this program in the names of its settings and in the words that they choose
+  /// from.
+  ///
+  /// Names that people give, as those of instances and zones, stay as they are.
+  private static func respelled(_ object: WrittenJSON, _ known: [String]) -> WrittenJSON {
+    func spelling(of text: String, among words: [String]) -> String {
+      words.first { $0.lowercased() == text.lowercased() } ?? text
+    }
+    guard var members = object.members else { return object }
+    for i in members.indices {
+      let name = spelling(of: members[i].name, among: known)
+      members[i].name = name
+      switch members[i].value.value {
+      case .string(let text): members[i].value.value = .string(spelling(of: text, among: choices[name] ?? []))
+      case .array(let parts) where name == "instances" || name == "endpoints":
+        let inner = name == "instances" ? settingsOfInstance : settingsOfEndpoint
+        members[i].value.value = .array(parts.map { respelled($0, inner) })
+      default: break
+      }
+    }
+    var object = object
+    object.value = .object(members)
+    return object
   }
 
   private static func explanation(of error: DecodingError) -> (place: [any CodingKey], why: String) {
