@@ -185,4 +185,20 @@ public struct HealthChecks: Hashable, Sendable {
   public var drainMilliseconds: UInt64 = 1000
   /// The defaults: a dead instance is noticed within 0.1 s, a silent one within 2 s, one without any other within 8.
   public init() {}
+
+  /// `intervalMilliseconds` as a duration; what is less than a millisecond is dropped.
+  public var interval: Duration {
+    get { .milliseconds(intervalMilliseconds) }
+    set { intervalMilliseconds = newValue.wholeMilliseconds }
+  }
+  /// `timeoutMilliseconds` as a duration; what is less than a millisecond is dropped.
+  public var timeout: Duration {
+    get { .milliseconds(timeoutMilliseconds) }
+    set { timeoutMilliseconds = newValue.wholeMilliseconds }
+  }
+  /// `drainMilliseconds` as a duration; what is less than a millisecond is dropped.
+  public var drain: Duration {
+    get { .milliseconds(drainMilliseconds) }
+    set { drainMilliseconds = newValue.wholeMilliseconds }
+  }
 }

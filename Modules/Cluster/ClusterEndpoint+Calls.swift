@@ -58,18 +58,18 @@ extension ClusterEndpoint {
   ///   - statementTimeout: how long a statement or a transaction may take once there is a connection, and how long each
   ///     look for more rows of a `query`. Then it is ended, and changes nothing.
   public func with(connectTimeout: Duration? = nil, statementTimeout: Duration) -> ClusterEndpoint {
-    let milliseconds = connectTimeout.map { UInt64(clamping: $0 / .milliseconds(1)) }
-    return with(timeout: milliseconds ?? connectTimeoutMilliseconds, statementTimeout: statementTimeout)
+    with(timeout: connectTimeout?.wholeMilliseconds ?? connectTimeoutMilliseconds, statementTimeout: statementTimeout)
+  }
+  /// The same endpoint, whose calls wait so long for an instance that can be connected to.
+  public func with(connectTimeout: Duration) -> ClusterEndpoint {
+    with(connectTimeoutMilliseconds: connectTimeout.wholeMilliseconds)
   }
 }
 
 extension Duration {
-  /// How often `unit` fits into it, rounded down.
-  fileprivate static func / (left: Duration, unit: Duration) -> Int64 {
-    let (a, b) = (left.components, unit.components)
-    guard b.seconds == 0, b.attoseconds > 0 else { return a.seconds / max(1, b.seconds) }
-    let perSecond = 1_000_000_000_000_000_000 / b.attoseconds
-    let (whole, isTooLarge) = a.seconds.multipliedReportingOverflow(by: perSecond)
-    return isTooLarge ? .max : whole + a.attoseconds / b.attoseconds
+  /// Its milliseconds, rounded down: 0 where it is negative, and `Int64.max` at most.
+  var wholeMilliseconds: UInt64 {
+    let (seconds, attoseconds) = max(.zero, min(self, .milliseconds(Int64.max))).components
+    return UInt64(seconds) * 1000 + UInt64(attoseconds / 1_000_000_000_000_000)
   }
 }

@@ -27,6 +27,17 @@ import Testing
     }
   }
 
+  @Test func timesCanBeDurations() async throws {
+    var checks = HealthChecks()
+    (checks.interval, checks.timeout, checks.drain) = (.microseconds(20_900), .seconds(2), .seconds(-1))
+    #expect([checks.intervalMilliseconds, checks.timeoutMilliseconds, checks.drainMilliseconds] == [20, 2000, 0])
+    #expect([checks.interval, checks.timeout, checks.drain] == [.milliseconds(20), .seconds(2), .zero])
+    try await Cluster.with(Self.configuration) { cluster in
+      #expect(cluster.writer.with(connectTimeout: .seconds(1.5)).connectTimeoutMilliseconds == 1500)
+      #expect(cluster.writer.with(connectTimeout: .seconds(Int64.max)).connectTimeoutMilliseconds == UInt64(Int64.max))
+    }
+  }
+
   @Test func aTimeLimitEndsAStatement() async throws {
     try await Cluster.with(Self.configuration) { cluster in
       let hurried = cluster.writer.with(statementTimeout: .milliseconds(100))
