@@ -47,6 +47,10 @@ is "$(borealis --version)" "$(dpkg-query -W -f '${Version}' borealis)" "the vers
 for page in borealis borealis-up borealis-sql; do
   [ -s /usr/share/man/man1/$page.1.gz ] || fail "there is no manual page of $page"
 done
+for script in bash-completion/completions/borealis zsh/vendor-completions/_borealis fish/vendor_completions.d/borealis.fish; do
+  grep -qs add-reader "/usr/share/$script" || fail "/usr/share/$script does not complete the commands"
+done
+grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
 
 start orders --readers 1
 lite() { borealis sql --cluster "$dir" --mode list "$1"; }

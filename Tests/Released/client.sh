@@ -9,5 +9,8 @@ build)
   unset BOREALIS_TEST_BUILD
   BOREALIS_PATH=$(cd ../../.. && pwd) BOREALIS_TRAITS=1 ${SWIFT:-swift} build -debug-info-format none --disable-index-store
   ;;
-run) .build/debug/Consumer 2>/dev/null ;;
+run)
+  .build/debug/Consumer 2>/dev/null
+  .build/debug/Newcomer 2>/dev/null
+  ;;
 esac
