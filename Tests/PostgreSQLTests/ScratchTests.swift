@@ -4,6 +4,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
 import BorealisMount
+import BorealisSystem
 import Foundation
 import Testing
 

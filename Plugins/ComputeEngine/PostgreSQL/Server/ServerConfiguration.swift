@@ -1,6 +1,7 @@
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
+import BorealisSystem
 
 /// All that a server needs to know; its data directory may be anywhere, a mount or not.
 package struct ServerConfiguration: Sendable {

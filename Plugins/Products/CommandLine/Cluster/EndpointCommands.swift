@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisControl
+import BorealisService
 import Foundation
 
 /// `borealis endpoint`.
