@@ -132,9 +132,8 @@ public struct StatementReader {
   }
   private func byte(_ index: Int) -> UInt8 { index < bytes.count ? bytes[index] : 0 }
 
-  /// Takes one token, or the whole of what is quoted; true where it ends a statement.
-  private mutating func step() -> Bool {
-    let current = bytes[at]
+  /// Goes on within what is quoted, or within a comment.
+  private mutating func stepInQuote(_ current: UInt8) {
     switch quote {
     case .none: break
     case .lineComment:
@@ -143,28 +142,31 @@ public struct StatementReader {
       // For the engines a comment ends with a line feed alone.
       if let end { bytes[end] = 10 }
       if end != nil { quote = .none }
-      return false
     case .blockComment(let depth):
       let ends = current == 42 && byte(at + 1) == 47
       let begins = dialect == .postgresql && current == 47 && byte(at + 1) == 42
       if ends { quote = depth > 1 ? .blockComment(depth - 1) : .none }
       if begins { quote = .blockComment(depth + 1) }
       skip(ends || begins ? 2 : 1)
-      return false
     case .escaped:
       if current == 39 { quote = .none }
       skip(current == 92 ? 2 : 1)
-      return false
     case .quoted(let end):
       // A doubled quote ends one piece and begins the next.
       let found = bytes[at...].firstIndex(of: end)
       skip((found.map { $0 + 1 } ?? bytes.count) - at)
       if found != nil { quote = .none }
-      return false
     case .tagged:
       let ends = current == 36 && bytes[at...].starts(with: tag)
       if ends { quote = .none }
       skip(ends ? tag.count : 1)
+    }
+  }
+  /// Takes one token, or the whole of what is quoted; true where it ends a statement.
+  private mutating func step() -> Bool {
+    let current = bytes[at]
+    guard quote == .none else {
+      stepInQuote(current)
       return false
     }
     if dialect == .postgresql, current != 59 { body.note(current) }
