@@ -4,7 +4,7 @@ SWIFT ?= swift
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
 BUILD := -c release --traits Router --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
-TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store
+TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store --disable-xctest
 SEEDS ?= 3000
 SIM_MINUTES ?= 0.75
 PACKAGE := Plugins/Products/CommandLine/Package

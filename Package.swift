@@ -308,7 +308,8 @@ let package = Package(
     .testTarget(
       name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem"], path: "Tests/ClusterTests"),
     .testTarget(
-      name: "ControlTests", dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl"],
+      name: "ControlTests",
+      dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
     .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
@@ -350,7 +351,7 @@ let package = Package(
     .testTarget(
       name: "RouterTests",
       dependencies: [
-        "Borealis", "BorealisRouter",
+        "Borealis", "BorealisRouter", "BorealisSystem",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Tests/RouterTests"),

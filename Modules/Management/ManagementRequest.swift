@@ -1,7 +1,7 @@
 import BorealisCluster
 import BorealisEndpointResolver
 
-/// What an operator asks of a cluster, through whatever door. Names are as the operator wrote them; the desk checks them.
+/// What an operator asks of a cluster, through whatever door. The desk checks the names in it.
 public enum ManagementRequest: Hashable, Sendable, Codable {
   /// Describe the cluster; answered with `.status`.
   case status

@@ -6,7 +6,7 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// Runs a `VolumeReader` for threads and tasks: it sees the volume at the writer's VDL a moment ago, shares its storage, copies nothing.
+/// Runs a `VolumeReader` for threads and tasks: it sees the volume at the writer's VDL a moment ago.
 ///
 /// It follows the writer's stream and reads pages that it does not have from storage. Mini-transactions appear whole.
 public final class VolumeReaderHost: MessageReceiver {

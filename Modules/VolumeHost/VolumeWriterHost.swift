@@ -10,8 +10,7 @@ import Synchronization
 /// A cluster volume, open for writing: what applications and engines call the host of its writer.
 public typealias Volume = VolumeWriterHost
 
-/// Runs a `VolumeWriter` for threads and tasks: pages addressed by object and index, changed by mini-transactions, durable on a
-/// write quorum.
+/// Runs a `VolumeWriter` for threads and tasks: pages that are changed by mini-transactions, durable on a write quorum.
 ///
 /// Opening makes this the one writer: an older one, even if it still runs, can get nothing acknowledged any more and
 /// fails with `.fenced`. All methods may be called from any thread. The blocking ones are for threads of an engine; a

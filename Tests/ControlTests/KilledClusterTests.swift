@@ -2,8 +2,8 @@
   import Borealis
   import BorealisClusterDirectory
   import BorealisControl
+  import BorealisSystem
   import Foundation
-  import Glibc
   import Synchronization
   import Testing
 

@@ -2,8 +2,8 @@
   import Borealis
   import BorealisClusterDirectory
   import BorealisControl
+  import BorealisSystem
   import Foundation
-  import Glibc
   import Testing
 
   /// What needs a process of its own: `borealis up`, and a server without open files.

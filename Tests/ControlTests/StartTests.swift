@@ -1,13 +1,10 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#endif
 
 /// What is said of a cluster that does not run, does not run yet, or does not answer.
 @Suite("Clusters that take no requests", .timeLimit(.minutes(20)))

@@ -8,14 +8,6 @@
   import Synchronization
   import Testing
 
-  #if canImport(Glibc)
-    import Glibc
-  #elseif canImport(Musl)
-    import Musl
-  #elseif canImport(Darwin)
-    import Darwin
-  #endif
-
   @Suite("GRDB on a volume: who waits for whom", .timeLimit(.minutes(20)))
   struct ConcurrencyTests {
     private func makeAccounts(_ writer: any DatabaseWriter) throws {

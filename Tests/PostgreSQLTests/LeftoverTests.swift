@@ -3,7 +3,6 @@ import BorealisFileSystem
 import BorealisMount
 import BorealisSystem
 import Foundation
-import Glibc
 import Testing
 
 @testable import BorealisPostgreSQL

@@ -1,5 +1,4 @@
 import BorealisSystem
-import Glibc
 import Synchronization
 import Testing
 

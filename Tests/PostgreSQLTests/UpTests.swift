@@ -3,7 +3,6 @@ import BorealisComputeEngine
 import BorealisService
 import BorealisSystem
 import Foundation
-import Glibc
 import Testing
 
 @testable import BorealisCommandLine

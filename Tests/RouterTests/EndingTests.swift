@@ -1,6 +1,6 @@
 #if Router
   import Borealis
-  import Glibc
+  import BorealisSystem
   import NIOCore
   import Synchronization
   import Testing

@@ -1,6 +1,6 @@
 #if Router
   import Borealis
-  import Glibc
+  import BorealisSystem
   import Foundation
   import Synchronization
   import Testing

@@ -1,6 +1,6 @@
 #if Router
-  import Glibc
   import Borealis
+  import BorealisSystem
   import Testing
 
   /// Waits until something holds, five minutes at most.

@@ -1,7 +1,7 @@
 #if Router
   import Borealis
   import BorealisRouter
-  import Glibc
+  import BorealisSystem
   import Synchronization
   import Testing
 

@@ -1,6 +1,6 @@
 #if Router
   import Borealis
-  import Glibc
+  import BorealisSystem
   import Synchronization
 
   /// SQLite behind the address of a server that does what a test wants.

@@ -49,10 +49,10 @@ struct IsolationTests {
     try a.execute("INSERT INTO t VALUES (0); INSERT INTO u VALUES (10)")
     try b.execute("BEGIN")
     #expect(try integer(b, "SELECT v FROM u") == 10)
-    try a.transaction { try a.execute("UPDATE u SET v = 0; UPDATE t SET v = 10") }
+    _ = try a.transaction { try a.execute("UPDATE u SET v = 0; UPDATE t SET v = 10") }
     #expect(codeOf { try b.execute("UPDATE t SET v = v + 1") } == SQLITE_BUSY_SNAPSHOT)
     try b.execute("ROLLBACK")
-    try b.transaction { try b.execute("UPDATE t SET v = v + 1 + (SELECT v FROM u)") }
+    _ = try b.transaction { try b.execute("UPDATE t SET v = v + 1 + (SELECT v FROM u)") }
     #expect(try integer(a, "SELECT v FROM t") == 11)
   }
 

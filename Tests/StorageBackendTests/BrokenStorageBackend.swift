@@ -1,7 +1,7 @@
 import BorealisConformance
 import BorealisCore
 import BorealisStorageBackend
-import Glibc
+import BorealisSystem
 import Synchronization
 
 /// What is wrong with a broken backend.

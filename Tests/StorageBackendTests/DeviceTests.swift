@@ -2,7 +2,6 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisSystem
 import CBorealisSystem
-import Glibc
 import Testing
 
 @testable import BorealisFileStorageBackend

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisFileStorageBackend
 import BorealisStorageBackend
-import Glibc
+import BorealisSystem
 import Synchronization
 import Testing
 

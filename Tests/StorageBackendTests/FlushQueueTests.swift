@@ -1,7 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
 import BorealisSystem
-import Glibc
 import Synchronization
 import Testing
 

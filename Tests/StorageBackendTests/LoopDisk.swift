@@ -1,4 +1,4 @@
-import Glibc
+import BorealisSystem
 import Testing
 
 /// A file as a disk of 32 MiB with ext4 on it.

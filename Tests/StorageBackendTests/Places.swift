@@ -2,7 +2,7 @@ import BorealisConformance
 import BorealisCore
 import BorealisFileStorageBackend
 import BorealisStorageBackend
-import Glibc
+import BorealisSystem
 import Synchronization
 
 /// A directory that is removed with the object; on a small file system of its own when that can be mounted.

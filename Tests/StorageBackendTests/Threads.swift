@@ -1,4 +1,4 @@
-import Glibc
+import BorealisSystem
 import Synchronization
 
 /// Runs `body` on that many threads of its own and waits for all; throws what one of them threw.

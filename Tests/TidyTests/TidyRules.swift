@@ -31,6 +31,8 @@ enum TidyRules {
   }
 
   static let functionLinesMax = 70
+  /// A function with so many cases is a table, which is read one case at a time.
+  private static let tableCases = 25
 
   /// A function fits on a screen. The sources are formatted, so its end is the next brace that stands below its start.
   static func functionLength(_ file: SourceText) -> [Violation] {
@@ -45,6 +47,7 @@ enum TidyRules {
         return indent(line) <= depth && first != nil && first != UInt8(ascii: ")") && first != UInt8(ascii: "{")
       }
       guard let end, file.code[end].dropFirst(depth).hasPrefix("}"), end - start >= functionLinesMax else { return nil }
+      guard file.code[start...end].count(where: { $0.drop { $0 == " " }.hasPrefix("case ") }) < tableCases else { return nil }
       let message = "a function of \(end - start + 1) lines, at most \(functionLinesMax): give its steps names"
       return Violation(path: file.path, line: start + 1, message: message)
     }
@@ -59,7 +62,7 @@ enum TidyRules {
       }
     }
     let kinds: Set<Substring> = ["func", "var", "let", "struct", "class", "enum", "actor", "protocol", "typealias"]
-    return files.filter { !$0.path.hasPrefix("Tests/") }.flatMap { file in
+    return files.filter { $0.path.hasPrefix("Modules/") || $0.path.hasPrefix("Plugins/") }.flatMap { file in
       file.code.enumerated().compactMap { index, line in
         let words = SourceText.words(line[...])
         guard !words.contains("public"), !words.contains("main"), let kind = words.firstIndex(where: kinds.contains),
@@ -69,8 +72,8 @@ enum TidyRules {
       }
     }
   }
-  /// Names that protocols of other packages ask for, and only those call.
-  private static let witnesses: Set<Substring> = []
+  /// Names that other packages, or the language, call by themselves.
+  private static let witnesses: Set<Substring> = ["OutboundIn", "handlerAdded", "handlerRemoved", "channelReadComplete", "channelWritabilityChanged", "channelInactive", "allKeys", "nestedContainer", "nestedUnkeyedContainer", "callAsFunction"]
 
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [

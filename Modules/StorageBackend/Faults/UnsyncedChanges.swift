@@ -1,12 +1,5 @@
 import BorealisCore
-
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
+import BorealisSystem
 
 /// What a file looked like before each change that was not synced: an undo log, newest change last.
 ///

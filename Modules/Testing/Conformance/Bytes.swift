@@ -1,10 +1,5 @@
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
+import BorealisSystem
+
 
 // Arrays of bytes by whole ranges: element by element they are slow in debug builds.
 

@@ -1,12 +1,5 @@
+import BorealisSystem
 import Synchronization
-
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
 
 /// Sleeps.
 func pause(milliseconds: Int) {

@@ -1,14 +1,7 @@
 #if Router
+  import BorealisSystem
   import NIOCore
   import Synchronization
-
-  #if canImport(Glibc)
-    import Glibc
-  #elseif canImport(Musl)
-    import Musl
-  #elseif canImport(Darwin)
-    import Darwin
-  #endif
 
   /// How many files this process may still open for clients.
   ///

@@ -1,17 +1,10 @@
 #if Router
   import BorealisCluster
   import BorealisComputeEngine
+  import BorealisSystem
   import NIOCore
   import NIOPosix
   import Synchronization
-
-  #if canImport(Glibc)
-    import Glibc
-  #elseif canImport(Musl)
-    import Musl
-  #elseif canImport(Darwin)
-    import Darwin
-  #endif
 
   /// One route: brings each client to an instance, and knows which connection leads where.
   final class RouteRelay: Sendable {

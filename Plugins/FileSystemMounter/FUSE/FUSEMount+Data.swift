@@ -4,12 +4,6 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 // Open files and their data.
 extension FUSEMount {
   /// Bytes of one read or write at most: what the kernel sends at once, and one mini-transaction takes.

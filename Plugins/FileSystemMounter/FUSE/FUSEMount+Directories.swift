@@ -1,12 +1,7 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 // Listing directories: from an offset on, without anything kept between two calls.
 extension FUSEMount {

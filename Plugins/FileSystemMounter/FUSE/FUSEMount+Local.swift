@@ -1,11 +1,6 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 // Files that stay on this machine, as the kernel asks for them.
 extension FUSEMount {

@@ -2,12 +2,6 @@ import BorealisFileSystem
 import BorealisSystem
 import CBorealisFUSE
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 // Names and attributes.
 extension FUSEMount {
   /// The kernel is told of a name.

@@ -1,11 +1,6 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// A name in a directory, and what has it: something on the volume, a file that stays on this machine, or nothing.
 private struct NamedEntry {

@@ -4,12 +4,6 @@ import BorealisSystem
 import CBorealisSystem
 import Synchronization
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 /// A file system that is mounted through FUSE.
 ///
 /// Its threads hold it: it is served until `unmount`, `abort`, somebody's `umount`, or the end of the process.

@@ -1,11 +1,6 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The functions that libfuse calls.
 enum FUSEOperations {
@@ -14,6 +9,7 @@ enum FUSEOperations {
     let table = UnsafeMutablePointer<fuse_lowlevel_ops>.allocate(capacity: 1)
     table.initialize(to: fuse_lowlevel_ops())
     addNames(table)
+    addChangesOfNames(table)
     addData(table)
     addDirectories(table)
     table.pointee.`init` = { owner, connection in
@@ -59,6 +55,9 @@ enum FUSEOperations {
         .target(try mount.files.readLink(InodeNumber(inode)))
       }
     }
+  }
+
+  private static func addChangesOfNames(_ table: UnsafeMutablePointer<fuse_lowlevel_ops>) {
     table.pointee.mknod = { request, parent, name, mode, _ in
       let request = FUSERequest(request)
       request.change { mount throws(FileSystemError) in

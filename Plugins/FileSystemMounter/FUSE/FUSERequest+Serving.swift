@@ -1,13 +1,8 @@
 import BorealisFileSystem
+import BorealisSystem
 import BorealisVolume
 import CBorealisFUSE
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 // How a request is served: asked of the mount, counted, answered.
 extension FUSERequest {

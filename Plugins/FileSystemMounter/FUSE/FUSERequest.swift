@@ -1,11 +1,6 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// What a request is answered with.
 enum Answer {

@@ -1,12 +1,7 @@
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// libfuse's session: the connection to the kernel.
 final class FUSESession: Sendable {

@@ -69,8 +69,6 @@ final class LocalFiles: Sendable {
   }
   /// Whether an inode or an open file is one of these: they are opened under their own number.
   static func owns(_ number: UInt64) -> Bool { number >= first }
-  /// Bytes of this machine's disk that they take.
-  var bytesUsed: UInt64 { space.used }
 
   // MARK: Directories
 

@@ -3,12 +3,6 @@ import BorealisSystem
 import CBorealisFUSE
 import Synchronization
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 /// The directory where something is, or shall be, mounted.
 struct MountPoint: Sendable {
   /// How the kernel names our mounts in /proc/self/mountinfo.

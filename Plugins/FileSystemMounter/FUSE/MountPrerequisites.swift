@@ -1,10 +1,5 @@
 import BorealisFileSystem
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import BorealisSystem
 
 /// What a machine must have, and what to tell people where it has not.
 enum MountPrerequisites {

@@ -1,12 +1,6 @@
 import BorealisSystem
 import Synchronization
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 /// Requests that no thread waits with: whoever learns that a change is durable answers them.
 final class PendingRequests: Sendable {
   private struct Entry: Sendable {

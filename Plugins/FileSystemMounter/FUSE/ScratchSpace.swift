@@ -1,13 +1,8 @@
 import BorealisCore
 import BorealisFileSystem
+import BorealisSystem
 import CBorealisFUSE
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Room on a disk of this machine, given out in extents of one file that has no name.
 ///

@@ -1,10 +1,5 @@
+import BorealisSystem
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// One thread that serves a mount, as the others see it.
 final class ServingThread: Sendable {

@@ -79,6 +79,11 @@ public struct ClusterDemo {
 
     load.stop()
     await running.value
+    return try await report(cluster, load, picture)
+  }
+
+  /// Tells how it went; gives what is wrong.
+  private func report(_ cluster: Cluster, _ load: OrderLoad, _ picture: DemoPicture) async throws -> [String] {
     let problems = try await load.verify()
     let seen = load.now
     print(picture.latencies)

@@ -2,14 +2,6 @@ import BorealisCore
 import BorealisSystem
 import CBorealisSystem
 
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
-
 /// When the device file is to be renewed: in time for any disk.
 struct DeviceFileRenewal {
   /// Within it a journal would have to make 600,000 commits a second.

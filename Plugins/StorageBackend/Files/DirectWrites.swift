@@ -2,14 +2,6 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
-
 /// Small writes that are durable when they return: around the page cache (O_DIRECT), each with its flush (O_DSYNC).
 ///
 /// O_DSYNC promises of one write what fdatasync promises of all before it: the bytes, and whatever is needed to find

@@ -1,13 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
-
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
+import BorealisSystem
 
 /// Where a backend's open files were found, to see whether they still would be.
 struct FileNames: Sendable {

@@ -2,14 +2,6 @@ public import BorealisCore
 public import BorealisStorageBackend
 import BorealisSystem
 
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
-
 /// A storage backend in a directory of the file system: `log`, `pages`, `journal-a`, `journal-b`, and `lock`.
 ///
 /// Writes go through the page cache, so they survive kill -9 at once and loss of power after `sync` (fdatasync). Only

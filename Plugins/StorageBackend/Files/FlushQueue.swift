@@ -4,14 +4,6 @@ import BorealisSystem
 import CBorealisFlushRing
 import Synchronization
 
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
-
 /// One thread that has the kernel write and flush the logs of all nodes that share a device (io_uring).
 ///
 /// Six nodes with a thread each are six wake-ups for a commit, twice: for the write, and when it has ended. This one

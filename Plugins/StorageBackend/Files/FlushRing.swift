@@ -1,14 +1,7 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisSystem
 import CBorealisFlushRing
-
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
 
 /// Requests to the kernel (io_uring), and the flights that are under way with them.
 ///

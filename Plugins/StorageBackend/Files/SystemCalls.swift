@@ -3,14 +3,6 @@ import BorealisStorageBackend
 import BorealisSystem
 import CBorealisSystem
 
-#if canImport(Darwin)
-  import Darwin
-#elseif canImport(Musl)
-  import Musl
-#else
-  import Glibc
-#endif
-
 /// An errno value as it was when a call failed.
 struct SystemFailure: Error {
   let number: Int32

@@ -2,12 +2,6 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 /// What this process gets of the processors beside the servers that it runs.
 ///
 /// Linux shares the processors among sessions first (`sched_autogroup`), and PostgreSQL makes each of its processes a

@@ -85,6 +85,10 @@ struct CrashCommand: ParsableCommand {
       if !problems.isEmpty { break }
       if time % 20 == 0, !json { print("  \(time) crashes, \(commits) commits acknowledged, none lost") }
     }
+    try report(problems, commits: commits, withNodesDown: withNodesDown, work: work)
+  }
+
+  private func report(_ problems: [String], commits: Int, withNodesDown: Int, work: String) throws {
     for problem in problems { print("PROBLEM \(problem)") }
     if json {
       print(
