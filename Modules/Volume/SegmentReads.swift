@@ -4,6 +4,7 @@ import BorealisWire
 /// What reads need to know of a group: who its members are, and which of them are complete far enough.
 protocol ReadableGroup {
   var configuration: GroupConfiguration { get }
+  var tail: TailHistory { get }
   /// False only where it is known that the member's SCL is below `lsn`.
   func mayServe(member: Int, upTo lsn: LSN) -> Bool
 }
@@ -61,7 +62,7 @@ struct SegmentReads: Sendable {
     var smoothed: UInt64
   }
   var envelope: MessageHeader
-  private let timeout: UInt64
+  let timeout: UInt64
   let hedgeAfter: UInt64
   /// By request number, which grows.
   private var pending: [Pending] = []

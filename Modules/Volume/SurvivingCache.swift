@@ -16,9 +16,7 @@ extension VolumeWriter {
   /// Gives the cache up to the writer of a later epoch; this one is fenced, and can do nothing any more.
   public mutating func surrenderCache(to successor: VolumeEpoch, into e: inout VolumeEffects) -> SurvivingCache {
     becomeFenced(by: successor, into: &e)
-    var given = PageCache(pageSize: configuration.pageSize, bytes: 0)
-    swap(&given, &cache)
-    return SurvivingCache(cache: given, lastRecord: lastRecord)
+    return SurvivingCache(cache: pages.takeCache(), lastRecord: lastRecord)
   }
 
   /// The cache of a writer that begins.

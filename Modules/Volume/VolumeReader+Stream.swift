@@ -30,26 +30,21 @@ extension VolumeReader {
   private mutating func receive(
     _ message: Message, from node: NodeID, _ header: MessageHeader, now: Instant, into e: inout VolumeEffects
   ) {
-    var completion: SegmentReads.Completion?
     switch message {
-    case .pageImage(let request, let lsn, let image):
-      completion = reads.receiveImage(
-        request: request, from: node, lsn: lsn, image: image, pageSize: configuration.pageSize, now: now)
-    case .pageRun(let request, let pages):
-      let run = reads.receiveRun(request: request, pages: pages, pageSize: configuration.pageSize)
-      if let run { complete(run, now: now, into: &e) }
-    case .reject(let request, let reason, let offered):
+    case .pageImage, .pageRun: break
+    case .reject(_, let reason, let offered):
       if reason == .staleVolumeEpoch, header.volumeEpoch != epoch || header.opening == opening {
         if header.volumeEpoch > epoch, epoch > .zero { becomeFenced(by: header.volumeEpoch, into: &e) }
         return
       }
       if let offered { adopt([offered], now: now, into: &e) }
-      completion = reads.receiveReject(
-        request: request, from: node, reason: reason, now: now, groups: groups, into: &e.sends)
-      if let run = reads.receiveRejectedRun(request: request) { complete(run, now: now, into: &e) }
-    default: counters.messagesDropped += 1
+    default:
+      counters.messagesDropped += 1
+      return
     }
-    if let completion { complete(completion, now: now, into: &e) }
+    if let answer = pages.receive(message, from: node, groups: groups, now: now, into: &e) {
+      complete(answer, now: now, into: &e)
+    }
   }
 
   private mutating func receive(
@@ -63,7 +58,7 @@ extension VolumeReader {
       attached(at: vdl, tails: tails, configurations: configurations, header, now: now, into: &e)
       // Expired: storage refuses reads there, and what is reported must not include them, or new ones would expire with
       // them.
-      if phase == .loading { _ = readPoints.removeAll(below: lowest) }
+      if phase == .loading { _ = pages.readPoints.removeAll(below: lowest) }
     case .stream(let vdl, let batch):
       guard phase == .attaching || header.volumeEpoch == epoch else { return }
       counters.streamBytes += UInt64(batch.range.count)
@@ -83,19 +78,7 @@ extension VolumeReader {
     phase = .fenced
     e.isFenced = true
     e.events.append(.fenced(by: other))
-    for point in reads.takeRuns() { readPoints.close(point) }
-    for completion in reads.failAll(.fenced) {
-      if case .point(let id) = completion.purpose, case .failure(let error) = completion.result {
-        e.reads.append(CompletedRead(id: id, result: .failure(error)))
-      }
-    }
-    failPending(.fenced, into: &e)
-  }
-  private mutating func failPending(_ code: VolumeError.Code, into e: inout VolumeEffects) {
-    for waiting in pending.takeAll() {
-      let error = VolumeError(code, operation: "read", page: waiting.page)
-      for id in waiting.ids { e.reads.append(CompletedRead(id: id, result: .failure(error))) }
-    }
+    pages.failAll(.fenced, into: &e)
   }
 
   // MARK: Attaching
@@ -118,12 +101,9 @@ extension VolumeReader {
     applicableCount = 0
     counters.streamsLost += 1
     e.events.append(.lostStream(reason: reason))
-    cache.removeAll()
     buffer.stop()
     loader.cancel()
-    for point in reads.takeRuns() { readPoints.close(point) }
-    for completion in reads.failAll(.unavailable, keepingPoints: true) { readPoints.close(completion.readPoint) }
-    pending.resetAll()
+    pages.forgetHead()
     if hadCatalog, configuration.plantedBug != .forgetFormerCatalog {
       formerCatalogs.keep(catalog, upTo: appliedVDL)
     }
@@ -144,7 +124,7 @@ extension VolumeReader {
     guard !new.isEmpty, vdl >= appliedVDL || epoch > self.epoch else { return }
     self.epoch = epoch
     opening = header.opening
-    reads.setEpoch(epoch, of: opening)
+    pages.segments.setEpoch(epoch, of: opening)
     groups = new
     knownVDL = vdl
     lastAppliedIsConsistencyPoint = true
@@ -162,8 +142,7 @@ extension VolumeReader {
     phase = .loading
     counters.attaches += 1
     loader.start(at: vdl)
-    beginRead(
-      PageID(object: .catalog, index: 0), group: ProtectionGroupID(0), at: vdl, purpose: .catalog, now: now, into: &e)
+    pages.askCatalog(PageID(object: .catalog, index: 0), at: vdl, groups: groups, now: now, into: &e)
   }
   mutating func completeCatalog(
     _ completion: SegmentReads.Completion, now: Instant, into e: inout VolumeEffects
@@ -181,12 +160,12 @@ extension VolumeReader {
       return
     }
     while let page = loader.next() {
-      beginRead(page, group: ProtectionGroupID(0), at: loader.readPoint, purpose: .catalog, now: now, into: &e)
+      pages.askCatalog(page, at: loader.readPoint, groups: groups, now: now, into: &e)
     }
     guard loader.phase == .done else { return }
     phase = .attached
     appliedVDL = loader.readPoint
-    formerCatalogs.purge(readPoints)
+    formerCatalogs.purge(pages.readPoints)
     e.events.append(.attached(vdl: appliedVDL))
     e.vdl = appliedVDL
     apply(now: now, into: &e)
@@ -241,7 +220,7 @@ extension VolumeReader {
       // First: the writer gives the room of extents that no read point needs to others, which the records to come may
       // tell.
       catalog.purge(upTo: lowestReadPoint)
-      formerCatalogs.purge(readPoints)
+      formerCatalogs.purge(pages.readPoints)
       guard applyReady(now: now, into: &e) else { return }
       holeSince = nil
       e.vdl = appliedVDL
@@ -284,14 +263,14 @@ extension VolumeReader {
     do throws(DecodeError) {
       if header.page.object == .catalog {
         try catalog.apply(header, payload: payload)
-      } else if let frame = cache.find(header.page) {
-        try RecordPayload.apply(kind: header.kind, payload: payload, to: cache.bytes(frame))
-        cache.setLSN(frame, header.lsn)
+      } else if let frame = pages.cache.find(header.page) {
+        try RecordPayload.apply(kind: header.kind, payload: payload, to: pages.cache.bytes(frame))
+        pages.cache.setLSN(frame, header.lsn)
         counters.recordsApplied += 1
-      } else if pending.contains(header.page) {
+      } else if pages.pending.contains(header.page) {
         try RecordPayload.validate(kind: header.kind, payload: payload, pageSize: configuration.pageSize)
         if configuration.plantedBug != .dropPendingMissRecords {
-          pending.queue(header.page, lsn: header.lsn, kind: header.kind, payload: payload)
+          pages.pending.queue(header.page, lsn: header.lsn, kind: header.kind, payload: payload)
         }
         counters.recordsQueued += 1
       } else {
@@ -300,7 +279,7 @@ extension VolumeReader {
     } catch {
       return "a malformed record: \(error)"
     }
-    groups[number].tail.advance(to: header.lsn, points: readPoints)
+    groups[number].tail.advance(to: header.lsn, points: pages.readPoints)
     appliedVDL = header.lsn
     lastAppliedIsConsistencyPoint = header.isConsistencyPoint
     if header.isConsistencyPoint { counters.lastTimestamp = header.timestamp }
@@ -311,11 +290,7 @@ extension VolumeReader {
 
   /// Ends reads that have waited for the stream for too long.
   private mutating func endWaitingReads(now: Instant, into e: inout VolumeEffects) {
-    let patience = min(now.nanoseconds, configuration.readTimeout)
-    while let waiting = pending.takeExpired(begunBefore: Instant(nanoseconds: now.nanoseconds - patience)) {
-      let error = VolumeError(.unavailable, operation: "read", page: waiting.page, detail: "no stream to follow")
-      for id in waiting.ids { e.reads.append(CompletedRead(id: id, result: .failure(error))) }
-    }
+    pages.failUnasked("no stream to follow", now: now, into: &e)
   }
 
   /// Reports, deadlines, attaching again: to be called every 5 ms or so.
@@ -334,9 +309,7 @@ extension VolumeReader {
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
       }
     }
-    var completions: [SegmentReads.Completion] = []
-    reads.tick(now: now, groups: groups, into: &e.sends, completions: &completions)
-    for completion in completions { complete(completion, now: now, into: &e) }
-    while let run = reads.takeExpiredRun(now: now) { complete(run, now: now, into: &e) }
+    for read in pages.tick(groups: groups, now: now, into: &e) { complete(.page(read), now: now, into: &e) }
+    while let run = pages.segments.takeExpiredRun(now: now) { complete(.run(run), now: now, into: &e) }
   }
 }

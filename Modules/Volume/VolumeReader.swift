@@ -57,11 +57,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Catalogs from before the reader attached anew, for read points of that time that are still open.
   var formerCatalogs = FormerCatalogs()
   var loader = CatalogLoader()
-  var cache: PageCache
-  var pending = PendingPages()
-  var ahead: ReadAhead
-  var reads: SegmentReads
-  var readPoints = ReadPoints()
+  var pages: PageReads
   var counters = VolumeReaderStatistics()
 
   /// A reader named `instance` that will attach to `writer`.
@@ -75,13 +71,14 @@ public struct VolumeReader: ~Copyable, Sendable {
     self.instance = instance
     self.writer = writer
     catalog = VolumeCatalog(pageSize: configuration.pageSize, extentPages: 1, groupPages: 1)
-    cache = PageCache(pageSize: configuration.pageSize, bytes: configuration.cacheBytes)
-    ahead = ReadAhead(window: configuration.readAheadPages, capacity: cache.capacity)
     // Apart for each life of the instance, so that a late answer to an earlier one is not mistaken.
-    reads = SegmentReads(
+    let segments = SegmentReads(
       envelope: MessageHeader(volume: volume, sender: instance, volumeEpoch: .zero),
       timeout: configuration.readTimeout, hedgeAfter: configuration.readHedgeAfter,
       firstRequest: (now.nanoseconds << 12) | 1)
+    pages = PageReads(
+      cache: PageCache(pageSize: configuration.pageSize, bytes: configuration.cacheBytes),
+      readAheadPages: configuration.readAheadPages, segments: segments, plantedBug: nil)
   }
 
   /// Whether the stream is being followed; reads wait otherwise.
@@ -101,7 +98,7 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// Ends all use, and gives the cache's memory back: somebody may hold the instance for long after.
   public mutating func close() {
     phase = .idle
-    cache = PageCache(pageSize: configuration.pageSize, bytes: 0)
+    _ = pages.takeCache()
   }
 
   // MARK: Read points
@@ -109,27 +106,23 @@ public struct VolumeReader: ~Copyable, Sendable {
   /// The applied VDL as a read point, held back from garbage collection until it is closed (or the registration
   /// lapses).
   public mutating func openReadPoint() -> LSN {
-    readPoints.open(appliedVDL)
+    pages.readPoints.open(appliedVDL)
     return appliedVDL
   }
   /// Gives a read point back.
   public mutating func closeReadPoint(_ lsn: LSN) {
-    readPoints.close(lsn)
-    if phase == .attached { formerCatalogs.purge(readPoints) }
+    pages.readPoints.close(lsn)
+    if phase == .attached { formerCatalogs.purge(pages.readPoints) }
   }
   /// The lowest read point in use.
-  public var lowestReadPoint: LSN { readPoints.lowest.map { min($0, appliedVDL) } ?? appliedVDL }
+  public var lowestReadPoint: LSN { pages.readPoints.lowest.map { min($0, appliedVDL) } ?? appliedVDL }
 
   // MARK: Pages
 
   /// The page at the applied VDL out of memory, copied into `buffer`; nil when storage must be asked (`read`).
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard phase == .attached, buffer.count >= configuration.pageSize else { return nil }
-    ahead.note(page)
-    guard let frame = cache.find(page) else { return nil }
-    buffer.copyMemory(from: UnsafeRawBufferPointer(cache.bytes(frame)))
-    counters.cacheHits += 1
-    return cache.lsn(frame)
+    return pages.readCached(page, into: buffer)
   }
 
   /// The first pages of `object` from `index` on that may hold data, for the applied VDL and every read point in use.
@@ -149,41 +142,27 @@ public struct VolumeReader: ~Copyable, Sendable {
   public mutating func read(
     _ page: PageID, at readPoint: LSN?, id: ReadID, now: Instant, into e: inout VolumeEffects
   ) {
-    if let error = refusal(page, readPoint) {
-      e.reads.append(CompletedRead(id: id, result: .failure(error)))
-      return
-    }
-    // LSN 0 is a page that storage said is absent: since when is not known.
-    if phase == .attached, let frame = cache.find(page),
-      readPoint.map({ cache.lsn(frame) > .zero && cache.lsn(frame) <= $0 }) ?? true
-    {
-      counters.cacheHits += 1
-      finish(id, lsn: cache.lsn(frame), Array(cache.bytes(frame)), into: &e)
-      return
-    }
-    counters.cacheMisses += 1
+    if let error = refusal(page, readPoint) { return e.fail(id, with: error) }
+    if phase == .attached, pages.finishFromCache(id, page, at: readPoint, into: &e) { return }
+    pages.cacheMisses += 1
     if let readPoint {
       // Not the catalog itself: a copy of it would be made for each page.
       let former = formerCatalogs.catalog(at: readPoint)
       let known = former == nil ? catalog.group(of: page) : former?.group(of: page)
-      guard let group = known, Int(group.value) < groups.count else {
-        finish(id, lsn: .zero, [UInt8](repeating: 0, count: configuration.pageSize), into: &e)
-        return
-      }
-      beginRead(page, group: group, at: readPoint, purpose: .point(id), now: now, into: &e)
-      return
+      guard let group = known, Int(group.value) < groups.count else { return e.finish(id, with: pages.zeros) }
+      return pages.ask(page, group: group, at: readPoint, purpose: .point(id), groups: groups, now: now, into: &e)
     }
-    if pending.join(page, id: id) {
+    if pages.pending.join(page, id: id) {
       // Who has caught up with what was asked for ahead asks for more.
       _ = readAhead(now: now, into: &e)
       return
     }
-    if phase == .attached, group(forRead: page) != nil, let pages = ahead.follows(page) {
-      pending.begin(page, group: ProtectionGroupID(0), needed: .zero, askedAt: appliedVDL, id: id, now: now)
-      askForRun(pages, isFirstPending: true, now: now, into: &e)
+    if phase == .attached, storage.group(of: page) != nil, let run = pages.ahead.follows(page) {
+      pages.pending.begin(page, group: ProtectionGroupID(0), needed: .zero, askedAt: appliedVDL, id: id, now: now)
+      askForRun(run, isFirstPending: true, now: now, into: &e)
       return
     }
-    pending.begin(page, group: ProtectionGroupID(0), needed: .zero, askedAt: nil, id: id, now: now)
+    pages.pending.begin(page, group: ProtectionGroupID(0), needed: .zero, askedAt: nil, id: id, now: now)
     issueWaitingReads(now: now, into: &e)
   }
   private func refusal(_ page: PageID, _ readPoint: LSN?) -> VolumeError? {
@@ -196,71 +175,47 @@ public struct VolumeReader: ~Copyable, Sendable {
     }
     return nil
   }
-  func finish(_ id: ReadID, lsn: LSN, _ bytes: [UInt8], into e: inout VolumeEffects) {
-    e.reads.append(CompletedRead(id: id, result: .success(PageImage(lsn: lsn, bytes: bytes))))
+
+  /// True once when somebody who reads one page after the other wants more.
+  ///
+  /// The host then calls `readAhead`, on another thread than theirs.
+  public mutating func takeReadAheadWish() -> Bool { pages.ahead.takeWish() }
+
+  /// Asks storage for the next pages that are wanted ahead; returns whether there may be more.
+  public mutating func readAhead(now: Instant, into e: inout VolumeEffects) -> Bool {
+    guard let run = pages.nextRun(isOpen: isAttached) else { return false }
+    askForRun(run, isFirstPending: false, now: now, into: &e)
+    return true
   }
-  mutating func beginRead(
-    _ page: PageID, group: ProtectionGroupID, at readPoint: LSN, purpose: SegmentReads.Purpose, now: Instant,
-    into e: inout VolumeEffects
-  ) {
-    readPoints.open(readPoint)
-    let required = groups[Int(group.value)].tail.required(at: readPoint)
-    reads.begin(
-      page, group: group, at: readPoint, requiredSCL: required, purpose: purpose, now: now, groups: groups,
-      into: &e.sends)
+  private mutating func askForRun(_ run: Range<PageID>, isFirstPending: Bool, now: Instant, into e: inout VolumeEffects)
+  {
+    let failed = pages.askForRun(run, isFirstPending: isFirstPending, of: storage, now: now, into: &e)
+    if let failed { complete(failed, now: now, into: &e) }
+  }
+
+  private var storage: PageReads.Storage<ReaderGroup> {
+    PageReads.Storage(catalog: catalog, groups: groups, head: appliedVDL, knowsUntouched: false)
   }
   /// Asks storage for pages that wait: the page is registered as pending before it is asked for.
   mutating func issueWaitingReads(now: Instant, into e: inout VolumeEffects) {
     guard phase == .attached else { return }
     var cursor = 0
-    while let waiting = pending.nextReady(vdl: .max, askingAt: appliedVDL, from: &cursor) {
-      if let group = catalog.group(of: waiting.page), Int(group.value) < groups.count {
-        beginRead(waiting.page, group: group, at: appliedVDL, purpose: .head, now: now, into: &e)
-      } else if let absent = pending.take(waiting.page) {
-        let zeros = [UInt8](repeating: 0, count: configuration.pageSize)
-        for id in absent.ids { finish(id, lsn: .zero, zeros, into: &e) }
+    while let waiting = pages.pending.nextReady(vdl: .max, askingAt: appliedVDL, from: &cursor) {
+      if let group = storage.group(of: waiting.page) {
+        pages.ask(waiting.page, group: group, at: appliedVDL, purpose: .head, groups: groups, now: now, into: &e)
+      } else {
+        for id in pages.pending.take(waiting.page)?.ids ?? [] { e.finish(id, with: pages.zeros) }
       }
     }
   }
-  /// A read of a segment has ended.
-  mutating func complete(_ completion: SegmentReads.Completion, now: Instant, into e: inout VolumeEffects) {
-    readPoints.close(completion.readPoint)
-    switch completion.purpose {
-    case .catalog: completeCatalog(completion, now: now, into: &e)
-    case .point(let id):
-      switch completion.result {
-      case .failure(let error): e.reads.append(CompletedRead(id: id, result: .failure(error)))
-      case .success(let (lsn, image)): finish(id, lsn: lsn, padded(image), into: &e)
-      }
-    case .head: completeHead(completion, now: now, into: &e)
-    }
-  }
-  func padded(_ image: [UInt8]) -> [UInt8] {
-    image + [UInt8](repeating: 0, count: configuration.pageSize - image.count)
-  }
-  private mutating func completeHead(
-    _ completion: SegmentReads.Completion, now: Instant, into e: inout VolumeEffects
-  ) {
-    if case .failure(let error) = completion.result, error.code == .readPointTooOld {
-      // The writer has given this reader up, or never knew of its read point.
-      lose("a read point has expired", now: now, into: &e)
-      return
-    }
-    guard pending.isAwaited(completion.page, at: completion.readPoint),
-      let waiting = pending.take(completion.page)
-    else { return }
-    switch completion.result {
-    case .failure(let error):
-      for id in waiting.ids { e.reads.append(CompletedRead(id: id, result: .failure(error))) }
-    case .success(let (lsn, image)):
-      var bytes = padded(image)
-      let last = bytes.withUnsafeMutableBytes {
-        PendingPages.merge(lsn: lsn, readPoint: completion.readPoint, changes: waiting.changes, into: $0)
-      }
-      if let frame = cache.insert(completion.page, lsn: last, vdl: appliedVDL, plantedBug: nil) {
-        bytes.withUnsafeBytes { cache.bytes(frame).copyMemory(from: $0) }
-      }
-      for id in waiting.ids { finish(id, lsn: last, bytes, into: &e) }
+  /// Takes the end of a request to storage.
+  mutating func complete(_ answer: PageReads.Answer, now: Instant, into e: inout VolumeEffects) {
+    let leftover = pages.complete(answer, of: storage, now: now, into: &e)
+    switch leftover {
+    case .catalog(let read): completeCatalog(read, now: now, into: &e)
+    // The writer has given this reader up, or never knew of its read point.
+    case .headTooOld: lose("a read point has expired", now: now, into: &e)
+    case nil: break
     }
   }
 }

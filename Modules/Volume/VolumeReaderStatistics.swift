@@ -40,7 +40,10 @@ extension VolumeReader {
   /// What the reader has done so far, and what it holds.
   public var statistics: VolumeReaderStatistics {
     var s = counters
-    s.cachedPages = cache.count
+    s.cacheHits = pages.cacheHits
+    s.cacheMisses = pages.cacheMisses
+    s.pagesAhead = pages.pagesAhead
+    s.cachedPages = pages.cache.count
     s.bufferedBytes = buffer.bytes
     s.lagRecords = knownVDL.value - min(appliedVDL, knownVDL).value
     return s
@@ -50,7 +53,7 @@ extension VolumeReader {
     var problems = buffer.checkInvariants() + catalog.checkInvariants()
     if appliedVDL > knownVDL { problems.append("I8: applied \(appliedVDL) above the known VDL \(knownVDL)") }
     if !lastAppliedIsConsistencyPoint { problems.append("I8: applied \(appliedVDL) is inside a mini-transaction") }
-    problems += cache.checkInvariants(lastIssued: appliedVDL)
+    problems += pages.cache.checkInvariants(lastIssued: appliedVDL)
     // Where a mini-transaction could not be applied to its end, the tails are those of the attempt until it is attached
     // anew.
     for group in groups where phase == .attached && group.tail.current > appliedVDL {

@@ -210,7 +210,7 @@ extension VolumeWriter {
     for i in mtr.entries.indices where planned[i] >= 0 && !mtr.entries[i].isDiscard {
       let entry = mtr.entries[i]
       // A write that changed nothing was a write to a cached page; it may have left since: then it is blind.
-      let frame = cache.find(entry.page)
+      let frame = pages.cache.find(entry.page)
       delta.set(offset: Int(entry.offset), count: 1)
       mtr.contents.withUnsafeBytes { raw in
         let bytes = UnsafeRawBufferPointer(rebasing: raw[entry.start..<(entry.start + 1)])
@@ -223,12 +223,12 @@ extension VolumeWriter {
   mutating func emitDiscard(_ page: PageID, entry: Int, now: Instant, into e: inout VolumeEffects) {
     if catalog.isUntouched(page, entry: entry) { return }
     let group = Int(catalog.entries[entry].group)
-    let frame = cache.find(page)
-    let previous = frame.map { cache.lsn($0) } ?? .zero
+    let frame = pages.cache.find(page)
+    let previous = frame.map { pages.cache.lsn($0) } ?? .zero
     let start = beginRecord(page, group: group, kind: .discard, previous: previous, now: now, into: &e)
     if let frame {
-      cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
-      cache.setLSN(frame, lastRecord)
+      pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0)
+      pages.cache.setLSN(frame, lastRecord)
     } else {
       noteBlind(page, group: group, kind: .discard, start: start)
     }
@@ -239,11 +239,11 @@ extension VolumeWriter {
     into e: inout VolumeEffects
   ) {
     let isWhole = bytes.count == configuration.pageSize
-    var frame = cache.find(page)
-    if frame == nil, catalog.isUntouched(page, entry: entry), !pending.contains(page) {
+    var frame = pages.cache.find(page)
+    if frame == nil, catalog.isUntouched(page, entry: entry), !pages.pending.contains(page) {
       // Never written: its bytes are known without asking.
-      frame = insertIntoCache(page, lsn: .zero)
-      if let frame { cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0) }
+      frame = pages.insert(page, lsn: .zero, head: vdl)
+      if let frame { pages.cache.bytes(frame).initializeMemory(as: UInt8.self, repeating: 0) }
     }
     guard let frame else {
       if isWhole {
@@ -254,10 +254,10 @@ extension VolumeWriter {
       }
       return
     }
-    guard let old = cache.bytes(frame).baseAddress, let new = bytes.baseAddress else { return }
+    guard let old = pages.cache.bytes(frame).baseAddress, let new = bytes.baseAddress else { return }
     if wholePages {
       (old + offset).copyMemory(from: new, byteCount: bytes.count)
-      emitImage(page, UnsafeRawBufferPointer(cache.bytes(frame)), entry: entry, frame: frame, now: now, into: &e)
+      emitImage(page, UnsafeRawBufferPointer(pages.cache.bytes(frame)), entry: entry, frame: frame, now: now, into: &e)
       return
     }
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
@@ -278,7 +278,7 @@ extension VolumeWriter {
     into e: inout VolumeEffects
   ) {
     let group = Int(catalog.entries[entry].group)
-    let previous = frame.map { cache.lsn($0) } ?? .zero
+    let previous = frame.map { pages.cache.lsn($0) } ?? .zero
     let start = beginRecord(page, group: group, kind: .delta, previous: previous, now: now, into: &e)
     for i in delta.spans.indices {
       let span = delta.spans[i]
@@ -289,9 +289,9 @@ extension VolumeWriter {
     }
     catalog.touch(page, entry: entry)
     if let frame {
-      let target = UnsafeMutableRawBufferPointer(rebasing: cache.bytes(frame)[offset..<(offset + bytes.count)])
+      let target = UnsafeMutableRawBufferPointer(rebasing: pages.cache.bytes(frame)[offset..<(offset + bytes.count)])
       target.copyMemory(from: bytes)
-      cache.setLSN(frame, lastRecord)
+      pages.cache.setLSN(frame, lastRecord)
     } else {
       noteBlind(page, group: group, kind: .delta, start: start)
     }
@@ -302,38 +302,34 @@ extension VolumeWriter {
     _ page: PageID, _ bytes: UnsafeRawBufferPointer, entry: Int, frame: Int?, now: Instant, into e: inout VolumeEffects
   ) {
     let group = Int(catalog.entries[entry].group)
-    let previous = frame.map { cache.lsn($0) } ?? .zero
+    let previous = frame.map { pages.cache.lsn($0) } ?? .zero
     let start = beginRecord(page, group: group, kind: .image, previous: previous, now: now, into: &e)
     let trimmed = DeltaEncoder.trimmedCount(bytes)
     groups[group].open.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[..<trimmed]))
     catalog.touch(page, entry: entry)
-    guard let frame = frame ?? insertIntoCache(page, lsn: lastRecord) else {
+    guard let frame = frame ?? pages.insert(page, lsn: lastRecord, head: vdl) else {
       noteBlind(page, group: group, kind: .image, start: start)
       return
     }
-    let target = cache.bytes(frame)
+    let target = pages.cache.bytes(frame)
     if target.baseAddress != bytes.baseAddress.map({ UnsafeMutableRawPointer(mutating: $0) }) {
       target.copyMemory(from: bytes)
     }
-    cache.setLSN(frame, lastRecord)
-    blind[page] = nil
+    pages.cache.setLSN(frame, lastRecord)
+    pages.forgetBlindWrites(of: page)
     // Who waited for the page from storage can have it, but only as it is after the whole mini-transaction.
-    if let waiting = pending.take(page) { landed.append(waiting) }
-  }
-  mutating func insertIntoCache(_ page: PageID, lsn: LSN) -> Int? {
-    cache.insert(page, lsn: lsn, vdl: vdl, plantedBug: configuration.plantedBug)
+    if let waiting = pages.pending.take(page) { landed.append(waiting) }
   }
 
   /// The page was changed without being in the cache: it is read from storage only once VDL has come so far, and an
   /// image on its way must get the change.
   private mutating func noteBlind(_ page: PageID, group: Int, kind: RecordKind, start: Int) {
     counters.blindWrites += 1
-    if pending.contains(page) {
+    if pages.pending.contains(page) {
       let payload = Array(groups[group].open[(start + RecordHeader.encodedSize)...])
-      payload.withUnsafeBytes { pending.queue(page, lsn: lastRecord, kind: kind, payload: $0) }
+      payload.withUnsafeBytes { pages.pending.queue(page, lsn: lastRecord, kind: kind, payload: $0) }
     }
-    blind[page] = lastRecord
-    blindQueue.append(BlindWrite(lsn: lastRecord, page: page))
+    pages.noteBlindWrite(page, lsn: lastRecord)
   }
 
   // MARK: Chains and seals

@@ -5,13 +5,16 @@ extension VolumeWriter {
   /// What the writer has done so far, and what it holds.
   public var statistics: VolumeWriterStatistics {
     var s = counters
-    s.evictions = cache.evictions
-    s.readsHedged = reads.hedges
+    s.evictions = pages.cache.evictions
+    s.readsHedged = pages.segments.hedges
+    s.cacheHits = pages.cacheHits
+    s.cacheMisses = pages.cacheMisses
+    s.pagesAhead = pages.pagesAhead
     s.waiters = waiters.count
     s.recordsInFlight = outstanding.count
     s.bytesInFlight = bytesInFlight
     s.readers = readers.count
-    s.cachedPages = cache.count
+    s.cachedPages = pages.cache.count
     s.groups = groups.count
     s.extents = catalog.mappedCount
     return s
@@ -26,7 +29,7 @@ extension VolumeWriter {
       problems.append("I2: PGMRPL \(minReadPoint) <= VDL \(vdl) <= VCL \(vcl) does not hold")
     }
     if lastRecord > allocationBound { problems.append("I5: LSN \(lastRecord) issued above \(allocationBound)") }
-    if let lowest = readPoints.lowest, lowest < minReadPoint {
+    if let lowest = pages.readPoints.lowest, lowest < minReadPoint {
       problems.append("I10: PGMRPL \(minReadPoint) has passed the read point \(lowest)")
     }
     for reader in readers where reader.lowest < minReadPoint {
@@ -48,7 +51,7 @@ extension VolumeWriter {
         problems.append("\(name): open batch and last LSN sent \(group.lastSent) do not agree")
       }
     }
-    problems += cache.checkInvariants(lastIssued: lastRecord)
+    problems += pages.cache.checkInvariants(lastIssued: lastRecord)
     problems += catalog.checkInvariants()
     if !waiters.isOrdered { problems.append("waiters are out of order") }
     if let lowest = waiters.lowest, lowest <= vdl {

@@ -19,17 +19,17 @@ extension VolumeWriter {
   /// It is given up when the nodes' logs have taken `readPointBytesMax` since: reads there fail with `.readPointTooOld`
   /// then.
   public mutating func openReadPoint() -> LSN {
-    readPoints.open(vdl)
+    pages.readPoints.open(vdl)
     return vdl
   }
   /// Gives a read point back.
   public mutating func closeReadPoint(_ lsn: LSN) {
-    readPoints.close(lsn)
+    pages.readPoints.close(lsn)
     updateMinReadPoint()
   }
   mutating func updateMinReadPoint() {
     var lowest = vdl
-    if let own = readPoints.lowest { lowest = min(lowest, own) }
+    if let own = pages.readPoints.lowest { lowest = min(lowest, own) }
     for reader in readers { lowest = min(lowest, reader.lowest) }
     guard lowest > minReadPoint else { return }
     minReadPoint = lowest
@@ -54,7 +54,7 @@ extension VolumeWriter {
       marks.removeFirst()
     }
     guard minReadPoint < bound else { return }
-    if readPoints.removeAll(below: bound) { e.events.append(.readPointsExpired(below: bound)) }
+    if pages.readPoints.removeAll(below: bound) { e.events.append(.readPointsExpired(below: bound)) }
     while let i = readers.firstIndex(where: { $0.lowest < bound }) { endRegistration(i, into: &e) }
   }
 }

@@ -58,13 +58,7 @@ extension VolumeWriter {
     }
   }
   private func streamMessage(_ batch: [UInt8]) -> [UInt8] {
-    let records = batch[VolumeWriter.recordsOffset...]
-    // Message kind 28: stream.
-    var bytes = Message.begin(kind: 28, envelope(0), capacity: 8 + records.count)
-    bytes.append(vdl)
-    bytes.append(contentsOf: records)
-    Message.seal(&bytes)
-    return bytes
+    Message.encodedStream(ofAppend: batch, vdl: vdl, envelope(0))
   }
   /// Sends the records of a batch to all readers; encoded once.
   mutating func stream(_ batch: [UInt8], into e: inout VolumeEffects) {

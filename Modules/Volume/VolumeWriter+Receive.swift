@@ -27,15 +27,12 @@ extension VolumeWriter {
     repair?.nodes.heard(node, now: now)
     switch message {
     case .appendAck(let scl): acknowledge(scl, from: node, header, now: now, into: &e)
-    case .reject(let request, let reason, let configuration):
-      reject(request, reason, configuration, from: node, header, now: now, into: &e)
-    case .pageImage(let request, let lsn, let image):
-      let completion = reads.receiveImage(
-        request: request, from: node, lsn: lsn, image: image, pageSize: self.configuration.pageSize, now: now)
-      if let completion { complete(completion, now: now, into: &e) }
-    case .pageRun(let request, let pages):
-      let run = reads.receiveRun(request: request, pages: pages, pageSize: self.configuration.pageSize)
-      if let run { complete(run, now: now, into: &e) }
+    case .reject(_, let reason, let offered):
+      if takeRefusal(reason, offered, from: node, header, now: now, into: &e) { fallthrough }
+    case .pageImage, .pageRun:
+      if let answer = pages.receive(message, from: node, groups: groups, now: now, into: &e) {
+        complete(answer, now: now, into: &e)
+      }
     case .configured(let configuration): receiveConfigured(configuration, from: node, header, now: now, into: &e)
     case .status(let status):
       acknowledge(status.scl, from: node, header, now: now, into: &e)
@@ -89,15 +86,12 @@ extension VolumeWriter {
     vdl = durable
     e.vdl = durable
     while let record = outstanding.first, record.lsn <= durable {
-      groups[Int(record.group)].tail.advance(to: record.lsn, points: readPoints)
+      groups[Int(record.group)].tail.advance(to: record.lsn, points: pages.readPoints)
       bytesInFlight -= record.size
       outstanding.popFirst()
       coveredCount -= 1
     }
-    while let write = blindQueue.first, write.lsn <= durable {
-      if blind[write.page] == write.lsn { blind[write.page] = nil }
-      blindQueue.popFirst()
-    }
+    pages.forgetBlindWrites(upTo: durable)
     let woken = e.durable.count
     wake(upTo: durable, into: &e)
     if e.durable.count > woken { hold.noteWoken(e.durable.count - woken, now: now) }
@@ -126,20 +120,27 @@ extension VolumeWriter {
 
   // MARK: Refusals
 
-  private mutating func reject(
-    _ request: UInt64, _ reason: RejectReason, _ offered: GroupConfiguration?, from node: NodeID,
-    _ header: MessageHeader, now: Instant, into e: inout VolumeEffects
-  ) {
+  /// Acts on what a refusal says of the volume or the node; returns whether a read that was refused is to hear of it.
+  private mutating func takeRefusal(
+    _ reason: RejectReason, _ offered: GroupConfiguration?, from node: NodeID, _ header: MessageHeader, now: Instant,
+    into e: inout VolumeEffects
+  ) -> Bool {
     counters.rejects += 1
     let number = Int(header.group.value)
     switch reason {
     case .staleVolumeEpoch:
-      if header.volumeEpoch > epoch { return becomeFenced(by: header.volumeEpoch, into: &e) }
+      if header.volumeEpoch > epoch {
+        becomeFenced(by: header.volumeEpoch, into: &e)
+        return false
+      }
       // A late refusal from before this opening says nothing. A node that has promised the epoch to another opening,
       // which lost, goes over to this one when it hears of its truncation list (`StorageNode.follow`). A new volume has
       // none: there only a newer epoch takes the node back.
-      guard header.volumeEpoch == epoch, header.opening != opening else { return }
-      if openedIsNew { return becomeFenced(by: epoch, into: &e) }
+      guard header.volumeEpoch == epoch, header.opening != opening else { return false }
+      if openedIsNew {
+        becomeFenced(by: epoch, into: &e)
+        return false
+      }
     case .staleMembershipEpoch:
       if let offered, number < groups.count, offered.group == groups[number].configuration.group {
         settle(number, offered: offered, from: node, now: now, into: &e)
@@ -152,10 +153,7 @@ extension VolumeWriter {
     case .diskFull, .diskFailed: noteTrouble(reason, of: node, now: now, into: &e)
     case .busy, .readPointTooOld, .notComplete, .tailSegment, .damaged, .belowGCPoint: break
     }
-    let completion = reads.receiveReject(
-      request: request, from: node, reason: reason, now: now, groups: groups, into: &e.sends)
-    if let completion { complete(completion, now: now, into: &e) }
-    if let run = reads.receiveRejectedRun(request: request) { complete(run, now: now, into: &e) }
+    return true
   }
   /// A node has another configuration than the message that it refused.
   private mutating func settle(
@@ -185,7 +183,8 @@ extension VolumeWriter {
     e.isFenced = true
     e.events.append(.fenced(by: other))
     while let id = waiters.pop(upTo: .max) { e.failedWaiters.append(id) }
-    failReads(.fenced, into: &e)
+    pages.failAll(.fenced, into: &e)
+    pages.readPoints.removeAll()
     for reader in readers { e.sends.append(Outgoing(to: reader.peer, bytes: Message.detached.encoded(envelope(0)))) }
     readers.removeAll()
   }

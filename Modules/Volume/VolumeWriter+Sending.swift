@@ -2,11 +2,6 @@ import BorealisCore
 import BorealisWire
 
 extension VolumeWriter {
-  // Where the fields stand that are filled in when a batch is sent.
-  static var membershipEpochOffset: Int { 40 }
-  static var vdlOffset: Int { MessageHeader.encodedSize }
-  static var minReadPointOffset: Int { MessageHeader.encodedSize + 8 }
-  static var recordsOffset: Int { MessageHeader.encodedSize + 16 }
   /// Batches sent again to one member in one tick.
   static var resendBatchesMax: Int { 16 }
 
@@ -16,10 +11,7 @@ extension VolumeWriter {
       membershipEpoch: group < groups.count ? groups[group].configuration.epoch : .zero, opening: opening)
   }
   mutating func openBatch(_ group: Int) {
-    // Message kind 1: append.
-    groups[group].open = Message.begin(kind: 1, envelope(group), capacity: groups[group].batchSizeHint)
-    groups[group].open.append(LSN.zero)
-    groups[group].open.append(LSN.zero)
+    groups[group].open = Message.beginAppend(envelope(group), capacity: groups[group].batchSizeHint)
     groups[group].openFirst = nextLSN
   }
   /// Sends what waits for the window, and the open batch when none of the group is under way and no client is waited
@@ -60,10 +52,7 @@ extension VolumeWriter {
     let (vdl, minReadPoint, epoch) = (vdl, minReadPoint, groups[group].configuration.epoch)
     while let next = groups[group].nextToSend(window: configuration.sendWindowBytes) {
       groups[group].restamp(next, epoch: epoch) { bytes in
-        bytes.storeInteger(epoch.value, at: VolumeWriter.membershipEpochOffset)
-        bytes.storeInteger(vdl.value, at: VolumeWriter.vdlOffset)
-        bytes.storeInteger(minReadPoint.value, at: VolumeWriter.minReadPointOffset)
-        Message.seal(&bytes)
+        Message.sealAppend(&bytes, epoch: epoch, vdl: vdl, minReadPoint: minReadPoint)
       }
       groups[group].noteSent(now: now)
       noteTold(group, now: now)
@@ -128,10 +117,7 @@ extension VolumeWriter {
   private mutating func restamp(_ group: Int, batch: Int) {
     let current = groups[group].configuration.epoch
     guard groups[group].batches[batch].epoch != current else { return }
-    groups[group].restamp(batch, epoch: current) { bytes in
-      bytes.storeInteger(current.value, at: VolumeWriter.membershipEpochOffset)
-      Message.seal(&bytes)
-    }
+    groups[group].restamp(batch, epoch: current) { Message.reseal(&$0, epoch: current) }
   }
   /// Tells VDL and PGMRPL to the nodes of an idle group: at once when they have moved, now and then when they have not,
   /// for those who missed it.

@@ -28,10 +28,6 @@ public struct VolumeWriter: ~Copyable, Sendable {
     var start: Int
     var lsn: LSN
   }
-  struct BlindWrite: Sendable {
-    var lsn: LSN
-    var page: PageID
-  }
   struct ReaderRegistration: Sendable {
     var peer: PeerID
     var lowest: LSN
@@ -88,17 +84,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var hasUnsent = false
 
   // Pages
-  var cache: PageCache
-  /// Last LSN of pages not in the cache that were written above VDL.
-  var blind: [PageID: LSN] = [:]
-  var blindQueue = Ring(filler: BlindWrite(lsn: .zero, page: PageID(object: ObjectID(0), index: 0)))
-  var pending = PendingPages()
-  var ahead: ReadAhead
+  var pages: PageReads
   /// Pages that were waited for and that the mini-transaction being committed has written whole.
   var landed: [PendingPages.Page] = []
-  var reads: SegmentReads
-  /// Read points that hold back PGMRPL: the shell's, and those of reads under way.
-  var readPoints = ReadPoints()
   /// The oldest first; each a sixteenth of `readPointBytesMax` after the one before.
   var marks: [LogMark] = []
   /// Bytes that a node's log has taken, at most, for what was written here.
@@ -150,13 +138,14 @@ public struct VolumeWriter: ~Copyable, Sendable {
     repair = configuration.repair.map {
       VolumeRepair($0, policy: configuration.policy, topology: configuration.topology, now: now)
     }
-    cache = VolumeWriter.cache(surviving, configuration, opened)
-    ahead = ReadAhead(window: configuration.readAheadPages, capacity: cache.capacity)
-    reads = SegmentReads(
+    let segments = SegmentReads(
       envelope: MessageHeader(
         volume: opened.volume, sender: instance, volumeEpoch: opened.epoch, opening: opened.opening),
       timeout: configuration.readTimeout, hedgeAfter: configuration.readHedgeAfter,
       firstRequest: UInt64(opened.epoch.value) << 40 | 1)
+    pages = PageReads(
+      cache: VolumeWriter.cache(surviving, configuration, opened), readAheadPages: configuration.readAheadPages,
+      segments: segments, plantedBug: configuration.plantedBug)
   }
 
   /// Begins: writes the catalog of a new volume, or loads that of an existing one; then `isOpen`.
@@ -166,8 +155,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
       createCatalog(now: now, into: &e)
     } else {
       loader.start(at: vdl)
-      beginRead(
-        PageID(object: .catalog, index: 0), group: ProtectionGroupID(0), at: vdl, purpose: .catalog, now: now, into: &e)
+      pages.askCatalog(PageID(object: .catalog, index: 0), at: vdl, groups: groups, now: now, into: &e)
     }
   }
 
@@ -196,7 +184,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// - Parameter keepsCache: it stays, for `surrenderCache`.
   public mutating func close(keepsCache: Bool = false) {
     loader.cancel()
-    if !keepsCache { cache = PageCache(pageSize: configuration.pageSize, bytes: 0) }
+    if !keepsCache { _ = pages.takeCache() }
   }
 
   func checkUsable(_ operation: StaticString) throws(VolumeError) {

@@ -1,52 +1,21 @@
 import BorealisCore
 import BorealisVolume
 
-/// Pages as they were at read points, of those that have changed since: a bounded number, evicted by a clock hand.
+/// Keeps a bounded number of pages as they were at read points, of those that have changed since.
 ///
-/// A page at a read point never changes, so nothing here is ever wrong; what belongs to a read point that was given
-/// back is not asked for any more, and leaves by itself.
+/// A page at a read point never changes, so nothing here is ever wrong. Nobody asks any more for the pages of a read
+/// point that was given back, and so they leave by themselves.
 struct PointCache: Sendable {
   private struct Key: Hashable, Sendable {
     var page: PageID
     var point: LSN
   }
-  private struct Frame: Sendable {
-    var key: Key
-    var image: PageImage
-    var isReferenced: Bool
-  }
-  /// The most pages that are kept.
-  let capacity: Int
-  private var frames: [Frame] = []
-  private var places: [Key: Int] = [:]
-  private var hand = 0
+  private var images: ClockCache<Key, PageImage>
 
-  init(capacity: Int) { self.capacity = max(8, capacity) }
+  init(capacity: Int) { images = ClockCache(capacity: max(8, capacity)) }
 
-  var count: Int { frames.count }
-
-  mutating func find(_ page: PageID, at point: LSN) -> PageImage? {
-    guard let at = places[Key(page: page, point: point)] else { return nil }
-    frames[at].isReferenced = true
-    return frames[at].image
-  }
+  mutating func find(_ page: PageID, at point: LSN) -> PageImage? { images.find(Key(page: page, point: point)) }
   mutating func insert(_ page: PageID, at point: LSN, _ image: PageImage) {
-    let key = Key(page: page, point: point)
-    let frame = Frame(key: key, image: image, isReferenced: false)
-    if let at = places[key] {
-      frames[at] = frame
-    } else if frames.count < capacity {
-      places[key] = frames.count
-      frames.append(frame)
-    } else {
-      while frames[hand].isReferenced {
-        frames[hand].isReferenced = false
-        hand = hand + 1 == frames.count ? 0 : hand + 1
-      }
-      places[frames[hand].key] = nil
-      places[key] = hand
-      frames[hand] = frame
-      hand = hand + 1 == frames.count ? 0 : hand + 1
-    }
+    images.insert(image, for: Key(page: page, point: point), isReferenced: false)
   }
 }

@@ -162,6 +162,7 @@ struct StructureTests {
   }
 
   struct Group: ReadableGroup {
+    var tail = TailHistory(.zero)
     var configuration: GroupConfiguration
     var scls: [LSN]
     func mayServe(member: Int, upTo lsn: LSN) -> Bool { scls[member] >= lsn }

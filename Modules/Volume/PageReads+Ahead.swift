@@ -1,0 +1,84 @@
+import BorealisCore
+import BorealisWire
+
+// Pages are asked for in runs before anybody wants them. Each is registered as pending like any other page on its way,
+// so that changes made meanwhile are applied to it.
+extension PageReads {
+  /// The next pages that are wanted ahead; nil where there are none, or where storage cannot be asked now.
+  mutating func nextRun(isOpen: Bool) -> Range<PageID>? {
+    guard isOpen, segments.runs.count < SegmentReads.runsMax else {
+      ahead.postpone()
+      return nil
+    }
+    return ahead.next()
+  }
+
+  /// Asks for those pages at the front of a range that storage must be asked for, and gives the rest back.
+  ///
+  /// - Parameter isFirstPending: the caller has registered the first one, because somebody waits for it.
+  /// - Returns: a run that has failed at once for want of a node to ask, which the owner is to `complete`.
+  mutating func askForRun<Group>(
+    _ pages: Range<PageID>, isFirstPending: Bool, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
+  ) -> Answer? {
+    let (object, end, head) = (pages.lowerBound.object, pages.upperBound.index, storage.head)
+    var index = pages.lowerBound.index
+    while !isFirstPending, index < end, !canBeAsked(PageID(object: object, index: index), of: storage) { index += 1 }
+    let first = PageID(object: object, index: index)
+    guard index < end, let group = storage.group(of: first) else { return nil }
+    var count = 0
+    while index < end {
+      let page = PageID(object: object, index: index)
+      if index > first.index || !isFirstPending {
+        guard canBeAsked(page, of: storage), storage.group(of: page) == group else { break }
+        pending.beginAhead(page, group: group, askedAt: head, now: now)
+      }
+      count += 1
+      index += 1
+    }
+    if index < end { ahead.giveBack(object, from: index) }
+    pagesAhead += UInt64(isFirstPending ? count - 1 : count)
+    readPoints.open(head)
+    let required = storage.groups[Int(group.value)].tail.required(at: head)
+    let isAsked = segments.beginRun(
+      first, count: count, group: group, at: head, requiredSCL: required, now: now, groups: storage.groups,
+      into: &e.sends)
+    return isAsked ? nil : .run(SegmentReads.CompletedRun(first: first, count: count, readPoint: head, pages: nil))
+  }
+  private func canBeAsked<Group>(_ page: PageID, of storage: Storage<Group>) -> Bool {
+    if cache.contains(page) || pending.contains(page) { return false }
+    if storage.knowsUntouched, storage.catalog.isKnownZero(page) { return false }
+    return needed(for: page) <= storage.head
+  }
+
+  /// Puts the pages of a run into the cache, and asks singly for those that did not come and that somebody waits for.
+  mutating func complete<Group>(
+    _ run: SegmentReads.CompletedRun, of storage: Storage<Group>, now: Instant, into e: inout VolumeEffects
+  ) {
+    readPoints.close(run.readPoint)
+    run.pages?.forEach { number, lsn, image in
+      guard let waiting = takeAwaited(run.page(number), at: run.readPoint) else { return }
+      // A page that does not exist is not worth a place.
+      if lsn == .zero, waiting.ids.isEmpty { return }
+      land(waiting, lsn: lsn, image, at: run.readPoint, head: storage.head, into: &e)
+    }
+    for number in (run.pages?.count ?? 0)..<run.count {
+      let page = run.page(number)
+      guard pending.isAwaited(page, at: run.readPoint) else { continue }
+      if pending.hasCallers(page), let group = storage.group(of: page) {
+        askAgain(page, group: group, of: storage, now: now, into: &e)
+      } else {
+        // A page whose extent was discarded meanwhile has no group, and reads as zeros.
+        for id in pending.take(page)?.ids ?? [] { e.finish(id, with: zeros) }
+      }
+    }
+  }
+}
+
+extension VolumeCatalog {
+  /// Whether a page is certainly all zero because it was never written. Only a writer's catalog can tell.
+  func isKnownZero(_ page: PageID) -> Bool {
+    guard page.object != .catalog else { return false }
+    guard let entry = entry(of: page) else { return true }
+    return isUntouched(page, entry: entry)
+  }
+}

@@ -1,0 +1,40 @@
+package import BorealisCore
+
+// The writer encodes its records straight into the bytes of an `append` message, and learns the other fields only when
+// it sends them. These functions know where the fields stand, so that nobody decodes or copies a batch.
+extension Message {
+  private static let appendKind: UInt8 = 1
+  private static let streamKind: UInt8 = 28
+  private static let membershipEpochOffset = 40
+  private static var vdlOffset: Int { MessageHeader.encodedSize }
+  private static var minReadPointOffset: Int { vdlOffset + 8 }
+  private static var recordsOffset: Int { minReadPointOffset + 8 }
+
+  /// Begins an `append` message, to which the caller adds records; `sealAppend` ends it.
+  package static func beginAppend(_ header: MessageHeader, capacity: Int) -> [UInt8] {
+    var bytes = begin(kind: appendKind, header, capacity: capacity)
+    bytes.append(LSN.zero)
+    bytes.append(LSN.zero)
+    return bytes
+  }
+  /// Fills in the fields of an `append` message, and seals it.
+  package static func sealAppend(_ bytes: inout [UInt8], epoch: MembershipEpoch, vdl: LSN, minReadPoint: LSN) {
+    bytes.storeInteger(vdl.value, at: vdlOffset)
+    bytes.storeInteger(minReadPoint.value, at: minReadPointOffset)
+    reseal(&bytes, epoch: epoch)
+  }
+  /// Gives a message another membership epoch, and seals it anew.
+  package static func reseal(_ bytes: inout [UInt8], epoch: MembershipEpoch) {
+    bytes.storeInteger(epoch.value, at: membershipEpochOffset)
+    seal(&bytes)
+  }
+  /// Encodes a `stream` message with the records of an encoded `append` message.
+  package static func encodedStream(ofAppend append: [UInt8], vdl: LSN, _ header: MessageHeader) -> [UInt8] {
+    let records = append[recordsOffset...]
+    var bytes = begin(kind: streamKind, header, capacity: 8 + records.count)
+    bytes.append(vdl)
+    bytes.append(contentsOf: records)
+    seal(&bytes)
+    return bytes
+  }
+}
