@@ -74,16 +74,6 @@ extension PostgreSQLTests {
         let hosts = lines.map { $0.firstMatch(of: /host=(\S+)/).map { String($0.output.1) } }
         let names = try #require(
           up.text.firstMatch(of: /names: dig @127.0.0.1 -p (\d+)/).flatMap { UInt16($0.output.1) }, "\(up.text)")
-        func psql(_ line: String, _ sql: String) async throws -> String {
-          let shell = try Tool(program: "/bin/sh", ["-c", "\(line) -XAtqc \"\(sql)\""])
-          return await onThread { shell.readToEnd() }
-        }
-        func borealis(_ arguments: String...) async throws -> String {
-          let tool = try Tool(program: Tool.borealis, arguments)
-          let said = await onThread { tool.readToEnd() }
-          #expect(tool.status == 0, "\(arguments): \(said)")
-          return said
-        }
         let name = "SELECT current_setting('cluster_name'), pg_is_in_recovery()"
         #expect(try await psql(lines[0], "CREATE TABLE t (id int); INSERT INTO t VALUES (1); \(name)") == "demo-1|f\n")
         try await eventually("the reader shows it") {
@@ -141,6 +131,18 @@ extension PostgreSQLTests {
         throw error
       }
       await removeWhenUnmounted(directory)
+    }
+    /// Runs a statement with a line that the tool has printed, and returns what psql says.
+    private func psql(_ line: String, _ sql: String) async throws -> String {
+      let shell = try Tool(program: "/bin/sh", ["-c", "\(line) -XAtqc \"\(sql)\""])
+      return await onThread { shell.readToEnd() }
+    }
+    /// Runs the tool, expects it to succeed, and returns what it says.
+    private func borealis(_ arguments: String...) async throws -> String {
+      let tool = try Tool(program: Tool.borealis, arguments)
+      let said = await onThread { tool.readToEnd() }
+      #expect(tool.status == 0, "\(arguments): \(said)")
+      return said
     }
 
     @Test("`borealis sql` needs no password, and takes a dump of the whole cluster that has the cluster's own role")

@@ -195,15 +195,7 @@ extension PostgreSQLTests {
         }
         #expect(shared.lowestReadPoint > first)
         // After it has caught up, and the view has moved to that: the same, page for page where it is read anew.
-        #expect(await reader.waitUntilVisible(.zero, timeoutMilliseconds: 60_000))
-        let moves = view.moves
-        _ = try await connection.execute("CHECKPOINT", parameters: [])
-        try await eventually("the view has moved twice more", seconds: 300) {
-          _ = try await connection.execute(
-            "INSERT INTO q (pad) SELECT 's' FROM generate_series(1, 1000)", parameters: [])
-          return reader.viewStatistics?.moves ?? 0 > moves + 1
-        }
-        #expect(await reader.waitUntilVisible(.zero, timeoutMilliseconds: 60_000))
+        try await Self.catchUp(reader, with: connection, after: view.moves)
         let there = try await reader.connect()
         defer { there.close() }
         let (mine, its) = (
@@ -213,6 +205,19 @@ extension PostgreSQLTests {
         _ = try await there.rows(Self.integrity, parameters: [])
         await pair.end(reader)
       }
+    }
+    /// Writes until the reader's view has moved twice more than `moves`, and waits until the reader shows all of it.
+    private static func catchUp(
+      _ reader: PostgreSQLEngineInstance, with connection: any SQLConnection, after moves: UInt64
+    ) async throws {
+      #expect(await reader.waitUntilVisible(.zero, timeoutMilliseconds: 60_000))
+      _ = try await connection.execute("CHECKPOINT", parameters: [])
+      try await eventually("the view has moved twice more", seconds: 300) {
+        _ = try await connection.execute(
+          "INSERT INTO q (pad) SELECT 's' FROM generate_series(1, 1000)", parameters: [])
+        return reader.viewStatistics?.moves ?? 0 > moves + 1
+      }
+      #expect(await reader.waitUntilVisible(.zero, timeoutMilliseconds: 60_000))
     }
 
     /// Files of which no block may ever be half written, and others, which are not written in blocks.

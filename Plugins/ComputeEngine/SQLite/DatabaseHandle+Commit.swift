@@ -5,15 +5,19 @@ import CBorealisSQLite
 
 // How a transaction becomes one mini-transaction.
 extension DatabaseHandle {
+  /// The first phase of SQLite's commit: a file that has something staged makes the others wait for it.
+  func prepare() {
+    if holdsWriteLock, !staging.isEmpty { isPrepared = true }
+  }
   /// The second phase of SQLite's commit: the transaction is submitted, with those of the connection's other files.
   ///
   /// With a journal in memory SQLite goes through the first phase in all files of a connection and then through the
   /// second in each. So the last one to come submits for all; the ones before keep their locks until then.
   func commitPhaseTwo() -> Int32 {
     guard holdsWriteLock else { return SQLITE_OK }
-    isFinal = true
+    if writing == .staging { writing = .final }
     if scope.isCommitIncomplete {
-      postponedLevel = level
+      writing = .postponed(level: level)
       return SQLITE_OK
     }
     let parts = scope.handles.filter { $0.isFinal && !$0.staging.isEmpty }
@@ -37,9 +41,9 @@ extension DatabaseHandle {
   }
   /// The commit that this file has waited for is over: now it is unlocked as SQLite has asked before.
   func completePostponed() {
-    guard let wanted = postponedLevel else { return }
-    postponedLevel = nil
-    if wanted < level { _ = unlock(to: wanted) } else { isFinal = false }
+    guard case .postponed(let wanted) = writing else { return }
+    writing = .final
+    if wanted < level { _ = unlock(to: wanted) } else { writing = .staging }
   }
   /// The commit that this file has waited for does not come.
   func abandon() {

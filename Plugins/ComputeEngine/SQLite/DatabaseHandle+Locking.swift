@@ -41,7 +41,7 @@ extension DatabaseHandle {
         file.release(number)
         return SQLITE_BUSY | 2 << 8
       }
-      holdsWriteLock = true
+      writing = .staging
       snapshot = scope.enter()
       moment = nil
       let head = file.head
@@ -89,14 +89,14 @@ extension DatabaseHandle {
     }
     self.moment = nil
     stamp = nil
-    holdsWriteLock = true
+    writing = .staging
     return SQLITE_OK
   }
 
   /// SQLite lets go of a lock: down to SHARED the transaction is over, down to NONE the snapshot too.
   func unlock(to wanted: Int32) -> Int32 {
-    guard postponedLevel == nil else {
-      postponedLevel = wanted
+    if case .postponed = writing {
+      writing = .postponed(level: wanted)
       return SQLITE_OK
     }
     guard level > wanted else { return SQLITE_OK }
@@ -110,12 +110,11 @@ extension DatabaseHandle {
     return SQLITE_OK
   }
   /// Throws away what is staged and lets go of the write lock; what is seen stays what it is.
-  func endTransaction() {
+  private func endTransaction() {
     isPrepared = false
-    isFinal = false
     staging.removeAll()
     guard holdsWriteLock, let file else { return }
-    holdsWriteLock = false
+    writing = .no
     let head = file.head
     view = head.view
     moment = max(snapshot?.lsn ?? .zero, head.lsn)

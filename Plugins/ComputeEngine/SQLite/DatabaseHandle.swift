@@ -10,6 +10,33 @@ import Synchronization
 /// SQLite's locks are kept by these means: SHARED is a snapshot, RESERVED the one write lock of the file, PENDING and
 /// EXCLUSIVE nothing more, since a writer takes nothing away from readers. What is written goes to `staging` and from
 /// there, all at once, to the volume (`+Commit`).
+///
+/// ## States
+///
+/// | state | `level` | `writing` | what the connection sees |
+/// |---|---|---|---|
+/// | unlocked | NONE | `.no` | only the header, when SQLite opens the file |
+/// | reading | SHARED | `.no` | its `snapshot`, up to `moment` |
+/// | staging | SHARED or above | `.staging` | the head of the file, with `staging` on top |
+/// | postponed | SHARED or above | `.postponed` | the same: the commit waits for the connection's other files |
+/// | final | SHARED or above | `.final` | the head, with its own commit if that has succeeded |
+///
+/// ## Transitions
+///
+/// | from | when | to |
+/// |---|---|---|
+/// | unlocked | `lock` | reading; staging, even at SHARED, if the connection has declared to write |
+/// | reading | `lock` to RESERVED, with no commit since the snapshot | staging |
+/// | staging | the first phase of a commit (`prepare`) | staging, with `isPrepared` if something is staged |
+/// | staging, final | `commitPhaseTwo`, while a prepared file is yet to come | postponed |
+/// | staging, final | `commitPhaseTwo` in the last file, which submits for all | final |
+/// | postponed | `unlock` | postponed: the level is only noted |
+/// | postponed | the last file commits or gives up | as `unlock` to the noted level; staging if that is no lower |
+/// | staging, final | `unlock`, which drops what is still staged | reading or unlocked |
+/// | reading | `unlock` to NONE | unlocked |
+///
+/// Only `unlock` clears `isPrepared`. A file is `isBroken` for good when SQLite was told that its commit is done, and
+/// the last file then fails or gives up. From then on it refuses every lock.
 final class DatabaseHandle: @unchecked Sendable {
   // @unchecked: SQLite holds the connection's mutex whenever it calls, and nobody else has the object.
 
@@ -20,13 +47,24 @@ final class DatabaseHandle: @unchecked Sendable {
     static let shared = SQLITE_LOCK_SHARED
     static let reserved = SQLITE_LOCK_RESERVED
   }
-  /// Unlike all others.
+  /// Whether the handle has the file's write lock, and how far its commit has come.
+  enum Writing: Equatable {
+    /// It does not have the write lock.
+    case no
+    /// It has the write lock, and SQLite may write.
+    case staging
+    /// The second phase of the commit has come, and waits for other files. SQLite has unlocked to `level` meanwhile.
+    case postponed(level: Int32)
+    /// The second phase of the commit has come, and waits for nobody.
+    case final
+  }
+  /// Tells this handle from all others, as the holder of a write lock.
   let number = DatabaseHandle.numbers.wrappingAdd(1, ordering: .relaxed).newValue
   let vfs: SQLiteVFS
   let path: String
   /// nil for an instance that only reads.
   let file: DatabaseFile?
-  /// The connection's; a private one until SQLite has said which.
+  /// What the files of the connection share; the handle has one of its own until SQLite names the connection.
   var scope: ConnectionScope
   let pageSize: Int
 
@@ -38,17 +76,17 @@ final class DatabaseHandle: @unchecked Sendable {
   var moment: LSN?
   var view = FileView(object: nil, size: 0)
   var stamp: DatabaseFile.Stamp?
-  var holdsWriteLock = false
   let staging: Staging
 
-  /// The first phase of a commit is done.
+  var writing = Writing.no
+  /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
   var isPrepared = false
-  /// The second phase has come.
-  var isFinal = false
-  /// The second phase has come, and the commit waits for other files; then the level that SQLite has unlocked to.
-  var postponedLevel: Int32?
   /// SQLite believes a commit done that was not: its cache is wrong, so that nothing may be done any more.
   var isBroken = false
+
+  var holdsWriteLock: Bool { writing != .no }
+  /// Whether the second phase of a commit has come.
+  var isFinal: Bool { writing != .no && writing != .staging }
 
   init(_ vfs: SQLiteVFS, path: String, file: DatabaseFile?) {
     self.vfs = vfs

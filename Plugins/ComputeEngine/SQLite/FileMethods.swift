@@ -114,7 +114,7 @@ enum FileMethods {
       // The name of the journal by which local files are committed together. SQLite would not hear if the volume then
       // failed.
       if argument != nil { return SQLITE_IOERR }
-      if handle.holdsWriteLock, !handle.staging.isEmpty { handle.isPrepared = true }
+      handle.prepare()
       return SQLITE_OK
     case SQLITE_FCNTL_COMMIT_PHASETWO: return handle.commitPhaseTwo()
     case SQLITE_FCNTL_OVERWRITE:

@@ -2,7 +2,6 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
-import Synchronization
 
 /// A question on a connection made for it, which has no answer yet.
 struct BriefQuestion: Sendable {
@@ -23,7 +22,7 @@ extension PostgreSQLEngineInstance {
   ///
   /// - Throws: `SQLError`; what `isAnswer` of it says tells a server that refuses from one that does not answer.
   func ask(_ sql: String, _ timeoutMilliseconds: UInt64) async throws(SQLError) -> [SQLRow] {
-    if let probe = state.withLock({ $0.probe }) {
+    if let probe = state.withLock({ $0.own.probe }) {
       // Where somebody has ended that connection another one tells how the server is.
       do throws(SQLError) { return try await ask(probe, sql) } catch {
         if error.code != .connectionLost { throw error }
@@ -40,7 +39,7 @@ extension PostgreSQLEngineInstance {
       (probe, isKept) = new
     } catch {
       // One that has hung refuses as well, once those who wait for it have taken all: a connection that is open tells.
-      guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.reserve }),
+      guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.own.reserve }),
         let rows = try? await reserve.perform({ try $0.query(sql, parameters: []) })
       else { throw error }
       return rows
@@ -55,7 +54,7 @@ extension PostgreSQLEngineInstance {
     } catch {
       // A statement that failed, for a lock perhaps, leaves its connection as it was.
       if error.code == .connectionLost || !error.isAnswer {
-        state.withLock { if $0.probe === probe { $0.probe = nil } }
+        state.withLock { if $0.own.probe === probe { $0.own.probe = nil } }
         probe.close()
       }
       throw error
@@ -81,10 +80,10 @@ extension PostgreSQLEngineInstance {
       return nil
     }
     let isKept = state.withLock { state in
-      guard !state.isTerminated, !state.isChanging, state.probe == nil,
+      guard !state.isTerminated, !state.own.isChanging, state.own.probe == nil,
         state.attachment?.generation == attachment.generation
       else { return false }
-      state.probe = new
+      state.own.probe = new
       return true
     }
     return (new, isKept)
@@ -97,9 +96,9 @@ extension PostgreSQLEngineInstance {
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {
     let answer = state.withLock { state in
-      if let known = state.question, known.sql == sql, known.server === server { return known.answer }
+      if let known = state.own.question, known.sql == sql, known.server === server { return known.answer }
       let answer = Task { await self.answer(of: server, to: sql) }
-      state.question = BriefQuestion(sql: sql, server: server, answer: answer)
+      state.own.question = BriefQuestion(sql: sql, server: server, answer: answer)
       return answer
     }
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { await answer.value }
@@ -129,15 +128,15 @@ extension PostgreSQLEngineInstance {
       case .failure(let error): error.isAnswer
       }
     state.withLock { state in
-      if state.question?.sql == sql, state.question?.server === server { state.question = nil }
+      if state.own.question?.sql == sql, state.own.question?.server === server { state.own.question = nil }
       if isAnswer, state.attachment?.database.server === server {
-        state.askableAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
+        state.own.askableAt = SystemClock.now.advanced(byMilliseconds: Self.briefMilliseconds)
       }
     }
     return result
   }
   /// Whether the server has answered lately, and has no connection on which it could be asked all the time.
-  var hasAnsweredLately: Bool { state.withLock { $0.probe == nil && SystemClock.now < $0.askableAt } }
+  var hasAnsweredLately: Bool { state.withLock { $0.own.probe == nil && SystemClock.now < $0.own.askableAt } }
   /// Opens the connection of health checks.
   func connectProbe(
     _ server: PostgreSQLServer, timeoutMilliseconds: UInt64 = 10_000
@@ -148,8 +147,8 @@ extension PostgreSQLEngineInstance {
   }
   func dropProbe() {
     let probe = state.withLock { state in
-      defer { state.probe = nil }
-      return state.probe
+      defer { state.own.probe = nil }
+      return state.own.probe
     }
     probe?.close()
   }

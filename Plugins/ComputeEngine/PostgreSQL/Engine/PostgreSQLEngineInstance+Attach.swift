@@ -2,7 +2,6 @@ public import BorealisComputeEngine
 import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
-import Synchronization
 
 // Becoming a writer or a reader, and the reader's log.
 extension PostgreSQLEngineInstance {
@@ -19,14 +18,14 @@ extension PostgreSQLEngineInstance {
   public func attach(_ storage: EngineStorage) async throws(EngineError) {
     let (old, own, capacity, isTerminated) = state.withLock { state in
       defer {
-        state.isChanging = !state.isTerminated
-        state.staleness = nil
+        state.own.isChanging = !state.isTerminated
+        state.own.staleness = nil
       }
-      return (state.attachment, state.takeOwnSessions(), state.capacity, state.isTerminated)
+      return (state.attachment, state.own.takeOwnSessions(), state.capacity, state.isTerminated)
     }
     guard !isTerminated else {
       storage.close()
-      throw ended
+      throw state.ended
     }
     for session in own { session.close() }
     let order = ServerOrder(
@@ -45,7 +44,7 @@ extension PostgreSQLEngineInstance {
     do throws(EngineError) { database = try started.get() } catch {
       storage.close()
       terminate()
-      state.withLock { $0.isChanging = false }
+      state.withLock { $0.own.isChanging = false }
       throw error
     }
     // Before anybody is told where it listens: clients may take all connections, those that are for the cluster too.
@@ -57,36 +56,40 @@ extension PostgreSQLEngineInstance {
         try? await probe.perform { try $0.query(Self.healthQuery, parameters: []) }
       }
     }
-    let isKept = state.withLock { state in
-      state.isChanging = false
-      guard !state.isTerminated else { return false }
-      let changes = old.map { $0.database.storage.role != storage.role } ?? false
-      state.attachment = Attachment(
-        database: database, generation: (old?.generation ?? 0) + 1,
-        roleGeneration: (old?.roleGeneration ?? 0) + (changes ? 1 : 0))
-      state.role = storage.role
-      state.address = database.server.configuration.address
-      state.isDraining = false
-      state.replay = ReplayState()
-      state.visible = .zero
-      state.isEndingRecord = false
-      // The old server may have said something until its end.
-      state.staleness = nil
-      state.probe = probe
-      state.askableAt = .zero
-      return true
-    }
-    guard isKept else {
+    guard adopt(database, as: storage.role, probe: probe, after: old) else {
       probe?.close()
       database.terminate()
       storage.close()
-      throw ended
+      throw state.ended
     }
     guard storage.role == .writer else { return }
     if let line = database.server.lastLines.last { tellSettingsWithoutEffect(after: line) }
     Task { [weak self] in await self?.reserveSession(database.server) }
     // Readers that start now log in by it.
     Task { [weak self] in await self?.checkRole(database.server, 10_000) }
+  }
+  /// Makes a server that has started the one that the instance works on; false where the instance has ended meanwhile.
+  private func adopt(
+    _ database: ServedDatabase, as role: InstanceRole, probe: SessionThread?, after old: Attachment?
+  ) -> Bool {
+    state.withLock { state in
+      state.own.isChanging = false
+      guard !state.isTerminated else { return false }
+      let changes = old.map { $0.database.storage.role != role } ?? false
+      state.attachment = Attachment(
+        database: database, generation: AttachmentGeneration(after: old?.generation, changesRole: changes))
+      state.own.role = role
+      state.own.address = database.server.configuration.address
+      state.isDraining = false
+      state.own.replay = ReplayState()
+      state.own.visible = .zero
+      state.own.isEndingRecord = false
+      // The old server may have said something until its end.
+      state.own.staleness = nil
+      state.own.probe = probe
+      state.own.askableAt = .zero
+      return true
+    }
   }
 
   /// Gets a new writer's connection for the next handover, before clients take all; nobody waits for it.
@@ -100,10 +103,10 @@ extension PostgreSQLEngineInstance {
     let session = try? await SessionThread.connect(target, instance: identifier.name, timeoutMilliseconds: 10_000)
     guard let session else { return }
     let isKept = state.withLock { state in
-      guard !state.isTerminated, state.attachment?.database.server === server, state.reserve == nil else {
+      guard !state.isTerminated, state.attachment?.database.server === server, state.own.reserve == nil else {
         return false
       }
-      state.reserve = session
+      state.own.reserve = session
       return true
     }
     if !isKept { session.close() }
@@ -137,7 +140,7 @@ extension PostgreSQLEngineInstance {
     if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { tellSettingsWithoutEffect(after: line) }
     guard let staleness = Self.staleness(in: line) else { return }
     state.withLock { state in
-      if state.role == .reader, state.staleness == nil { state.staleness = staleness }
+      if state.own.role == .reader, state.own.staleness == nil { state.own.staleness = staleness }
     }
   }
   /// Why a reader cannot go on, if a line of its log says so.

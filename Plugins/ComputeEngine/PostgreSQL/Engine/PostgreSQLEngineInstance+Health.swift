@@ -3,7 +3,6 @@ public import BorealisComputeEngine
 public import BorealisCore
 import BorealisSystem
 import BorealisVolumeHost
-import Synchronization
 
 // Signs of life, and what a reader has replayed.
 extension PostgreSQLEngineInstance {
@@ -14,13 +13,11 @@ extension PostgreSQLEngineInstance {
   public func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) {
     let begin = SystemClock.now
     let (attachment, isTerminated, isChanging, isIsolated, staleness) = state.withLock {
-      ($0.attachment, $0.isTerminated, $0.isChanging, $0.isIsolated, $0.staleness)
+      ($0.attachment, $0.isTerminated, $0.own.isChanging, $0.isIsolated, $0.own.staleness)
     }
     if isChanging { throw EngineError(.unresponsive, identifier, "it is being given other storage") }
-    guard let attachment, !isTerminated else { throw ended }
-    if case .writer(let volume) = attachment.database.storage, volume.isFenced {
-      throw EngineError(.fenced, identifier, "another writer has opened the volume")
-    }
+    guard let attachment, !isTerminated else { throw state.ended }
+    try state.checkNotFenced(attachment.database.storage)
     if let staleness = standstill(attachment.database) { throw end(attachment, staleness) }
     guard attachment.database.server.isRunning else {
       let words = attachment.database.server.lastWords
@@ -35,10 +32,8 @@ extension PostgreSQLEngineInstance {
       await look(isReader, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
     }
     let trouble = await closed
-    if self.isTerminated { throw ended }
-    if case .writer(let volume) = attachment.database.storage, volume.isFenced {
-      throw EngineError(.fenced, identifier, "another writer has opened the volume")
-    }
+    if self.isTerminated { throw state.ended }
+    try state.checkNotFenced(attachment.database.storage)
     guard answered == true, trouble == nil else {
       // Its time was over, and no drill's doing.
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
@@ -48,7 +43,7 @@ extension PostgreSQLEngineInstance {
     }
     if let nice = engine.options.sessionNice { ProcessorShare.own.set(nice) }
     guard !isReader else {
-      if let staleness, state.withLock({ $0.staleness != nil }) { throw end(attachment, staleness) }
+      if let staleness, state.withLock({ $0.own.staleness != nil }) { throw end(attachment, staleness) }
       return
     }
     attachment.database.limit?.lookAgain()
@@ -75,11 +70,11 @@ extension PostgreSQLEngineInstance {
     else { return false }
     let now = SystemClock.now.nanoseconds
     state.withLock { state in
-      state.otherConnections = others
+      state.own.otherConnections = others
       if active > 0 { state.statistics.lastUse = now }
-      state.replay.note(showsAll: (try? row.get(3)) ?? false, lastCommit: (try? row.get(4)) ?? 0)
+      state.own.replay.note(showsAll: (try? row.get(3)) ?? false, lastCommit: (try? row.get(4)) ?? 0)
       // Lines of the log said so before, and clients have a hand in them: what the server does counts.
-      if wasStale, (try? row.get(5, as: Bool.self)) != true { state.staleness = nil }
+      if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
     return inRecovery == isReader
   }
@@ -90,8 +85,8 @@ extension PostgreSQLEngineInstance {
   func checkRole(_ server: PostgreSQLServer, _ timeoutMilliseconds: UInt64) async {
     let isDue = state.withLock { state in
       let now = SystemClock.now
-      guard !state.isMendingRole, now >= state.roleCheckableAt else { return false }
-      state.roleCheckableAt = now.advanced(byMilliseconds: 1000)
+      guard !state.own.isMendingRole, now >= state.own.roleCheckableAt else { return false }
+      state.own.roleCheckableAt = now.advanced(byMilliseconds: 1000)
       return true
     }
     guard isDue, let rows = try? await ask(ClusterRole.verifierQuery, timeoutMilliseconds) else { return }
@@ -99,12 +94,12 @@ extension PostgreSQLEngineInstance {
       engine.directories.note(databases: names.compactMap { try? $0.get(0, as: String.self) }, of: cluster)
     }
     if let known = engine.directories.verifier(of: cluster), rows.first?[0] == .text(known) { return }
-    state.withLock { $0.isMendingRole = true }
+    state.withLock { $0.own.isMendingRole = true }
     Task { [weak self, engine, cluster, identifier] in
       let session = try? await SessionThread.connect(server.ownTarget(for: .role), instance: identifier.name)
       _ = try? await session?.perform { try engine.makeRole(of: cluster, on: $0) }
       session?.close()
-      self?.state.withLock { $0.isMendingRole = false }
+      self?.state.withLock { $0.own.isMendingRole = false }
     }
   }
   /// Databases that let in, for when `postgres` and `template1` do not.
@@ -176,12 +171,12 @@ extension PostgreSQLEngineInstance {
 
   /// Ends the instance, unless it works on something else meanwhile.
   private func terminate(ifStill attachment: Attachment) {
-    let isSame = state.withLock { !$0.isChanging && $0.attachment?.generation == attachment.generation }
+    let isSame = state.withLock { !$0.own.isChanging && $0.attachment?.generation == attachment.generation }
     if isSame { terminate() }
   }
   /// The age of what a reader shows, as of its last health check; nil for a writer.
   public var lagMilliseconds: Double? {
-    state.withLock { $0.role == .reader ? $0.replay.lagMilliseconds(SystemClock.wallClock) : nil }
+    state.withLock { $0.own.role == .reader ? $0.own.replay.lagMilliseconds(SystemClock.wallClock) : nil }
   }
 
   // MARK: Reading what was written elsewhere
@@ -195,7 +190,7 @@ extension PostgreSQLEngineInstance {
     let database = attachment.database
     guard case .standby(let writer, let authority) = database.server.configuration.role else { return true }
     // Most reads come after no new write: they ask nobody.
-    if lsn > .zero, state.withLock({ $0.visible >= lsn }) { return true }
+    if lsn > .zero, state.withLock({ $0.own.visible >= lsn }) { return true }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let target = ConnectionTarget(
       host: writer.host, port: writer.port, user: database.server.configuration.login.user,
@@ -232,7 +227,9 @@ extension PostgreSQLEngineInstance {
     state.withLock { state in
       // Of the same life: with another writer it begins anew. And of all that was in the log, not only of what the
       // server knew to be durable: a commit that the volume had already may be acknowledged at the same LSN later.
-      if showsAll, state.attachment?.generation == attachment.generation { state.visible = max(state.visible, lsn) }
+      if showsAll, state.attachment?.generation == attachment.generation {
+        state.own.visible = max(state.own.visible, lsn)
+      }
     }
     return isVisible
   }
@@ -245,8 +242,8 @@ extension PostgreSQLEngineInstance {
   /// commits.
   private func endRecord(_ writer: ConnectionTarget) -> Bool {
     let isFirst = state.withLock { state in
-      defer { state.isEndingRecord = true }
-      return !state.isEndingRecord
+      defer { state.own.isEndingRecord = true }
+      return !state.own.isEndingRecord
     }
     guard isFirst else { return false }
     Task { [weak self, identifier] in
@@ -256,7 +253,7 @@ extension PostgreSQLEngineInstance {
           "set synchronous_commit = off; select pg_logical_emit_message(true, 'borealis', '')", parameters: [])
       }
       session?.close()
-      self?.state.withLock { $0.isEndingRecord = false }
+      self?.state.withLock { $0.own.isEndingRecord = false }
     }
     return true
   }

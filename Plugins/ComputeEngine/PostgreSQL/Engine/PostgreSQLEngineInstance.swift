@@ -4,34 +4,23 @@ public import BorealisCore
 public import BorealisFileSystem
 import BorealisSystem
 import BorealisVolumeHost
-import Synchronization
 
 /// An instance of PostgreSQL: a server of its own on a mount of the volume, or on a private view of it.
 public final class PostgreSQLEngineInstance: EngineInstance {
   /// What an instance works on; replaced as a whole by `attach`.
-  struct Attachment: Sendable {
+  struct Attachment: EngineAttachment {
     let database: ServedDatabase
-    /// Counts attachments.
-    let generation: UInt64
-    /// Counts changes of the role: connections of an earlier one are lost.
-    let roleGeneration: UInt64
+    let generation: AttachmentGeneration
   }
-  struct State: Sendable {
-    var attachment: Attachment?
-    var capacity: InstanceCapacity
+  /// What the instance keeps about its server, beside what `InstanceState` keeps for every engine.
+  struct ServerState: Sendable {
     var role = InstanceRole.reader
     /// Where it listens; kept while it is given other storage.
     var address: EngineAddress?
-    var isTerminated = false
+    /// Whether `attach` is replacing the server.
     var isChanging = false
-    var isIsolated = false
-    var isDraining = false
-    var isArmed = false
     /// Why a reader has to begin at a fresh read point.
     var staleness: String?
-    /// Connections that run a statement or are within a transaction.
-    var busy = 0
-    var statistics = EngineStatistics()
     /// Clients' connections that are not this process's, at the last health check.
     var otherConnections = 0
     /// The connection of health checks; it stays where an answer is late, since clients may have taken all others.
@@ -46,12 +35,12 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var roleCheckableAt = Instant.zero
     /// Whether this reader's writer is being asked to end a record of its log.
     var isEndingRecord = false
-    /// Of a reader, the volume's LSN up to which it was found to show all that was acknowledged.
+    /// The volume's LSN up to which a reader was found to show all that was acknowledged.
     var visible = LSN.zero
-    /// Of a reader, what it was seen to show.
+    /// What a reader was last seen to show.
     var replay = ReplayState()
 
-    /// The connections of its own: they are the caller's to close.
+    /// Takes the instance's own connections away; the caller closes them.
     mutating func takeOwnSessions() -> [SessionThread] {
       defer { (probe, reserve) = (nil, nil) }
       return [probe, reserve].compactMap(\.self)
@@ -65,7 +54,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let onLog: @Sendable (LogLevel, String) -> Void
   /// Tells the cluster what a start waits for.
   let onWait: @Sendable (String) -> Void
-  let state: Mutex<State>
+  let state: InstanceState<Attachment, ServerState>
 
   init(engine: PostgreSQLEngine, _ start: InstanceStart) {
     self.engine = engine
@@ -73,21 +62,21 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     cluster = start.cluster
     onLog = start.onLog
     onWait = start.onWait
-    state = Mutex(State(capacity: start.capacity))
+    state = InstanceState(start, own: ServerState())
   }
   deinit { terminate() }
 
   // MARK: What it is
 
   /// What it does now.
-  public var role: InstanceRole { state.withLock { $0.role } }
+  public var role: InstanceRole { state.withLock { $0.own.role } }
   /// Where clients connect to; the same for as long as the instance has its name, where the port is free.
-  public var address: EngineAddress? { state.withLock { $0.address } }
+  public var address: EngineAddress? { state.withLock { $0.own.address } }
   /// What it has done; transactions are those of connections of this process, connections those of all.
   public var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
-      all.connections += state.otherConnections
+      all.connections += state.own.otherConnections
       return all
     }
   }
@@ -113,7 +102,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     return "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres \(security)"
   }
 
-  /// Of the writer, the volume's VDL; nil for a reader.
+  /// The volume's VDL if this is the writer; nil for a reader.
   ///
   /// What a reader has replayed is counted in PostgreSQL's own LSNs, of which the volume knows nothing.
   public var position: LSN? {
@@ -121,10 +110,17 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     return volume.vdl
   }
 
-  /// What it works on; nil when it has ended or changes.
-  func attachment() -> Attachment? { state.withLock { $0.isTerminated ? nil : $0.attachment } }
-  var isTerminated: Bool { state.withLock { $0.isTerminated } }
-  var ended: EngineError { EngineError(.terminated, identifier, "the instance has ended") }
+  /// What the instance works on; nil when it has ended.
+  func attachment() -> Attachment? { state.attachment }
+  var isTerminated: Bool { state.isTerminated }
+
+  /// A new connection, as the superuser, to the database `postgres`.
+  public func connect() async throws(SQLError) -> any SQLConnection {
+    try state.admitConnection()
+    let connection = PostgreSQLConnection(self)
+    do throws(SQLError) { try await connection.open() } catch { throw connection.told(error, isTerminated) }
+    return connection
+  }
 
   // MARK: Its end
 
@@ -140,15 +136,15 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// written in time.
   private func writeCheckpoint() async -> Bool {
     for _ in 0..<2 {
-      if state.withLock({ $0.reserve == nil }), let server = attachment()?.database.server {
+      if state.withLock({ $0.own.reserve == nil }), let server = attachment()?.database.server {
         await reserveSession(server, anywhere: true)
       }
-      guard let session = state.withLock({ $0.reserve }) else { return false }
+      guard let session = state.withLock({ $0.own.reserve }) else { return false }
       let isWritten = await withTimeLimit(milliseconds: 10_000) {
         (try? await session.perform { try $0.execute("CHECKPOINT", parameters: []) }) != nil
       }
       if isWritten == true { return true }
-      state.withLock { if $0.reserve === session { $0.reserve = nil } }
+      state.withLock { if $0.own.reserve === session { $0.own.reserve = nil } }
       session.close()
       if isWritten == nil { return false }
     }
@@ -156,12 +152,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
   /// Begins no transaction of this process any more, and waits for those under way, those of other clients too.
   public func drain(timeoutMilliseconds: UInt64) async -> Bool {
-    state.withLock { $0.isDraining = true }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
-    while state.withLock({ $0.busy > 0 && !$0.isTerminated }) {
-      if SystemClock.now >= deadline { return false }
-      try? await Task.sleep(for: .milliseconds(1))
-    }
+    guard await state.drain(until: deadline) else { return false }
     while !isTerminated {
       // A server that does not answer is not asked again.
       let isBusy = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) { await self.othersAreBusy() }
@@ -209,18 +201,11 @@ public final class PostgreSQLEngineInstance: EngineInstance {
         state.isTerminated = true
         state.attachment = nil
       }
-      return (state.isTerminated ? nil : state.attachment, state.takeOwnSessions())
+      return (state.isTerminated ? nil : state.attachment, state.own.takeOwnSessions())
     }
   }
   /// Plays a fault; the next commit is the next one of a connection of this process.
-  public func inject(_ fault: EngineFault) {
-    state.withLock { state in
-      switch fault {
-      case .terminateDuringNextCommit: state.isArmed = true
-      case .isolate: state.isIsolated = true
-      }
-    }
-  }
+  public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
   /// A commit was sent to the server, and its answer not looked at.
   func commitSent() {
     let fires = state.withLock { state in

@@ -126,32 +126,8 @@ struct ServerOrder: Sendable {
       }
       var configuration = ServerConfiguration(
         instance, dataDirectory: data, runDirectory: path, address: address, password: password.text)
-      configuration.capacity = capacity
-      configuration.superuser = options.superuser
-      configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
       configuration.certificates = certificates
-      configuration.encryptsLocally = options.encryptsLocally
-      configuration.parameters = options.parameters
-      configuration.room = options.room?().total
-      configuration.serviceUser = options.serviceUser
-      configuration.places = options.places
-      configuration.onLog = onLog
-      configuration.onWait = onWait
-      configuration.hasOwnTablespaces = try !isNew && files.hasOwnTablespaces()
-      configuration.databases = { [engine, cluster] in engine.directories.databases(of: cluster) }
-      configuration.mountThreads = { [weak mount] in mount?.threads ?? [] }
-      configuration.readData = { name in
-        let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
-        return file.flatMap { try? files.read($0, at: 0, count: 4096) }.map { String(decoding: $0, as: UTF8.self) }
-      }
-      if case .reader(_, let writer) = storage {
-        guard let writer else {
-          throw PostgreSQLError(.notStarted, "reader \(instance)", "its writer tells no address to stream from")
-        }
-        configuration.role = .standby(of: writer, authority: certificates?.authority)
-        // All that it writes is in its overlay.
-        configuration.isTransient = true
-      }
+      try complete(&configuration, storage, files, on: mount, isNew: isNew)
       do throws(PostgreSQLError) {
         let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {
           !storage.hasEnded
@@ -171,6 +147,38 @@ struct ServerOrder: Sendable {
       }
     }
     throw last ?? PostgreSQLError(.notStarted, "instance \(instance)", "no port was free")
+  }
+  /// Fills in what the options, the volume's files and the instance's role say of a server.
+  private func complete(
+    _ configuration: inout ServerConfiguration, _ storage: EngineStorage, _ files: VolumeFileSystem,
+    on mount: any MountedFileSystem, isNew: Bool
+  ) throws {
+    let options = engine.options
+    configuration.capacity = capacity
+    configuration.superuser = options.superuser
+    configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
+    configuration.encryptsLocally = options.encryptsLocally
+    configuration.parameters = options.parameters
+    configuration.room = options.room?().total
+    configuration.serviceUser = options.serviceUser
+    configuration.places = options.places
+    configuration.onLog = onLog
+    configuration.onWait = onWait
+    configuration.hasOwnTablespaces = try !isNew && files.hasOwnTablespaces()
+    configuration.databases = { [engine, cluster] in engine.directories.databases(of: cluster) }
+    configuration.mountThreads = { [weak mount] in mount?.threads ?? [] }
+    configuration.readData = { name in
+      let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
+      return file.flatMap { try? files.read($0, at: 0, count: 4096) }.map { String(decoding: $0, as: UTF8.self) }
+    }
+    if case .reader(_, let writer) = storage {
+      guard let writer else {
+        throw PostgreSQLError(.notStarted, "reader \(instance)", "its writer tells no address to stream from")
+      }
+      configuration.role = .standby(of: writer, authority: configuration.certificates?.authority)
+      // All that it writes is in its overlay.
+      configuration.isTransient = true
+    }
   }
   /// What one copy of a new database takes, with its log and what the storage nodes reserve, in MiB.
   private static let newDatabaseMebibytes: UInt64 = 128

@@ -2,102 +2,37 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisVolume
 import CBorealisSQLite
-import Synchronization
 
-/// A connection to an instance, which outlasts a change of the writer that a reader follows.
-final class SQLiteEngineConnection: SQLBatchConnection {
-  private struct State: Sendable {
-    var connection: SQLiteConnection?
-    var generation: UInt64 = 0
-    var roleGeneration: UInt64?
-    var isInTransaction = false
-    var isLost = false
-  }
+/// A connection to an instance of SQLite; `InstanceConnection` keeps its books.
+final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
+  typealias Session = SQLiteSession
+  /// A statement that has not begun yet takes no notice of an interruption, so each `close` interrupts anew.
+  static let keepsClosedThread = true
+
   private let owner: SQLiteEngineInstance
-  private let state = Mutex(State())
-  var instance: InstanceIdentifier { owner.identifier }
+  let state = ConnectionState<SQLiteConnection>()
+  var instanceState: InstanceState<SQLiteEngineInstance.Attachment, Void> { owner.state }
 
   init(_ owner: SQLiteEngineInstance) { self.owner = owner }
   deinit { close() }
 
-  var isUsable: Bool {
-    let (isLost, role) = state.withLock { ($0.isLost, $0.roleGeneration) }
-    guard !isLost, let attachment = owner.attachment() else { return false }
-    return role == nil || role == attachment.roleGeneration
-  }
-  var isInTransaction: Bool { state.withLock { $0.isInTransaction } }
-
-  func open() async throws(SQLError) {
-    do throws(SQLError) { _ = try await current() } catch {
-      close()
-      throw error
-    }
-  }
-  func close() {
-    let (connection, wasLost, wasBusy) = state.withLock { state in
-      defer {
-        state.isLost = true
-        state.isInTransaction = false
-      }
-      return (state.connection, state.isLost, state.isInTransaction)
-    }
-    // Nobody waits for the statement that is running, and it may hold the lock for those who write. Each time: before
-    // it has begun, it takes no notice.
-    connection?.interrupt()
-    guard !wasLost else { return }
-    if wasBusy { owner.end(isInTransaction: false, isQuery: false, failed: true) }
-    connection?.close()
-    owner.disconnected()
-  }
-  private func lost(_ why: String, _ sql: String? = nil, isOutcomeUnknown: Bool = false) -> SQLError {
-    SQLError(.connectionLost, why, sql: sql, instance: instance.name, isOutcomeUnknown: isOutcomeUnknown)
-  }
-
-  /// The connection on what the instance works on now.
-  private func current() async throws(SQLError) -> SQLiteConnection {
-    guard let attachment = owner.attachment() else {
-      close()
-      throw lost("the instance has ended")
-    }
-    let (known, isLost) =
-      state.withLock { state in
-        if let role = state.roleGeneration, role != attachment.roleGeneration { return (nil, true) }
-        if state.generation == attachment.generation { return (state.connection, state.isLost) }
-        // The reader follows a new writer: a transaction saw the old one's state and cannot go on.
-        return (nil, state.isLost || state.isInTransaction)
-      } as (SQLiteConnection?, Bool)
-    if isLost {
-      close()
-      throw lost("the instance has changed its role or its writer; connect again")
-    }
-    if let known { return known }
-    let new: SQLiteConnection
+  func settledAttachment() async -> SQLiteEngineInstance.Attachment? { owner.state.attachment }
+  func makeThread(on attachment: SQLiteEngineInstance.Attachment) async throws(SQLError) -> SQLiteConnection {
     do throws(SQLiteError) {
-      new = try await SQLiteConnection(
+      return try await SQLiteConnection(
         attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds)
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
-    let old = state.withLock { state in
-      defer {
-        state.connection = new
-        state.generation = attachment.generation
-        state.roleGeneration = attachment.roleGeneration
-      }
-      return state.connection
-    }
-    old?.close()
-    return new
   }
+  /// Nobody waits for the statement of a closed connection, and it may hold the lock for those who write.
+  func interrupt(_ thread: SQLiteConnection) { thread.interrupt() }
+  func end(_ thread: SQLiteConnection) { thread.close() }
 
-  /// Runs `body` on the connection's thread, and keeps count of transactions that stay open after it.
-  private func run<T: Sendable>(
+  func run<T: Sendable>(
     _ sql: String?, isQuery: Bool, _ body: @escaping @Sendable (SQLiteSession) throws -> T
   ) async throws -> T {
-    let wasIn = state.withLock { $0.isInTransaction }
+    let wasIn = isInTransaction
     if !wasIn { await owner.waitWhileFenced() }
-    guard owner.begin(isInTransaction: wasIn) else {
-      if owner.isTerminated { close() }
-      throw lost("the instance has ended or is ending; connect again", sql)
-    }
+    try begin(sql, wasIn: wasIn)
     let outcome: Result<(T, Bool), any Error>
     do {
       let connection = try await current()
@@ -118,25 +53,9 @@ final class SQLiteEngineConnection: SQLBatchConnection {
       throw SQLError(error, instance, isEnded: isEnded)
     }
   }
-  private func settle(wasIn: Bool, isIn: Bool, isQuery: Bool, failed: Bool) {
-    let isOpen = state.withLock { state in
-      guard !state.isLost else { return false }
-      state.isInTransaction = isIn
-      return true
-    }
-    // Closed meanwhile: `close` has ended a transaction that was open before.
-    owner.end(isInTransaction: isOpen ? isIn : wasIn, isQuery: isQuery, failed: failed)
-  }
-  private func typed<T: Sendable>(
-    _ sql: String, isQuery: Bool, _ body: @escaping @Sendable (SQLiteSession) throws -> T
-  ) async throws(SQLError) -> T {
-    do { return try await run(sql, isQuery: isQuery, body) } catch let error as SQLError { throw error } catch {
-      throw SQLError(.engine, "\(error)", sql: sql, instance: instance.name)
-    }
-  }
 
   func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
-    try await typed(sql, isQuery: false) { try $0.execute(sql, parameters: parameters) }
+    try await runStatement(sql, isQuery: false) { try $0.execute(sql, parameters: parameters) }
   }
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?) {
     let (name, owner) = (instance, owner)
@@ -155,23 +74,15 @@ final class SQLiteEngineConnection: SQLBatchConnection {
     } catch { return (0, error as? SQLError ?? SQLError(.engine, "\(error)", instance: name.name)) }
   }
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
-    try await typed(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
+    try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
   }
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
-    guard owner.begin(isInTransaction: state.withLock { $0.isInTransaction }) else {
-      throw lost("the instance has ended or is ending; connect again", sql)
+    guard instanceState.begin(isInTransaction: isInTransaction) else { throw refusal(of: sql) }
+    let wasIn = isInTransaction
+    let feed = try await currentForQuery(wasIn: wasIn).feed(sql, parameters: parameters) { [self] isIn, failed in
+      settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: failed)
     }
-    let wasIn = state.withLock { $0.isInTransaction }
-    do throws(SQLError) {
-      let connection = try await current()
-      let feed = connection.feed(sql, parameters: parameters) { [self] isIn, failed in
-        settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: failed)
-      }
-      return Source(self, feed)
-    } catch {
-      settle(wasIn: wasIn, isIn: false, isQuery: true, failed: true)
-      throw error
-    }
+    return Source(self, feed)
   }
   func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
