@@ -35,7 +35,7 @@ package protocol InstanceConnection: SQLConnection {
   ) async throws -> T
 }
 
-/// What an `InstanceConnection` remembers. The engine only holds it.
+/// What an `InstanceConnection` remembers; the engine only holds it.
 package final class ConnectionState<Thread: Sendable>: Sendable {
   fileprivate struct Values: Sendable {
     var thread: Thread?

@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisVolumeHost
 import Synchronization
 
-/// What an instance of an engine works on. `EngineInstance.attach` replaces it as a whole.
+/// What an instance of an engine works on, and `EngineInstance.attach` replaces as a whole.
 package protocol EngineAttachment: Sendable {
   /// Tells this attachment from the earlier ones of its instance.
   var generation: AttachmentGeneration { get }
@@ -85,7 +85,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
 
   // MARK: Connections
 
-  /// Counts a new connection, or refuses it. The `InstanceConnection` gives its place back when it is closed.
+  /// Counts a new connection, or refuses it; the `InstanceConnection` gives its place back when it is closed.
   package func admitConnection() throws(SQLError) {
     let refusal: SQLError? = values.withLock { state in
       if state.isTerminated || state.isIsolated || state.isDraining {

@@ -75,7 +75,7 @@ extension PageReads {
 }
 
 extension VolumeCatalog {
-  /// Whether a page is certainly all zero because it was never written. Only a writer's catalog can tell.
+  /// Whether a page is certainly all zero because it was never written, which only a writer's catalog can tell.
   func isKnownZero(_ page: PageID) -> Bool {
     guard page.object != .catalog else { return false }
     guard let entry = entry(of: page) else { return true }

@@ -6,7 +6,7 @@ import BorealisWire
 /// The *head* is the LSN at which storage is asked for the newest version of a page: a writer's VDL, a reader's applied
 /// VDL. The owner changes the pages in `cache`, and queues in `pending` the changes of those that are on their way.
 struct PageReads: ~Copyable, Sendable {
-  /// What the owner knows of storage at this moment. It is made for one call, and never for a cached read.
+  /// What the owner knows of storage at this moment; it is made for one call, and never for a cached read.
   struct Storage<Group: ReadableGroup> {
     let catalog: VolumeCatalog
     let groups: [Group]
@@ -42,7 +42,7 @@ struct PageReads: ~Copyable, Sendable {
   var segments: SegmentReads
   /// The read points that hold back garbage collection: those of the owner's callers, and those of reads under way.
   var readPoints = ReadPoints()
-  /// The last LSN of each page that was changed above the head while it was not in the cache. A reader has none.
+  /// The last LSN of each page that was changed above the head while it was not in the cache; a reader has none.
   private var blind: [PageID: LSN] = [:]
   private var blindQueue = Ring(filler: BlindWrite(lsn: .zero, page: PageID(object: ObjectID(0), index: 0)))
   private let plantedBug: PlantedBug?
@@ -244,7 +244,7 @@ struct PageReads: ~Copyable, Sendable {
       for id in waiting.ids { e.fail(id, with: VolumeError(code, operation: "read", page: waiting.page)) }
     }
   }
-  /// Forgets all that is known of the head, whose reads then wait to be asked anew. Reads at read points go on.
+  /// Forgets all that is known of the head, whose reads then wait to be asked anew; reads at read points go on.
   mutating func forgetHead() {
     cache.removeAll()
     for point in segments.takeRuns() { readPoints.close(point) }
