@@ -15,6 +15,7 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case tornTailAccepted
   case trustUnsyncedOnRestart
   case keepNoVersionsAhead
+  case useStaleBytes
   // Writer
   case quorumThreeOfSix
   case lostCommitWakeUp

@@ -165,10 +165,17 @@ extension LogStore {
 
   /// Appends the encoded record to `buffer`, verified.
   ///
-  /// Nothing is appended on failure.
-  package mutating func read(_ entry: RecordEntry, into buffer: inout [UInt8]) throws(StoreReadError) {
+  /// Nothing is appended on failure, or where `fetched` lacks the record.
+  package mutating func read(
+    _ entry: RecordEntry, into buffer: inout [UInt8], from fetched: inout FetchedBytes
+  ) throws(StoreReadError) {
     let start = buffer.count
-    try fetch(entry.position, count: Int(entry.length), to: &buffer)
+    switch fetched.find(DiskRange(file: .log, offset: entry.position, length: Int(entry.length))) {
+    case .bytes(let range): buffer.append(contentsOf: fetched.bytes[range])
+    case .failure(let error): throw StoreReadError(error)
+    case .lacking: return
+    case .noRoom: try fetch(entry.position, count: Int(entry.length), to: &buffer)
+    }
     if let problem = problem(with: entry, in: buffer, at: start) {
       buffer.removeLast(buffer.count - start)
       throw problem

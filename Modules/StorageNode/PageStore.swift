@@ -90,33 +90,55 @@ package struct PageStore: ~Copyable, Sendable {
     _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN = .max
   ) -> LSN? { slot(group, page, atOrBelow: bound).map { table.lsn($0) } }
 
+  /// Whether the slot at a position of the file holds no version.
+  func isFree(at position: UInt64) -> Bool {
+    let slot = position / UInt64(slotSize)
+    return slot >= UInt64(table.slotCount) || table.contents(UInt32(slot)) == nil
+  }
+
   /// Reads that version into `buffer` (of the page size), verified; nil when there is none, and `buffer` is untouched.
+  ///
+  /// Where `fetched` lacks the slot, `buffer` is untouched as well, and only the LSN of the result is right.
   package func read(
-    _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN, into buffer: UnsafeMutableRawBufferPointer
+    _ group: ProtectionGroupID, _ page: PageID, atOrBelow bound: LSN, into buffer: UnsafeMutableRawBufferPointer,
+    from fetched: inout FetchedBytes
   ) throws(StoreReadError) -> StoredPage? {
     precondition(buffer.count == pageSize)
     guard let slot = slot(group, page, atOrBelow: bound) else { return nil }
-    return try read(slot, PageSlot(group: group, page: page, lsn: table.lsn(slot), isAbsent: false), into: buffer)
+    let wanted = PageSlot(group: group, page: page, lsn: table.lsn(slot), isAbsent: false)
+    return try read(slot, wanted, into: buffer, from: &fetched).get()
   }
 
   /// Reads and verifies a slot that should hold `wanted`; the image goes to `buffer` where there is one.
   private func read(
-    _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?
-  ) throws(StoreReadError) -> StoredPage {
-    let result: Result<StoredPage, StoreReadError> = withUnsafeTemporaryAllocation(byteCount: slotSize, alignment: 8) {
-      raw in
-      do throws(StorageBackendError) { try backend.read(.pages, at: position(slot), into: raw) } catch {
-        return .failure(StoreReadError(error))
+    _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?, from fetched: inout FetchedBytes
+  ) -> Result<StoredPage, StoreReadError> {
+    switch fetched.find(DiskRange(file: .pages, offset: position(slot), length: slotSize)) {
+    case .bytes(let range):
+      return fetched.bytes.withUnsafeBytes { verify(UnsafeRawBufferPointer(rebasing: $0[range]), wanted, into: buffer) }
+    case .failure(let error): return .failure(StoreReadError(error))
+    case .lacking: return .success(StoredPage(lsn: wanted.lsn, isAbsent: false))
+    case .noRoom:
+      return withUnsafeTemporaryAllocation(byteCount: slotSize, alignment: 8) { raw in
+        do throws(StorageBackendError) { try backend.read(.pages, at: position(slot), into: raw) } catch {
+          return .failure(StoreReadError(error))
+        }
+        return verify(UnsafeRawBufferPointer(raw), wanted, into: buffer)
       }
-      guard var found = try? PageSlot.decode(UnsafeRawBufferPointer(raw), pageSize: pageSize, identity: identity)
-      else { return .failure(.damaged) }
-      let stored = StoredPage(lsn: found.lsn, isAbsent: found.isAbsent)
-      found.isAbsent = false
-      guard found == wanted else { return .failure(.damaged) }
-      buffer?.copyMemory(from: UnsafeRawBufferPointer(rebasing: raw[PageSlot.headerSize...]))
-      return .success(stored)
     }
-    return try result.get()
+  }
+
+  private func verify(
+    _ raw: UnsafeRawBufferPointer, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?
+  ) -> Result<StoredPage, StoreReadError> {
+    guard var found = try? PageSlot.decode(raw, pageSize: pageSize, identity: identity) else {
+      return .failure(.damaged)
+    }
+    let stored = StoredPage(lsn: found.lsn, isAbsent: found.isAbsent)
+    found.isAbsent = false
+    guard found == wanted else { return .failure(.damaged) }
+    buffer?.copyMemory(from: UnsafeRawBufferPointer(rebasing: raw[PageSlot.headerSize...]))
+    return .success(stored)
   }
 
   /// Pages with at least one version.
@@ -154,13 +176,14 @@ package struct PageStore: ~Copyable, Sendable {
   package mutating func endListing(of group: ProtectionGroupID) { listings.removeAll { $0.group == group } }
 
   /// Verifies the slot at `cursor` and moves on.
-  package func scrub(_ cursor: inout Int) throws(StorageBackendError) -> ScrubResult {
+  package func scrub(_ cursor: inout Int, from fetched: inout FetchedBytes) throws(StorageBackendError) -> ScrubResult {
     guard cursor >= 0, cursor < table.slotCount else { return .end }
     let slot = UInt32(cursor)
     cursor += 1
     guard let page = table.contents(slot) else { return .good }
     do throws(StoreReadError) {
-      _ = try read(slot, PageSlot(group: page.group, page: page.page, lsn: page.lsn, isAbsent: false), into: nil)
+      let wanted = PageSlot(group: page.group, page: page.page, lsn: page.lsn, isAbsent: false)
+      _ = try read(slot, wanted, into: nil, from: &fetched).get()
       return .good
     } catch {
       if case .backend(let failure) = error { throw failure }

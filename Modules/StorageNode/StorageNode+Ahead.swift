@@ -14,7 +14,7 @@ extension StorageNode {
   /// The version ahead of read points at which a read begins; nil where there is none above `after`.
   ///
   /// Not at or below gcPoint: the page may have been discarded since, and the record of that be gone.
-  func aheadVersion(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> LSN? {
+  private func aheadVersion(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> LSN? {
     guard
       let lsn = store.pages.aheadVersion(
         segments[i].group, id, after: max(after, segments[i].gcPoint), atOrBelow: bound)
@@ -32,11 +32,7 @@ extension StorageNode {
   mutating func readAhead(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> StoredPage? {
     guard let lsn = aheadVersion(i, id, after: after, atOrBelow: bound) else { return nil }
     let group = segments[i].group
-    do throws(StoreReadError) {
-      return try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-        try store.pages.read(group.ahead, id, atOrBelow: lsn, into: raw)
-      }
-    } catch {
+    do throws(StoreReadError) { return try readVersion(group.ahead, id, atOrBelow: lsn) } catch {
       if case .damaged = error { store.pages.stageAheadDrop(PageStore.Key(group: group, page: id), lsn...lsn) }
       return nil
     }
@@ -47,12 +43,12 @@ extension StorageNode {
     guard segments[i].kind == .full, !segments[i].isHydrating, !segments[i].needsRebuild, showsAllOfHistory,
       isCurrent(volumeEpoch, segments[i]), configuration.plantedBug != .keepNoVersionsAhead
     else { return .zero }
-    return min(settledVDL, segments[i].scl)
+    return min(settledVDL, segments[i].scl, horizon)
   }
 
   /// Keeps what `page` holds, which took long to make.
   mutating func keepAhead(_ i: Int, _ id: PageID, _ state: PageState, lsn: LSN) {
-    guard lsn <= settled(i) else { return }
+    guard lsn <= settled(i), !fetched.isLacking else { return }
     let key = PageStore.Key(group: segments[i].group, page: id)
     // Where a job is under way the next reader does it.
     _ = page.withUnsafeBytes { store.pages.stageAhead(key, lsn: lsn, image: state == .absent ? nil : $0) }
@@ -69,7 +65,7 @@ extension StorageNode {
 
   /// Where the next version of a page should be, if it has been changed often since its newest one; `entries` are the
   /// records up to there.
-  mutating func versionDue(_ i: Int, _ id: PageID) -> LSN? {
+  private mutating func versionDue(_ i: Int, _ id: PageID) -> LSN? {
     let newest = settled(i)
     let from = newestVersion(i, id, atOrBelow: newest)
     entries.removeAll(keepingCapacity: true)
@@ -84,21 +80,35 @@ extension StorageNode {
 
   /// Stages a version of each page that has been changed often since its newest one.
   mutating func stageBusyPages() {
+    guard hasBusyPages else { return }
+    attempt(.versionsAhead, horizon: settledVDL) { $0.stageVersionsAhead() }
+  }
+
+  private mutating func stageVersionsAhead() {
     var budget = 4 * configuration.changesPerVersion
     // Pages with more records than one version takes: the next job goes on with them, as a copy that has just been
     // fetched may have any number.
     var unfinished: [PageStore.Key] = []
+    // Pages that wait for a read job. They go back as they stood, so that the next run takes the same ones.
+    var lacking: [PageStore.Key] = []
     while budget > 0, let key = store.log.busyPages.popLast() {
       guard let i = index(of: key.group), segments[i].kind == .full else { continue }
       if versionDue(i, key.page) != nil {
         budget -= entries.count
         let hasMore = entries.count >= 4 * configuration.changesPerVersion
-        if stageVersionAhead(i, key), hasMore { unfinished.append(key) } else { unsettledPages.append(key) }
+        let isStaged = stageVersionAhead(i, key)
+        if fetched.isLacking {
+          lacking.append(key)
+        } else if isStaged, hasMore {
+          unfinished.append(key)
+        } else {
+          unsettledPages.append(key)
+        }
       } else if willBeDue(i, key.page) {
         unsettledPages.append(key)
       }
     }
-    for key in unfinished { store.log.noteBusy(key) }
+    for key in unfinished + lacking.reversed() { store.log.noteBusy(key) }
   }
 
   /// Whether a page has enough records, of which some are not settled; after `versionDue`.
@@ -115,15 +125,10 @@ extension StorageNode {
     if aheadVersion(i, key.page, after: .zero, atOrBelow: from) == from {
       guard readAhead(i, key.page, after: .zero, atOrBelow: from) != nil else { return false }
     } else {
-      do throws(StoreReadError) {
-        try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-          let base = try store.pages.read(key.group, key.page, atOrBelow: from, into: raw)
-          if base == nil { raw.initializeMemory(as: UInt8.self, repeating: 0) }
-        }
-      } catch { return false }
+      do throws(StoreReadError) { _ = try readVersion(key.group, key.page, atOrBelow: from) } catch { return false }
     }
     var state = PageState.absent
-    guard let last = entries.last, applyEntries(&state) else { return false }
+    guard let last = entries.last, applyEntries(&state), !fetched.isLacking else { return false }
     return page.withUnsafeBytes {
       store.pages.stageAhead(key, lsn: last.lsn, image: state == .absent ? nil : $0)
     }

@@ -57,15 +57,7 @@ extension StorageNode {
   private mutating func hear(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, into out: inout [Outgoing]
   ) -> Int? {
-    guard let i = index(of: header.group) else {
-      reject(header, .noSuchSegment, into: &out)
-      return nil
-    }
-    // A higher membership epoch than ours is obeyed: the writer has it from a write quorum, gossip will bring it here.
-    guard header.membershipEpoch >= segments[i].configuration.epoch else {
-      reject(header, .staleMembershipEpoch, configuration: segments[i].configuration, into: &out)
-      return nil
-    }
+    guard let i = segment(for: header, into: &out) else { return nil }
     if header.volumeEpoch >= segments[i].writerEpoch {
       segments[i].writer = header.sender
       segments[i].writerEpoch = header.volumeEpoch

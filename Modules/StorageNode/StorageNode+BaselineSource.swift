@@ -34,6 +34,7 @@ extension StorageNode {
         break
       }
     }
+    guard !fetched.isLacking else { return }
     if next == nil { store.pages.endListing(of: header.group) }
     counters.baselinePagesSent += UInt64(pages.count)
     send(
@@ -62,15 +63,12 @@ extension StorageNode {
     while let lsn = store.pages.version(group, id, atOrBelow: bound) {
       var isAbsent = false
       do throws(StoreReadError) {
-        let stored = try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-          try store.pages.read(group, id, atOrBelow: bound, into: raw)
-        }
-        isAbsent = stored?.isAbsent ?? true
+        isAbsent = try readVersion(group, id, atOrBelow: bound)?.isAbsent ?? true
       } catch {
         if case .damaged = error { foundDamage(page: id, lsn: lsn, group: group) }
         return false
       }
-      let used = isAbsent ? 0 : page.withUnsafeBytes { significantBytes($0) }
+      let used = isAbsent || fetched.isLacking ? 0 : page.withUnsafeBytes { significantBytes($0) }
       found.append(PageVersion(page: id, lsn: lsn, image: Array(page[..<used])))
       bytes += used + 28
       guard lsn > .zero else { break }

@@ -107,7 +107,7 @@ extension StorageNode {
       fold = begin(chunk)
       fold?.retires = retires
     }
-    guard var current = fold, !current.isRetiring else { return }
+    guard let current = fold, !current.isRetiring else { return }
     // A copy of pages has begun meanwhile: what is folded stays, and nothing more may come between.
     if current.points.contains(where: { point in index(of: point.group).map { segments[$0].isHydrating } ?? false }) {
       fold = nil
@@ -121,25 +121,49 @@ extension StorageNode {
       canFold = chunkToFold(now: now) != nil
       return
     }
-    let start = current.cursor
-    defer { foldCredit = max(foldCredit - (current.cursor - start), -StorageNodeLimits.foldCreditMax) }
+    var highest = LSN.zero
+    for point in current.points {
+      if let i = index(of: point.group) { highest = max(highest, coalescePoint(i, now: now)) }
+    }
+    attempt(.folding, horizon: highest) { $0.stageFold(now: now) }
+  }
+
+  /// Stages the next pages of the fold, and its end where none is left.
+  private mutating func stageFold(now: Instant) {
+    guard var current = fold else { return }
     var budget = StorageNodeLimits.coalescePages
+    let start = current.cursor
+    var progress = foldChunk(&current, &budget, now: now)
+    foldCredit = max(foldCredit - (current.cursor - start), -StorageNodeLimits.foldCreditMax)
+    if progress == .finished { progress = foldStrays(&current, &budget) }
+    switch progress {
+    case .finished: endFold(current, now: now)
+    case .paused: fold = current
+    case .failed: fold = nil  // tried again when what is damaged is repaired
+    }
+  }
+
+  /// How a part of a step of folding has ended.
+  private enum FoldProgress {
+    /// All its pages are staged.
+    case finished
+    /// The job is full, or bytes are lacking: the next step goes on where the fold's cursors stand.
+    case paused
+    /// Something cannot be read.
+    case failed
+  }
+
+  /// Folds the pages that have records in the fold's chunk.
+  private mutating func foldChunk(_ current: inout Fold, _ budget: inout Int, now: Instant) -> FoldProgress {
     var passes = StorageNodeLimits.foldedPages
+    // From the first page that lacks bytes on, only this cursor moves: the pages behind it just name their places.
+    var cursor = current.cursor
     while true {
-      let before = current.cursor
-      var isMore = false
+      if !fetched.isLacking { current.cursor = cursor }
       do throws(StorageBackendError) {
-        isMore = try store.log.nextPage(ofChunk: current.sequence, cursor: &current.cursor, into: &foldEntries)
-      } catch {
-        fold = nil
-        return
-      }
-      guard isMore else { break }
-      guard budget > 0, passes > 0 else {
-        current.cursor = before
-        fold = current
-        return
-      }
+        guard try store.log.nextPage(ofChunk: current.sequence, cursor: &cursor, into: &foldEntries) else { break }
+      } catch { return .failed }
+      guard budget > 0, passes > 0 else { return .paused }
       guard let first = foldEntries.first, let i = index(of: first.group), segments[i].kind == .full,
         let point = current.points.first(where: { $0.group == first.group })
       else { continue }
@@ -147,19 +171,21 @@ extension StorageNode {
         passes -= 1
         continue
       }
-      let newest = max(point.through, min(point.reach, coalescePoint(i, now: now)))
+      let newest = max(point.through, min(point.reach, coalescePoint(i, now: now), horizon))
       switch foldPage(i, first.page, through: newest, chunk: current.sequence) {
       case .done: budget -= 1 + entries.count / StorageNodeLimits.recordsPerPage
-      case .noRoom:
-        current.cursor = before
-        fold = current
-        return
-      case .failed:
-        fold = nil  // tried again when what is damaged is repaired
-        return
+      case .noRoom: return .paused
+      case .failed: return .failed
       }
     }
-    guard foldStrays(&current, &budget) else { return }
+    guard !fetched.isLacking else { return .paused }
+    current.cursor = cursor
+    return .finished
+  }
+
+  /// All pages of a fold are staged: has its chunk go with them, where it may.
+  private mutating func endFold(_ finished: Fold, now: Instant) {
+    var current = finished
     // A peer may have begun to copy a baseline meanwhile: what is folded stays, the chunk too.
     guard let (chunk, retires) = chunkToFold(now: now), chunk.sequence == current.sequence else {
       fold = nil
@@ -198,7 +224,7 @@ extension StorageNode {
     return result
   }
 
-  mutating func begin(_ chunk: ChunkSummary) -> Fold? {
+  private mutating func begin(_ chunk: ChunkSummary) -> Fold? {
     var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }
@@ -214,9 +240,7 @@ extension StorageNode {
   }
 
   /// Folds the pages of records at or below the fold's points that stand in other chunks.
-  ///
-  /// False when the job is full or the fold was given up.
-  private mutating func foldStrays(_ current: inout Fold, _ budget: inout Int) -> Bool {
+  private mutating func foldStrays(_ current: inout Fold, _ budget: inout Int) -> FoldProgress {
     while current.stray.point < current.points.count {
       let (group, through, _) = current.points[current.stray.point]
       foldEntries.removeAll(keepingCapacity: true)
@@ -227,37 +251,27 @@ extension StorageNode {
           try store.log.records(
             of: group, after: max(segments[i].gcPoint, current.stray.after), through: through,
             limit: StorageNodeLimits.strayRecords, into: &foldEntries)
-        } catch {
-          fold = nil
-          return false
-        }
+        } catch { return .failed }
         for k in foldEntries.indices {
           let entry = foldEntries[k]
           if !store.log.isIn(entry, chunk: current.sequence), !isFolded(entry) {
-            guard budget > 0 else {
-              fold = current
-              return false
-            }
+            guard budget > 0 else { return .paused }
             switch foldPage(i, entry.page, through: through, chunk: current.sequence) {
-            case .done:
-              budget -= 1
-              foldCredit = max(foldCredit - 1, -StorageNodeLimits.foldCreditMax)
-            case .noRoom:
-              fold = current
-              return false
-            case .failed:
-              fold = nil
-              return false
+            case .done: budget -= 1
+            case .noRoom: return .paused
+            case .failed: return .failed
             }
+            if !fetched.isLacking { foldCredit = max(foldCredit - 1, -StorageNodeLimits.foldCreditMax) }
           }
-          current.stray.after = entry.lsn
+          if !fetched.isLacking { current.stray.after = entry.lsn }
         }
       }
+      guard !fetched.isLacking else { return .paused }
       if foldEntries.count < StorageNodeLimits.strayRecords {
         current.stray = (current.stray.point + 1, .zero)
       }
     }
-    return true
+    return .finished
   }
 
   /// Whether a record's page was brought beyond it before, when another chunk was folded.
@@ -269,7 +283,7 @@ extension StorageNode {
   }
 
   /// Whether a page was brought beyond all its records in a chunk.
-  func isFolded(_ records: [RecordEntry]) -> Bool {
+  private func isFolded(_ records: [RecordEntry]) -> Bool {
     guard let last = records.last, isFolded(last) else { return false }
     return !records.contains { $0.kind == .discard }
   }
@@ -277,6 +291,8 @@ extension StorageNode {
   private enum FoldOutcome { case done, noRoom, failed }
 
   /// Brings one page up to `through`: its version there, and those visible at pins on the way.
+  ///
+  /// Where bytes are lacking it stages nothing, and says `done` when it has named its places.
   private mutating func foldPage(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64) -> FoldOutcome {
     if configuration.plantedBug == .collectIgnoringReadPoint, through > segments[i].minReadPoint { return .done }
     let group = segments[i].group
@@ -303,14 +319,14 @@ extension StorageNode {
       for k in entries.indices {
         let entry = entries[k]
         guard shows(entry) else { continue }
-        if isChanged, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
+        if isChanged, !fetched.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
           guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins) else { return .noRoom }
         }
         guard apply(entry) else { return .failed }
         (lsn, isAbsent, isChanged) = (entry.lsn, entry.kind == .discard, true)
       }
     }
-    guard isChanged || wasRemoved else { return .done }
+    guard isChanged || wasRemoved, !fetched.isLacking else { return .done }
     if isAbsent, pins.isEmpty {
       let others: Bool
       do throws(StorageBackendError) {
@@ -346,11 +362,7 @@ extension StorageNode {
     let newest = store.pages.version(group, id) ?? .zero
     if retention.pins.isEmpty, let ahead = readAhead(i, id, after: newest, atOrBelow: through) { return (ahead, true) }
     do throws(StoreReadError) {
-      let base = try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-        let base = try store.pages.read(group, id, atOrBelow: .max, into: raw)
-        if base == nil { raw.initializeMemory(as: UInt8.self, repeating: 0) }
-        return base
-      }
+      let base = try readVersion(group, id, atOrBelow: .max)
       return (base ?? StoredPage(lsn: .zero, isAbsent: true), false)
     } catch {
       if case .damaged = error { foundDamage(page: id, lsn: newest, group: group) }

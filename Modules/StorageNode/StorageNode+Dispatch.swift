@@ -34,13 +34,8 @@ extension StorageNode {
     case .advance(let vdl, let minReadPoint):
       guard admit(header, into: &out) else { return }
       receiveAdvance(header, vdl: vdl, minReadPoint: minReadPoint, into: &out)
-    case .readPage(let request, let page, let readPoint, let requiredSCL):
-      guard admit(header, request: request, into: &out) else { return }
-      receiveReadPage(header, request: request, page, at: readPoint, requiredSCL: requiredSCL, into: &out)
-    case .readPages(let request, let page, let count, let readPoint, let requiredSCL):
-      guard admit(header, request: request, into: &out) else { return }
-      receiveReadPages(
-        header, request: request, page, count: Int(count), at: readPoint, requiredSCL: requiredSCL, into: &out)
+    case .readPage, .readPages, .pull, .pullBaseline, .fetchPage:
+      receiveQuestion(bytes, header, message, now: now, into: &out)
     case .prepare:
       guard admit(header, into: &out) else { return }
       receivePrepare(header, into: &out)
@@ -63,16 +58,10 @@ extension StorageNode {
       follow(winner: header.opening, of: header.volumeEpoch, by: list)
       receiveGossip(
         header, status, list, configuration: configuration, retention: retention, now: now, into: &out)
-    case .pull(let after, let through, let limit):
-      receivePull(header, after: after, through: through, limit: limit, into: &out)
     case .records(let vdl, let batch):
       receiveRecords(header, vdl: vdl, batch, now: now, into: &out)
-    case .pullBaseline(let cursor, let baseline, let limit):
-      receivePullBaseline(header, cursor: cursor, baseline: baseline, limit: limit, now: now, into: &out)
     case .baseline(let baseline, let after, let pages, let next):
       receiveBaseline(header, baseline: baseline, after: after, pages: pages, next: next, now: now, into: &out)
-    case .fetchPage(let request, let page, let readPoint):
-      receiveFetchPage(header, request: request, page, at: readPoint, into: &out)
     case .pageImage(let request, let lsn, let image):
       receiveFetchedPage(header, request: request, lsn: lsn, image: image)
     case .reject(_, let reason, let configuration):
@@ -112,6 +101,22 @@ extension StorageNode {
     return low < segments.count && segments[low].group == group ? low : nil
   }
 
+  /// The place of the segment that a request is for; nil where the request was refused for lack of one, or because its
+  /// sender knows only an older configuration.
+  ///
+  /// A higher membership epoch than ours is obeyed: the writer has it from a write quorum, gossip will bring it here.
+  mutating func segment(for header: MessageHeader, request: UInt64 = 0, into out: inout [Outgoing]) -> Int? {
+    guard let i = index(of: header.group) else {
+      reject(header, request: request, .noSuchSegment, into: &out)
+      return nil
+    }
+    guard header.membershipEpoch >= segments[i].configuration.epoch else {
+      reject(header, request: request, .staleMembershipEpoch, configuration: segments[i].configuration, into: &out)
+      return nil
+    }
+    return i
+  }
+
   /// The envelope of what this node says about a group.
   func envelope(_ group: ProtectionGroupID) -> MessageHeader {
     MessageHeader(
@@ -129,6 +134,7 @@ extension StorageNode {
     _ header: MessageHeader, request: UInt64 = 0, _ reason: RejectReason,
     configuration: GroupConfiguration? = nil, into out: inout [Outgoing]
   ) {
+    guard !fetched.isLacking else { return }
     counters.rejects += 1
     send(
       .reject(request: request, reason: reason, configuration: configuration), to: header.sender, group: header.group,

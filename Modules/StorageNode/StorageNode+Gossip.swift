@@ -106,17 +106,16 @@ extension StorageNode {
       kind: Message.recordsKind, envelope(header.group), capacity: min(Int(limit), linked * Int(first.length)))
     bytes.append(knownVDL)
     let empty = bytes.count
-    do throws(StoreReadError) {
-      let count = try store.log.read(
-        entries[..<linked], limit: min(Int(limit), StorageNodeLimits.pullBytes), into: &bytes)
-      // It stopped before the limit: at a damaged record.
-      if count < linked, bytes.count - empty < min(Int(limit), StorageNodeLimits.pullBytes) {
-        verify(entries[count])
+    var left = min(Int(limit), StorageNodeLimits.pullBytes)
+    for k in 0..<linked where left > 0 {
+      guard readRecord(entries[k]) else {
+        if k == 0 { return reject(header, .damaged, into: &out) }
+        break
       }
-    } catch {
-      if case .damaged = error { foundDamage(record: first) }
-      return reject(header, .damaged, into: &out)
+      bytes += record
+      left -= Int(entries[k].length)
     }
+    guard !fetched.isLacking else { return }
     counters.bytesToPeers += UInt64(bytes.count - empty)
     Message.seal(&bytes)
     out.append(Outgoing(to: header.sender, bytes: bytes))

@@ -8,6 +8,11 @@ extension StorageNode {
   /// The configurations of the groups that it has segments of.
   package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
 
+  /// Whether there is room in the log for a while yet.
+  package var mayFoldLater: Bool {
+    store.log.fullness < StorageNodeLimits.foldingLogFullness && store.log.diskRoom == .enough
+  }
+
   /// Has it take no records any more, as on a disk that has failed, or take them again; reads and peers are served all
   /// the while.
   package mutating func refuseRecords(_ refuses: Bool) {

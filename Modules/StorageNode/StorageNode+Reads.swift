@@ -21,15 +21,7 @@ extension StorageNode {
     _ header: MessageHeader, request: UInt64, _ id: PageID, at readPoint: LSN, requiredSCL: LSN,
     into out: inout [Outgoing]
   ) {
-    guard let i = index(of: header.group) else {
-      reject(header, request: request, .noSuchSegment, into: &out)
-      return
-    }
-    guard header.membershipEpoch >= segments[i].configuration.epoch else {
-      reject(
-        header, request: request, .staleMembershipEpoch, configuration: segments[i].configuration, into: &out)
-      return
-    }
+    guard let i = segment(for: header, request: request, into: &out) else { return }
     serve(
       header, request: request, i, id, at: readPoint, requiredSCL: requiredSCL,
       floor: max(segments[i].minReadPoint, segments[i].gcPoint), into: &out)
@@ -82,6 +74,7 @@ extension StorageNode {
   private mutating func sendPage(
     _ header: MessageHeader, request: UInt64, lsn: LSN, isAbsent: Bool, into out: inout [Outgoing]
   ) {
+    guard !fetched.isLacking else { return }
     counters.pagesServed += 1
     let used = isAbsent ? 0 : page.withUnsafeBytes { significantBytes($0) }
     var bytes = Message.begin(kind: Message.pageImageKind, envelope(header.group), capacity: 16 + used)
@@ -111,12 +104,7 @@ extension StorageNode {
     }
     do throws(StoreReadError) {
       let bound = configuration.plantedBug == .coalesceAboveMinReadPoint ? LSN.max : readPoint
-      let base = try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-        let base = try store.pages.read(group, id, atOrBelow: bound, into: raw)
-        if base == nil { raw.initializeMemory(as: UInt8.self, repeating: 0) }
-        return base
-      }
-      if let base {
+      if let base = try readVersion(group, id, atOrBelow: bound) {
         from = max(from, base.lsn)
         if !base.isAbsent { state = .present(lsn: base.lsn) }
       }
@@ -127,6 +115,17 @@ extension StorageNode {
       return .damaged
     }
     return bring(i, id, state, from: from, to: readPoint)
+  }
+
+  /// Puts the newest stored version at or below `bound` into `page`; nil, and zeros, where there is none.
+  mutating func readVersion(
+    _ group: ProtectionGroupID, _ id: PageID, atOrBelow bound: LSN
+  ) throws(StoreReadError) -> StoredPage? {
+    try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
+      let stored = try store.pages.read(group, id, atOrBelow: bound, into: raw, from: &fetched)
+      if stored == nil { raw.initializeMemory(as: UInt8.self, repeating: 0) }
+      return stored
+    }
   }
 
   /// Applies the records in `(from, readPoint]` to what `page` holds.
@@ -171,17 +170,18 @@ extension StorageNode {
   }
 
   /// The first of `entries` that matters: what came before a whole new page does not.
-  var firstNeeded: Int {
+  private var firstNeeded: Int {
     // (One that is too long cannot be applied, and changes nothing.)
     entries.lastIndex {
       $0.kind != .delta && Int($0.length) <= RecordHeader.encodedSize + ($0.kind == .image ? page.count : 0)
     } ?? 0
   }
 
-  /// The end of those of `entries` from `first` on that are read at once.
-  func endOfRead(from first: Int) -> Int {
-    // Nearly always there are few, far apart.
-    guard entries.count - first > StorageNodeLimits.recordsTogether else { return first + 1 }
+  /// The end of those of `entries` from `first` on that the node reads at once, where no job may bring them.
+  private func endOfRead(from first: Int) -> Int {
+    guard fetched.isFull, !fetched.isLacking, entries.count - first > StorageNodeLimits.recordsTogether else {
+      return first + 1
+    }
     return store.log.neighbours(
       entries[first...], gap: StorageNodeLimits.gapTogether, limit: StorageNodeLimits.bytesTogether
     ).end
@@ -213,12 +213,18 @@ extension StorageNode {
 
   /// Applies one record to `page`; false where its bytes are damaged.
   mutating func apply(_ entry: RecordEntry) -> Bool {
+    guard readRecord(entry) else { return false }
+    if !fetched.isLacking { applyPayload(entry, at: 0) }
+    return true
+  }
+
+  /// Puts a record into `record`, unless it is lacking; false where it is damaged or cannot be read now.
+  mutating func readRecord(_ entry: RecordEntry) -> Bool {
     record.removeAll(keepingCapacity: true)
-    do throws(StoreReadError) { try store.log.read(entry, into: &record) } catch {
+    do throws(StoreReadError) { try store.log.read(entry, into: &record, from: &fetched) } catch {
       if case .damaged = error { foundDamage(record: entry) }
       return false
     }
-    applyPayload(entry, at: 0)
     return true
   }
 

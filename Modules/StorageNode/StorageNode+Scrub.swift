@@ -205,54 +205,67 @@ extension StorageNode {
     }
   }
 
-  /// Verifies a few slots and records.
+  /// Verifies a few slots and records, and gives back versions that nobody needs any more.
   mutating func scrub() {
-    for _ in 0..<StorageNodeLimits.scrubsPerTick {
-      let result: ScrubResult
-      do throws(StorageBackendError) { result = try store.pages.scrub(&pageScrubCursor) } catch { break }
-      counters.scrubbed += 1
-      if case .damaged(let group, let page, let lsn) = result {
+    verifyNextPlaces()
+    guard backgroundJob == nil else { return }
+    let gcPoints = segments.map { (group: $0.group.ahead, lsn: $0.gcPoint) }
+    store.pages.stagePrune(
+      pins: retention.pins, ahead: gcPoints, cursor: &pruneCursor, limit: StorageNodeLimits.prunesPerTick)
+  }
+
+  /// Verifies the next slots and records, and moves on once their bytes have come.
+  mutating func verifyNextPlaces() {
+    attempt(.scrub) { node in
+      var position = node.scrubPosition
+      let count = node.scrubPages(&position) + node.scrubLog(&position)
+      guard !node.fetched.isLacking else { return }
+      node.scrubPosition = position
+      node.counters.scrubbed += UInt64(count)
+    }
+  }
+
+  /// Returns how many slots it has looked at.
+  private mutating func scrubPages(_ position: inout ScrubPosition) -> Int {
+    for count in 0..<StorageNodeLimits.scrubsPerTick {
+      guard let result = try? store.pages.scrub(&position.slot, from: &fetched) else { return count }
+      switch result {
+      case .good: break
+      case .damaged(let group, let page, let lsn):
         if index(of: group) != nil { foundDamage(page: page, lsn: lsn, group: group) }
         // Nobody needs it; the next reader makes it anew.
         if group.isAhead { store.pages.stageAheadDrop(PageStore.Key(group: group.ofAhead, page: page), lsn...lsn) }
-      }
-      if case .end = result {
-        pageScrubCursor = 0
-        store.log.retryUnreadable()
-        break
+      case .end:
+        position.slot = 0
+        if !fetched.isLacking { store.log.retryUnreadable() }
+        return count + 1
       }
     }
-    if backgroundJob == nil {
-      let gcPoints = segments.map { (group: $0.group.ahead, lsn: $0.gcPoint) }
-      store.pages.stagePrune(
-        pins: retention.pins, ahead: gcPoints, cursor: &pruneCursor, limit: StorageNodeLimits.prunesPerTick)
-    }
-    scrubLog()
+    return StorageNodeLimits.scrubsPerTick
   }
 
-  private mutating func scrubLog() {
-    guard !segments.isEmpty else { return }
-    if logScrubSegment >= segments.count { logScrubSegment = 0 }
-    let i = logScrubSegment
+  /// Returns how many records it has looked at.
+  private mutating func scrubLog(_ position: inout ScrubPosition) -> Int {
+    guard !segments.isEmpty else { return 0 }
+    if position.segment >= segments.count { position.segment = 0 }
+    let i = position.segment
     entries.removeAll(keepingCapacity: true)
     try? store.log.records(
-      of: segments[i].group, after: max(logScrubLSN, segments[i].gcPoint), through: segments[i].scl,
+      of: segments[i].group, after: max(position.record, segments[i].gcPoint), through: segments[i].scl,
       limit: StorageNodeLimits.scrubsPerTick, into: &entries)
-    guard let last = entries.last else {
-      logScrubSegment += 1
-      logScrubLSN = .zero
-      return
-    }
-    logScrubLSN = last.lsn
-    for k in entries.indices { verify(entries[k]) }
+    if entries.isEmpty { position.segment += 1 }
+    position.record = entries.last?.lsn ?? .zero
+    for k in entries.indices { _ = readRecord(entries[k]) }
+    return entries.count
   }
+}
 
-  /// Reads a record, to see whether it is good.
-  mutating func verify(_ entry: RecordEntry) {
-    counters.scrubbed += 1
-    record.removeAll(keepingCapacity: true)
-    do throws(StoreReadError) { try store.log.read(entry, into: &record) } catch {
-      if case .damaged = error { foundDamage(record: entry) }
-    }
-  }
+/// Where the scrub goes on.
+struct ScrubPosition: Sendable {
+  /// The next slot of the page store.
+  var slot = 0
+  /// The segment whose records are being verified, as its place in `StorageNode.segments`.
+  var segment = 0
+  /// The last record of that segment that was verified.
+  var record = LSN.zero
 }

@@ -12,6 +12,7 @@ import BorealisWire
 ///     volume epochs, prepare, truncate, catchUp   StorageNode+Recovery     P18 §2.4, protocol §5.6
 ///     append, advance, ack                        StorageNode+Append       P18 §2.3, protocol §5.3
 ///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5.5
+///     reading the disk, by jobs                   StorageNode+ReadJobs
 ///     gossip, pull                                StorageNode+Gossip       protocol §5.9
 ///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §5.9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §5.8, §5.12
@@ -109,6 +110,14 @@ public struct StorageNode: ~Copyable, Sendable {
   /// Of the first of them: the last page whose removal was staged.
   var droppedThrough: PageID?
 
+  // MARK: Reading the disk
+
+  var reads = ReadQueue()
+  /// The bytes of the operation that is being run: see `StorageNode+ReadJobs`.
+  var fetched = FetchedBytes(room: 0)
+  /// That operation takes no records above this LSN. Under load it would otherwise lack newer ones in each run.
+  var horizon = LSN.max
+
   // MARK: Disk
 
   /// Of the log: appends are refused.
@@ -121,9 +130,7 @@ public struct StorageNode: ~Copyable, Sendable {
   // MARK: Damage
 
   var damages: [Damage] = []
-  var pageScrubCursor = 0
-  var logScrubSegment = 0
-  var logScrubLSN = LSN.zero
+  var scrubPosition = ScrubPosition()
   var pruneCursor = 0
 
   // MARK: Time
@@ -214,9 +221,9 @@ public struct StorageNode: ~Copyable, Sendable {
     if store.hasBackgroundWork { return true }
     // After a failure everything that would be staged waits for the next try.
     guard backgroundTrouble == nil else { return false }
-    let folds = canFold || fold?.isRetiring == false
+    let folds = (canFold || fold?.isRetiring == false) && !reads.isReading(for: .folding)
     return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || hasFetched || !dropping.isEmpty
-      || hasBusyPages
+      || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
   /// The next job of a lane; nil when there is nothing to do, or one is under way.
@@ -271,6 +278,7 @@ public struct StorageNode: ~Copyable, Sendable {
         explainDelay(found, into: &out)
       }
       let outcome = store.endBackgroundJob(succeeded: error == nil)
+      forgetGivenUpPlaces()
       if outcome.sealed != nil { hasFactsForSealing = false }
       store.log.truncation = truncation  // which may be newer than the one that has just become durable
       ended(outcome, now: now, into: &out)

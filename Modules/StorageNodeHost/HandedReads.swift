@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisStorageNode
 import BorealisSystem
 import BorealisWire
 
@@ -17,16 +18,38 @@ struct ReadQuestion: Hashable, Sendable {
       )
     }
   }
+
+  /// The question that a job reads for; nil for other jobs.
+  init?(_ job: ReadJob) {
+    guard case .answer(let message) = job.purpose else { return nil }
+    self.init(message)
+  }
 }
 
-/// Messages for which a node reads its disk, and which have come on a thread that must not wait for one.
+/// Work for which a node's disk is read, left by a thread that must not wait for that disk.
 ///
-/// They are handled one after the other, on a thread that lives as long as there are any.
+/// It is done in order, on a thread that lives as long as there is any.
 final class HandedReads: Sendable {
-  /// What comes beyond these is lost, as on any network: who needs an answer asks again.
+  enum Work: Sendable {
+    /// A message that the node has not seen yet.
+    case message([UInt8])
+    /// A job that the node waits for.
+    case job(ReadJob)
+
+    var question: ReadQuestion? {
+      switch self {
+      case .message(let bytes): ReadQuestion(bytes)
+      case .job(let job): ReadQuestion(job)
+      }
+    }
+  }
+
+  /// Messages beyond these are lost, as on any network: who needs an answer asks again.
+  ///
+  /// A job is never lost. The node bounds their number.
   private static let waitingMax = 256
   private struct State: Sendable {
-    var waiting: [[UInt8]] = []
+    var waiting: [Work] = []
     /// The read that is being answered.
     var current: ReadQuestion?
     var isWorkedOff = false
@@ -35,14 +58,14 @@ final class HandedReads: Sendable {
 
   /// Whether a question waits to be answered, or is being answered.
   func holds(_ question: ReadQuestion) -> Bool {
-    state.withLock { $0.current == question || $0.waiting.contains { ReadQuestion($0) == question } }
+    state.withLock { $0.current == question || $0.waiting.contains { $0.question == question } }
   }
 
-  /// Has `body` called with a message, soon, and on another thread.
-  func add(_ message: [UInt8], _ body: @escaping @Sendable ([UInt8]) -> Void) {
+  /// Has `body` called with the work, soon, and on another thread.
+  func add(_ work: Work, _ body: @escaping @Sendable (Work) -> Void) {
     let needsThread = state.withLock { state in
-      guard state.waiting.count < Self.waitingMax else { return false }
-      state.waiting.append(message)
+      if case .message = work, state.waiting.count >= Self.waitingMax { return false }
+      state.waiting.append(work)
       defer { state.isWorkedOff = true }
       return !state.isWorkedOff
     }
@@ -50,12 +73,12 @@ final class HandedReads: Sendable {
     _ = WorkerThread("handed reads") { [self] in
       // An answer may lead to a question to another node, whose disk hangs.
       WorkerThread.serveOthers()
-      while let message = next() { body(message) }
+      while let work = next() { body(work) }
     }
   }
-  private func next() -> [UInt8]? {
+  private func next() -> Work? {
     state.withLock { state in
-      state.current = state.waiting.first.flatMap { ReadQuestion($0) }
+      state.current = state.waiting.first?.question
       guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
       state.isWorkedOff = false
       return nil

@@ -12,9 +12,10 @@ import Synchronization
 /// other one ticks, coalesces, gossips and scrubs. Messages are handled on the thread that delivers them. Effects are
 /// performed after the lock is let go.
 ///
-/// The node reads its disk within the lock; while that is slow, `UnlockedReads` brings the bytes to memory before. A
-/// disk that hangs holds up the node's own threads and those that were reading from it at that moment; all others go on
-/// without the node (`ask`). Threads that others need read from no disk at all (`HandedReads`).
+/// The node hands its reads out as jobs, and they are performed without the lock: by the thread that has asked, or by
+/// the background thread for folding and the scrub. Threads that others need read from no disk at all (`HandedReads`).
+/// A disk that hangs holds up the node's own threads and those that were reading from it; all others go on. Only the
+/// index of a sealed chunk is read within the lock. Where that hangs, the others go on without the node (`ask`).
 public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The node.
   public let id: NodeID
@@ -58,14 +59,11 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
   private let late = Guarded(Late())
   private let lastStatistics = Guarded(StorageNodeStatistics())
-  /// For pages that others ask for: from memory one takes some 10 us.
-  private let pageReads: UnlockedReads
+  private let reader: DiskReader
   private let handedReads = HandedReads()
   /// Number of the read that the node is answering; 0: none. (Relaxed: a question that is asked once more for nothing
   /// does no harm.)
   private let answering = Atomic<UInt64>(0)
-  /// For folding: a step takes a millisecond or two where it need not wait.
-  private let foldReads: UnlockedReads
 
   /// Opens the node on `backend` (formats it when empty, recovers otherwise), starts its threads and registers with
   /// `transport`.
@@ -98,12 +96,12 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     self.transport = transport
     self.tickMilliseconds = tickMilliseconds
     queuesLogJobs = backend.queuesLogJobs
-    pageReads = UnlockedReads(backend, isForOthers: true, patienceNanoseconds: 200_000)
-    foldReads = UnlockedReads(backend, isForOthers: false, patienceNanoseconds: 8_000_000)
-    node = Guarded(
-      try StorageNode(
-        id: id, volume: volume, backend: backend, configuration: configuration,
-        incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now))
+    reader = DiskReader(backend)
+    var machine = try StorageNode(
+      id: id, volume: volume, backend: backend, configuration: configuration,
+      incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
+    machine.handOutReads()
+    node = Guarded(machine)
     threads.withLock {
       $0 = [
         WorkerThread("\(id) log") { [self] in runLog() },
@@ -114,10 +112,18 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Takes one message; answers on this thread, unless that would have to wait for a disk, and must not.
   public func receive(_ bytes: [UInt8]) {
-    guard Message.asksForData(bytes), WorkerThread.servesOthers else { return handle(bytes) }
+    guard Message.asksForData(bytes), WorkerThread.servesOthers else { return handle(bytes, asGuest: true) }
     if let question = ReadQuestion(bytes), isAtWork(on: question) { return sayBusy(to: bytes) }
-    handedReads.add(bytes) { [weak self] bytes in
-      self?.handle(bytes)
+    handOver(.message(bytes))
+  }
+
+  /// Leaves work to a thread that may wait for the disk and for the node.
+  private func handOver(_ work: HandedReads.Work) {
+    handedReads.add(work) { [weak self] work in
+      switch work {
+      case .message(let bytes): self?.handle(bytes, asGuest: false)
+      case .job(let job): self?.finish(job, asGuest: false)
+      }
       self?.endOfBurst()
     }
   }
@@ -137,33 +143,50 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     send([Outgoing(to: header.sender, bytes: answer.encoded(reply))])
   }
 
-  private func handle(_ bytes: [UInt8]) {
+  /// Gives a message to the node, and performs the reads that its answer needs.
+  ///
+  /// - Parameter isGuest: whether the thread is the sender's, and not one of this node's own.
+  private func handle(_ bytes: [UInt8], asGuest isGuest: Bool) {
     guard isRunning.load(ordering: .acquiring) else { return }
     var out: [Outgoing] = []
-    let isRead = Message.isRead(bytes)
-    if isRead, pageReads.isWanted(SystemClock.now) { readPlaces(of: bytes) }
-    let answer = ask { node in
-      let now = SystemClock.now
-      if isRead { answering.store(ReadQuestion(bytes)?.request ?? 0, ordering: .relaxed) }
-      node.receive(bytes, now: now, into: &out)
-      if isRead {
-        answering.store(0, ordering: .relaxed)
-        pageReads.note(from: now)
-      }
-      return (log: node.hasLogWork, background: node.hasBackgroundWork)
-    }
+    let question = ReadQuestion(bytes)
+    let answer = ask { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
     // A message to a node that does not answer is lost, as on any network: who needs an answer asks again.
-    guard let work = answer else { return }
-    if work.log { wantsLog.store(true, ordering: .relaxed) }
-    if work.background { wantsBackground.store(true, ordering: .relaxed) }
+    guard let job = answer else { return }
+    send(out)
+    if let job { finish(job, asGuest: isGuest) }
+  }
+
+  /// Performs a read job for an answer, and those that follow from it, and sends the answer.
+  ///
+  /// The node waits for every job, so a guest that cannot go on hands it over.
+  private func finish(_ first: ReadJob, asGuest isGuest: Bool) {
+    var next: ReadJob? = first
+    var out: [Outgoing] = []
+    while var job = next.take() {
+      reader.read(&job, asGuest: isGuest)
+      guard isRunning.load(ordering: .acquiring) else { return }
+      func tell(_ node: inout StorageNode) -> ReadJob? {
+        work(on: ReadQuestion(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
+      }
+      guard job.isDone, let following = isGuest ? ask(tell) : .some(node.withLock(tell)) else {
+        return handOver(.job(job))
+      }
+      next = following
+    }
     send(out)
   }
 
-  /// Brings to memory what the answer to a read will be made of.
-  private func readPlaces(of bytes: [UInt8]) {
-    var places: [DiskRange] = []
-    guard ask({ $0.places(toAnswer: bytes, into: &places) }) != nil else { return }
-    pageReads.read(&places)
+  /// Lets the locked node take a step, notes which threads have work then, and returns the read job that it has made.
+  private func work(
+    on question: ReadQuestion?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
+  ) -> ReadJob? {
+    if let question { answering.store(question.request, ordering: .relaxed) }
+    step(&node)
+    if question != nil { answering.store(0, ordering: .relaxed) }
+    if node.hasLogWork { wantsLog.store(true, ordering: .relaxed) }
+    if node.hasBackgroundWork { wantsBackground.store(true, ordering: .relaxed) }
+    return node.nextRead()
   }
 
   /// Calls `body` with the node; nil where it is stuck, which costs the first one a moment and the others nothing.
@@ -222,9 +245,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     logSignal.raise()
     backgroundSignal.raise()
     let patience = StorageNodeHost.patience
-    let answers =
-      node.withLock(within: patience, { _ in true }) != nil && pageReads.close(within: patience)
-      && foldReads.close(within: patience)
+    let answers = reader.close(within: patience) && node.withLock(within: patience, { _ in true }) != nil
     let last = threads.withLock { threads in
       defer { threads = [] }
       return threads
@@ -249,7 +270,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     while isRunning.load(ordering: .acquiring) {
       if queuesLogJobs {
         if performReturned() || finishLate() { goOn() } else { logSignal.wait() }
-      } else if !step(.log) {
+      } else if let job = node.withLock({ $0.nextJob(.log, now: SystemClock.now) }) {
+        perform(job)
+      } else {
         logSignal.wait()
       }
     }
@@ -307,7 +330,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private func runBackground() {
     WorkerThread.serveOthers()
     var nextTick = SystemClock.now
-    var ahead = FoldingAhead()
+    var reads = BackgroundReads()
     var watch = DiskWatch()
     while isRunning.load(ordering: .acquiring) {
       let now = SystemClock.now
@@ -316,58 +339,61 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in
           node.tick(now: now, into: &out)
+          reads.take(from: &node)
           return node.hasLogWork
         }
         if hasLogWork { goOnWithLog() }
         send(out)
         if watch.isDue(now) { watch.look(at: backend, damage: node.withLock { $0.damageCounts }, now, tell: onFinding) }
       }
-      switch prepareFolding(&ahead, now: now, until: nextTick) {
-      case .ready: if !step(.background) { backgroundSignal.wait(until: nextTick) }
-      // The tick comes first, and whatever else there is to do by then.
-      case .reading: break
-      case .yielding: backgroundSignal.wait(until: nextTick)
+      let hasMoreToRead = performReads(&reads, until: nextTick)
+      let known = reads.jobs.count
+      let job = node.withLock { node in
+        defer { reads.take(from: &node) }
+        return node.nextJob(.background, now: SystemClock.now)
+      }
+      if let job {
+        perform(job)
+      } else if !hasMoreToRead, reads.jobs.count == known {
+        backgroundSignal.wait(until: nextTick)
       }
     }
   }
 
-  /// What folding has before it, for the thread that does it.
-  private struct FoldingAhead {
-    /// What the next step reads.
-    var places: [DiskRange] = []
-    /// The earliest time of the next step, while others go first.
-    var next = Instant.zero
+  /// The read jobs of folding and of the scrub, for the thread that performs them.
+  private struct BackgroundReads {
+    var jobs: [ReadJob] = []
+    /// The earliest time at which folding begins another job, while others go first.
+    var nextFold = Instant.zero
     var courtesy = FoldingCourtesy()
-  }
-  private enum Preparation { case ready, reading, yielding }
 
-  /// Brings to memory what the next step of folding reads, where the disk is slow, and lets others read first.
-  private func prepareFolding(_ ahead: inout FoldingAhead, now: Instant, until deadline: Instant) -> Preparation {
-    let yields = ahead.courtesy.yields(othersWait: UnlockedReads.isAnybodyWaiting(now), now: now)
-    guard yields || foldReads.isWanted(now) else { return .ready }
-    let (folds, mayWait) = node.withLock { ($0.foldsNext, $0.mayFoldLater) }
-    guard folds else { return .ready }
-    if ahead.places.isEmpty {
-      if yields, mayWait, now < ahead.next { return .yielding }
-      ahead.next = now.advanced(byMilliseconds: StorageNodeHost.foldMilliseconds)
-      node.withLock { $0.placesToFold(now: now, into: &ahead.places) }
+    mutating func take(from node: inout StorageNode) {
+      while let job = node.nextRead() { jobs.append(job) }
     }
-    foldReads.read(&ahead.places, until: deadline)
-    return ahead.places.isEmpty ? .ready : .reading
   }
 
-  /// Performs the lane's next job; whether there was one.
-  private func step(_ lane: StorageLane) -> Bool {
-    let next = node.withLock { node in
-      let now = SystemClock.now
-      let job = node.nextJob(lane, now: now)
-      if lane == .background { foldReads.note(from: now) }
-      return job
+  /// Reads for the background until the next tick is due; whether there is more that could be read at once.
+  private func performReads(_ reads: inout BackgroundReads, until deadline: Instant) -> Bool {
+    let now = SystemClock.now
+    let yields = reads.courtesy.yields(othersWait: DiskReader.isAnybodyWaiting(now), now: now)
+    let holdsFolding = yields && now < reads.nextFold && node.withLock { $0.mayFoldLater }
+    while let k = reads.jobs.firstIndex(where: { !holdsFolding || $0.isBegun || $0.purpose == .scrub }) {
+      if !reads.jobs[k].isBegun, reads.jobs[k].purpose != .scrub {
+        reads.nextFold = now.advanced(byMilliseconds: StorageNodeHost.foldMilliseconds)
+      }
+      reader.read(&reads.jobs[k], asGuest: false, until: deadline)
+      guard reads.jobs[k].isDone else { return true }
+      let job = reads.jobs.remove(at: k)
+      var out: [Outgoing] = []
+      node.withLock { node in
+        node.complete(job, now: SystemClock.now, into: &out)
+        reads.take(from: &node)
+      }
+      send(out)
     }
-    guard let job = next else { return false }
-    perform(job)
-    return true
+    return false
   }
+
   private func perform(_ job: StorageJob) { complete(job, backend.perform(job)) }
 
   /// Tells the node how a job went; false where it does not answer, and the thread may not wait.

@@ -77,6 +77,49 @@ struct HangingDiskTests {
     fleet.stop()
   }
 
+  @Test("in a read does not keep its node from taking commits, and takes no more threads once that shows")
+  func commitsPassReads() throws {
+    let disk = Hang()
+    var configuration = StorageNodeConfiguration()
+    configuration.scrubInterval = 0
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: SingleCopyPolicy()),
+      metadataStore: InMemoryMetadataStore(), configuration: configuration
+    ) { (_) throws(StorageBackendError) -> any StorageBackend in
+      HookedBackend(InMemoryStorageBackend()) { _, _ in disk.pass() }
+    }
+    var options = VolumeOptions()
+    options.policy = SingleCopyPolicy()
+    options.cacheBytes = .mebibytes(1)
+    let volume = try Volume.create(on: fleet, options: options)
+    // More than the volume's cache holds.
+    for i in 0..<500 { try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(i)), at: 0, [1]) }) }
+    disk.setHanging(true)
+    let finished = Atomic(0)
+    Thread.detachNewThread {
+      if (try? volume.bytes(page(0)).first) == 1 { finished.add(1, ordering: .relaxed) }
+    }
+    #expect(eventually { disk.waiting > 0 })
+    Thread.detachNewThread {
+      guard let lsn = try? volume.write({ $0.write(page(499), at: 0, [2]) }) else { return }
+      if (try? volume.waitUntilDurable(lsn)) != nil { finished.add(1, ordering: .relaxed) }
+    }
+    #expect(eventually { finished.load(ordering: .relaxed) == 1 }, "the only copy acknowledges a commit")
+    usleep(200_000)
+    for i in UInt64(1)...8 {
+      Thread.detachNewThread {
+        if (try? volume.bytes(page(i)).first) == 1 { finished.add(1, ordering: .relaxed) }
+      }
+    }
+    #expect(eventually { disk.waiting > 1 })
+    usleep(100_000)
+    #expect(disk.waiting == 2, "one thread of the node reads for all who came later")
+    disk.setHanging(false)
+    #expect(eventually { finished.load(ordering: .relaxed) == 10 })
+    volume.close()
+    fleet.stop()
+  }
+
   @Test("holds up nobody but its node: commits go on, and it catches up", arguments: [false, true])
   func othersGoOn(onFiles: Bool) throws {
     let directory = try TemporaryDirectory()
@@ -84,7 +127,7 @@ struct HangingDiskTests {
     let path = directory.path
     let disk = Hang()
     var configuration = StorageNodeConfiguration()
-    // The node looks over its log all the time, with its lock held.
+    // The node looks over its log all the time.
     configuration.scrubInterval = 1_000_000
     let fleet = try StorageFleet(
       volume: VolumeID(7), topology: StorageFleet.topology(for: AuroraPolicy()), metadataStore: InMemoryMetadataStore(),

@@ -21,7 +21,7 @@ private final class SlowReads: Sendable {
   private let state = Mutex(State())
   var most: Int { state.withLock { $0.most } }
   var isHanging: Bool { state.withLock { $0.isHanging } }
-  /// Hangs from the moment on that four are under way: only one of them can be within the node's lock.
+  /// Hangs from the moment on that four are under way.
   func hang() { state.withLock { $0.willHang = true } }
   func goOn() { state.withLock { ($0.willHang, $0.isHanging) = (false, false) } }
   func pass(_ file: StorageFile, _ offset: UInt64) {
@@ -56,7 +56,7 @@ private final class Readers: Sendable {
   init() throws {
     let reads = reads
     var configuration = StorageNodeConfiguration()
-    // It reads with the node's lock held, and would be what hangs.
+    // Only the readers shall be counted.
     configuration.scrubInterval = 0
     fleet = try StorageFleet(
       volume: VolumeID(7), topology: StorageFleet.topology(for: SingleCopyPolicy()),
@@ -109,7 +109,6 @@ struct SlowDiskTests {
   func hangingReadsDoNotHoldUpTheEnd() throws {
     let readers = try Readers()
     readers.start()
-    // From then on the disk is known to be slow, and read before the lock is taken.
     #expect(eventually { readers.reads.most >= 4 })
     readers.reads.hang()
     #expect(eventually { readers.reads.isHanging })

@@ -41,6 +41,8 @@ public enum PlantedBugCampaign {
     case .tornTailAccepted: [.i3, .i2, .i9, .machine, .liveness]
     case .trustUnsyncedOnRestart: [.i1, .i2, .liveness]
     case .keepNoVersionsAhead: [.i19]
+    // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
+    case .useStaleBytes: [.machine]
     case .quorumThreeOfSix: [.i1]
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
@@ -76,6 +78,7 @@ public enum PlantedBugCampaign {
     options.plantedBug = bug
     switch bug {
     case .quorumThreeOfSix: options.policy = AuroraPolicy()
+    case .useStaleBytes: options.faults = [.slowDisk]
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .ackBeforeFlush, .forgetEpochOnRestart, .tornTailAccepted, .trustUnsyncedOnRestart:
       options.faults.formUnion([.nodeCrash, .zoneOutage, .writerCrash])

@@ -61,8 +61,9 @@ extension Simulation {
     node.incarnation += 1
     do throws(StorageBackendError) {
       try node.disk.open()
-      let machine = try StorageNode(
+      var machine = try StorageNode(
         id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
+      machine.handOutReads()
       node.process = NodeProcess(machine)
     } catch {
       node.disk.close()
@@ -126,14 +127,7 @@ extension Simulation {
     let promised = fleet[node.id].epochTold
     let isStale = envelope.kind == MessageKind.append && envelope.volumeEpoch < promised
     let hadLogWork = isStale && process.machine.hasLogWork
-    let isProbe = envelope.kind == MessageKind.readPage && liveness.stage == .probing
-    let applied = isProbe ? process.machine.statistics.recordsApplied : 0
-    process.machine.receive(bytes, now: now, into: &outgoing)
-    if isProbe {
-      segmentReads.worked(
-        node.id, records: process.machine.statistics.recordsApplied - applied,
-        changesPerVersion: nodeConfiguration().changesPerVersion, &verdicts)
-    }
+    watchingWork(of: node, for: envelope) { process.machine.receive(bytes, now: now, into: &outgoing) }
     if isStale, !hadLogWork, process.machine.hasLogWork {
       fencing.took(envelope.volumeEpoch, promised: promised, by: node.id, &verdicts)
     }
@@ -142,7 +136,19 @@ extension Simulation {
     pump(i)
   }
 
-  /// Starts the next jobs of lanes that have nothing under way.
+  /// Calls `body`, in which a node works on a message, and checks how many records it applies for a probe.
+  private func watchingWork(of node: SimulatedNode, for envelope: Envelope, _ body: () -> Void) {
+    guard envelope.kind == MessageKind.readPage, liveness.stage == .probing, let process = node.process else {
+      return body()
+    }
+    let applied = process.machine.statistics.recordsApplied
+    body()
+    segmentReads.worked(
+      node.id, records: process.machine.statistics.recordsApplied - applied,
+      changesPerVersion: nodeConfiguration().changesPerVersion, &verdicts)
+  }
+
+  /// Starts the next jobs of lanes that have nothing under way, and all read jobs.
   func pump(_ i: Int) {
     let node = nodes[i]
     for lane in StorageLane.allCases {
@@ -152,6 +158,43 @@ extension Simulation {
       node.lanes[Int(lane.rawValue)] = SimulatedNode.Lane(job: job, next: 0, isDue: false)
       proceed(i, lane)
     }
+    while let job = node.process?.machine.nextRead() { begin(job, i) }
+  }
+
+  /// Starts a read job. It sees the disk as it is now, or as it is when the job ends.
+  ///
+  /// With `slowDisk` some jobs take so long that the node gives their places up and uses them again, and some fail.
+  private func begin(_ started: ReadJob, _ i: Int) {
+    let node = nodes[i]
+    var job = started
+    var time = diskChance.within(5_000...100_000) * node.slowness
+    if phase == .safety, options.faults.contains(.slowDisk) {
+      if diskChance.chance(1, in: 8) { time += diskChance.within(1_000_000...80_000_000) }
+      if diskChance.chance(1, in: 64) { job.fail(with: StorageBackendError(.injected, operation: "read", file: nil)) }
+    }
+    if diskChance.chance(1, in: 2) { job.read(from: node.disk.backend) }
+    queue.push(.read(i, incarnation: node.incarnation, job), at: now.advanced(byNanoseconds: time))
+  }
+
+  func readDue(_ i: Int, _ incarnation: UInt32, _ due: ReadJob) {
+    let node = nodes[i]
+    guard let process = node.process, node.incarnation == incarnation else { return }
+    digest.event(now.nanoseconds, 104, UInt64(i), due.id)
+    var job = due
+    job.read(from: node.disk.backend)
+    let complete = { [self] in process.machine.complete(job, now: now, into: &outgoing) }
+    if case .answer(let question) = job.purpose {
+      watchingWork(of: node, for: Envelope(question), complete)
+    } else {
+      complete()
+    }
+    // Bytes that were read from a place before it was used again must not be held against what stands there now.
+    verdicts.require(
+      process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
+      "\(node.id) finds damage on a disk that has none")
+    route(&outgoing, from: node.peer)
+    checkNode(node)
+    pump(i)
   }
 
   func storageDue(_ i: Int, _ incarnation: UInt32, _ lane: StorageLane) {

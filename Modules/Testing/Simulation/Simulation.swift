@@ -139,6 +139,7 @@ public final class Simulation {
     case .deliver(let from, let to, let bytes): deliver(bytes, from: from, to: to)
     case .nodeTick(let i, let incarnation): tickNode(i, incarnation)
     case .storage(let i, let incarnation, let lane): storageDue(i, incarnation, lane)
+    case .read(let i, let incarnation, let job): readDue(i, incarnation, job)
     case .nodeStart(let i): startNode(i)
     case .instanceTick(let peer): tickInstance(peer)
     case .metadata(let peer, let read): metadataAnswers(peer, read: read)

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisStorageNode
 
 /// What can happen next.
 enum SimulationEvent {
@@ -9,6 +10,8 @@ enum SimulationEvent {
   case nodeTick(Int, incarnation: UInt32)
   /// A node's disk has finished what it was doing in a lane.
   case storage(Int, incarnation: UInt32, StorageLane)
+  /// A node's disk has finished a read job, or finishes it now.
+  case read(Int, incarnation: UInt32, ReadJob)
   /// A node's process starts.
   case nodeStart(Int)
   /// An instance's periodic work.

@@ -1,0 +1,170 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisStorageNode
+import BorealisWire
+import Synchronization
+import Testing
+
+/// Counts reads.
+private final class ReadCounter: WrappingStorageBackend {
+  let base: any StorageBackend
+  private let reads = Atomic(0)
+  init(_ base: any StorageBackend) { self.base = base }
+
+  func take() -> Int { reads.exchange(0, ordering: .relaxed) }
+  func read(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    reads.add(1, ordering: .relaxed)
+    try base.read(file, at: offset, into: buffer)
+  }
+}
+
+/// One node that hands its reads out, with folded pages and, above them, records that are not.
+private final class ReadingNode {
+  let c: TestCluster
+  let node: TestNode
+  /// Sees what the node reads itself; jobs are performed past it.
+  let ownReads: ReadCounter
+  var log = TestLog()
+  /// How many chunks were retired before the last `write`.
+  private var retired: UInt64 = 0
+  private var chance = DeterministicGenerator(seed: 3)
+
+  init(scrubs: Bool = false) throws {
+    c = try TestCluster(1) {
+      $0.chunkSize = 16 << 10
+      $0.scrubInterval = scrubs ? 10_000_000 : 0
+    }
+    node = c.nodes[0]
+    ownReads = ReadCounter(node.backend)
+    node.machine = try StorageNode(
+      id: node.id, volume: testVolume, backend: ownReads, configuration: node.configuration, now: c.now)
+    node.machine.handOutReads()
+    c.create()
+    _ = ownReads.take()
+    write()
+    fold()
+    write()
+  }
+
+  func write() {
+    retired = node.machine.statistics.chunksRetired
+    for _ in 0..<300 {
+      let before = log.last
+      log.random(pages: 12, using: &chance)
+      c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(after: before, through: log.last)), c.header(), to: 0)
+      c.settle()
+      performReads()
+    }
+  }
+  /// Lets the node fold all that it has, and performs the read jobs that it makes meanwhile.
+  func fold() {
+    c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(), to: 0)
+    for _ in 0..<40 {
+      c.pass(milliseconds: 10)
+      performReads()
+    }
+    #expect(node.machine.statistics.chunksRetired > retired)
+  }
+  func performReads() {
+    while let job = node.machine.nextRead() { finish(job) }
+  }
+  func finish(_ begun: ReadJob) {
+    var job = begun
+    job.read(from: node.backend)
+    node.machine.complete(job, now: c.now, into: &c.wire)
+    c.settle()
+  }
+  /// Asks for a page at the end of the log; returns what comes at once.
+  func ask(_ page: UInt64) -> ReadOutcome { c.read(0, testPage(page), at: log.last, requiredSCL: log.last) }
+  func nextRead() throws -> ReadJob {
+    let job = node.machine.nextRead()
+    return try #require(job)
+  }
+  func answers() -> [ReadOutcome] {
+    c.take(0) { message -> ReadOutcome? in
+      switch message {
+      case .pageImage(_, let lsn, let image): .page(lsn, image + [UInt8](repeating: 0, count: 512 - image.count))
+      case .reject(_, let reason, _): .refused(reason)
+      default: nil
+      }
+    }
+  }
+  func expected(_ page: UInt64) throws -> ReadOutcome {
+    let (lsn, image) = try log.page(page, at: log.last)
+    return .page(lsn, image)
+  }
+}
+
+@Suite("A node's reads as jobs")
+struct ReadJobNodeTests {
+  @Test("one job brings all that an answer is made of, and the node reads nothing itself", arguments: [false, true])
+  func answers(scrubs: Bool) throws {
+    let n = try ReadingNode(scrubs: scrubs)
+    var files = Set<StorageFile>()
+    for page in UInt64(0)..<12 {
+      #expect(n.ask(page) == .silence)
+      let job = try n.nextRead()
+      files.formUnion(job.places.map(\.file))
+      n.finish(job)
+      #expect(n.answers() == [try n.expected(page)])
+    }
+    #expect(files == [.pages, .log])
+    n.fold()
+    #expect(n.ownReads.take() == 0)
+    #expect((n.node.machine.statistics.scrubbed > 0) == scrubs)
+  }
+
+  @Test("a question that is repeated while its job is under way is told so, and answered once")
+  func repeated() throws {
+    let n = try ReadingNode()
+    #expect(n.ask(1) == .silence)
+    #expect(n.ask(1) == .refused(.busy))
+    n.performReads()
+    #expect(n.answers() == [try n.expected(1)])
+  }
+
+  @Test("a job that fails has its question refused, and the next one is answered")
+  func failure() throws {
+    let n = try ReadingNode()
+    #expect(n.ask(1) == .silence)
+    var job = try n.nextRead()
+    job.fail(with: StorageBackendError(.injected, operation: "read", file: nil))
+    n.finish(job)
+    #expect(n.answers() == [.refused(.damaged)])
+    #expect(n.node.machine.statistics.damageFound == 0)
+    #expect(n.ask(1) == .silence)
+    n.performReads()
+    #expect(n.answers() == [try n.expected(1)])
+  }
+
+  @Test("a question is checked again when its bytes have come")
+  func readPointHasGone() throws {
+    let n = try ReadingNode()
+    #expect(n.ask(1) == .silence)
+    let job = try n.nextRead()
+    n.write()
+    n.fold()
+    n.finish(job)
+    #expect(n.answers() == [.refused(.readPointTooOld)])
+  }
+
+  @Test("places that are given up and used again while they are read are not taken for damaged", arguments: 1...4)
+  func placesAreUsedAgain(folds: Int) throws {
+    let n = try ReadingNode(scrubs: true)
+    for _ in 0..<8 {
+      n.c.pass(milliseconds: 10)
+      var job = try n.nextRead()
+      #expect(job.purpose == .scrub)
+      job.read(from: n.node.backend)
+      for _ in 0..<folds {
+        n.write()
+        n.fold()
+      }
+      n.finish(job)
+      n.performReads()
+    }
+    #expect(n.node.machine.statistics.damageFound == 0)
+  }
+}
