@@ -162,7 +162,7 @@ extension StorageNode {
     }
     // Linked to the last record that is durable or under way: new for certain. The common case.
     if record.previousInGroup == segments[i].staged.scl, !segments[i].isHydrating { return true }
-    if !damages.isEmpty, isDamaged(record: record.lsn, group: record.group) { return true }
+    if !damages.isEmpty, damages.contains(record: record.lsn, group: record.group) { return true }
     if record.lsn <= segments[i].staged.scl || record.lsn <= segments[i].gcPoint {
       counters.recordsRepeated += 1
       return false
@@ -207,7 +207,7 @@ extension StorageNode {
         }
         store.log.insert(found.header, position: found.position)
         counters.bytesFlushed += UInt64(found.header.encodedSize)
-        if !damages.isEmpty { repaired(record: found.header.lsn, group: found.header.group) }
+        if !damages.isEmpty { damages.repaired(record: found.header.lsn, group: found.header.group) }
         if !segments[at].isHydrating {
           segments[at].chain.insert(found.header.lsn, previous: found.header.previousInGroup)
         }

@@ -9,26 +9,6 @@ import BorealisWire
 // nothing above it, so that the copy finds the log from there on. Pages that were folded further before that are
 // newer than the baseline; records that they hold already are skipped by LSN.
 
-/// Pages of a baseline on their way into the page store.
-struct IncomingBaseline: Sendable {
-  var group: ProtectionGroupID
-  var pages: [PageVersion]
-  /// The range of pages that the message covers begins after this one; nil: with the first.
-  var cursor: PageID?
-  /// Pages of this segment, in that range, that the source does not have (any more).
-  var drops: [PageID] = []
-  /// Whether `drops` is known: only when no page of a fold is on its way to the page store any more.
-  var hasDrops = false
-  /// Where the copy goes on; nil at the end.
-  var next: PageID?
-  /// How many pages and drops are staged.
-  var position = 0
-  /// Whether anything was staged for the job to come.
-  var hasStaged = false
-  /// Whether all of it is durable.
-  var isDone = false
-}
-
 extension StorageNode {
   /// Begins a copy, unless one is under way.
   mutating func hydrate(_ i: Int, from source: NodeID, now: Instant, into out: inout [Outgoing]) {
@@ -129,7 +109,7 @@ extension StorageNode {
     segments[i].pull = nil
     if !segments[i].isHydrating {
       segments[i].isHydrating = true
-      forgetFetches(of: header.group)
+      damages.forgetFetches(of: header.group)
       segments[i].chain.reset(to: segments[i].scl)
       segments[i].staged = segments[i].chain
       // Durable before the first page is: facts go before pages.
@@ -139,86 +119,13 @@ extension StorageNode {
     incoming = IncomingBaseline(group: header.group, pages: pages, cursor: copy.cursor, next: next)
   }
 
-  /// Pages here, in the range that a message covers, that the source did not list: discarded since.
-  private mutating func absentees(
-    _ i: Int, _ pages: [PageVersion], after cursor: PageID?, through last: PageID?
-  ) -> [PageID] {
-    let group = segments[i].group
-    guard store.pages.pageCount(of: group) > 0 else { return [] }
-    var result: [PageID] = []
-    var listed: [PageID] = []
-    var from = cursor
-    var k = 0
-    while true {
-      listed.removeAll(keepingCapacity: true)
-      store.pages.pages(of: group, after: from, limit: baselinePages, into: &listed)
-      for page in listed {
-        if let last, page > last { return result }
-        while k < pages.count, pages[k].page < page { k += 1 }
-        if k == pages.count || pages[k].page != page { result.append(page) }
-      }
-      guard let end = listed.last else { return result }
-      from = end
-    }
-  }
-
   /// Stages what there is room for of the pages that came from a peer.
   mutating func stageIncoming() {
-    guard var batch = incoming, !batch.isDone, let i = index(of: batch.group), let copy = segments[i].hydration else {
-      return
-    }
-    // Out of `self`, so that the pages are not copied when `position` changes.
-    incoming = nil
-    defer { incoming = batch }
-    let pins = retention.pins
-    let pageSize = page.count
-    if !batch.hasDrops {
-      // Pages that a fold staged before the copy began would come back after they have been dropped: let them land.
-      guard !store.pages.hasStaged, store.pages.flight == nil else { return }
-      batch.drops = absentees(i, batch.pages, after: batch.cursor, through: batch.next)
-      batch.hasDrops = true
-    }
-    while batch.position < batch.pages.count {
-      let version = batch.pages[batch.position]
-      let isStaged =
-        isHeld(batch.group, version)
-        || withPadded(version.image, pageSize) {
-          store.stagePage(batch.group, version.page, lsn: version.lsn, image: $0, pins: pins)
-        }
-      guard isStaged else { return }
-      batch.hasStaged = true
-      batch.position += 1
-    }
-    while batch.position < batch.pages.count + batch.drops.count {
-      let page = batch.drops[batch.position - batch.pages.count]
-      let isStaged =
-        pins.isEmpty
-        ? store.stageDrop(batch.group, page)
-        : store.stagePage(batch.group, page, lsn: copy.baseline, image: nil, pins: pins)
-      guard isStaged else { return }
-      batch.hasStaged = true
-      batch.position += 1
-    }
-    // Where all of it was held already nothing was staged, and no job will come to say that it is done.
-    if !batch.hasStaged || (!store.pages.hasStaged && store.pages.flight == nil) { batch.isDone = true }
-  }
-
-  /// Whether the page here is as new as the one that came, or an older version that is wanted for a pin is here.
-  private func isHeld(_ group: ProtectionGroupID, _ version: PageVersion) -> Bool {
-    (store.pages.version(group, version.page) ?? .zero) >= version.lsn
-  }
-
-  /// A job with pages has ended.
-  mutating func incomingEnded(succeeded: Bool) {
-    guard var batch = incoming else { return }
-    if !succeeded {
-      batch.position = 0
-      batch.hasStaged = false
-    } else if batch.hasStaged, batch.hasDrops, batch.position == batch.pages.count + batch.drops.count {
-      counters.baselinePagesInstalled += UInt64(batch.pages.count)
-      batch.isDone = true
-    }
-    incoming = batch
+    guard incoming?.isDone == false, let group = incoming?.group, let i = index(of: group),
+      let baseline = segments[i].hydration?.baseline
+    else { return }
+    let (pins, listed) = (retention.pins, baselinePages)
+    incoming?.stage(into: &store, baseline: baseline, pins: pins, listed: listed)
   }
 
   /// Goes on with the copy when what came is durable.
@@ -249,15 +156,5 @@ extension StorageNode {
     if let peer = segments[i].peers.first(where: { $0.node == copy.source }), peer.scl > segments[i].scl {
       pull(i, from: copy.source, through: peer.scl, now: now, into: &out)
     }
-  }
-}
-
-/// Lends an image with its trailing zeros put back.
-func withPadded<R>(_ image: [UInt8], _ pageSize: Int, _ body: (UnsafeRawBufferPointer) -> R) -> R {
-  let used = min(image.count, pageSize)
-  return withUnsafeTemporaryAllocation(byteCount: pageSize, alignment: 16) { raw in
-    raw.initializeMemory(as: UInt8.self, repeating: 0)
-    image.withUnsafeBytes { raw.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<used])) }
-    return body(UnsafeRawBufferPointer(raw))
   }
 }

@@ -13,7 +13,9 @@ extension StorageNode {
     guard let i = index(of: header.group) else { return reject(header, .noSuchSegment, into: &out) }
     guard limit == 0 || segments[i].kind == .full else { return reject(header, .tailSegment, into: &out) }
     guard !segments[i].isHydrating else { return reject(header, .notComplete, into: &out) }
-    guard hold(i, for: header.sender, now: now) else { return reject(header, .busy, into: &out) }
+    guard segments[i].hold(for: header.sender, nanoseconds: configuration.baselineHold, now: now) else {
+      return reject(header, .busy, into: &out)
+    }
     let point = segments[i].gcPoint
     let from = baseline == point ? cursor : nil
     if limit == 0 {
@@ -42,17 +44,6 @@ extension StorageNode {
       into: &out)
   }
 
-  /// Promises a peer to keep the log above gcPoint for a while.
-  private mutating func hold(_ i: Int, for peer: PeerID, now: Instant) -> Bool {
-    segments[i].holds.removeAll { $0.peer == peer || $0.deadline <= now }
-    guard segments[i].holds.count < StorageNodeLimits.holdsMax else { return false }
-    segments[i].holds.append(
-      Segment.Hold(
-        peer: peer, baseline: segments[i].gcPoint,
-        deadline: now.advanced(byNanoseconds: configuration.baselineHold)))
-    return true
-  }
-
   /// Appends all versions of a page, oldest first; false where one is damaged.
   private mutating func versions(
     _ i: Int, _ id: PageID, into pages: inout [PageVersion], bytes: inout Int
@@ -75,6 +66,16 @@ extension StorageNode {
       bound = LSN(lsn.value - 1)
     }
     pages.append(contentsOf: found.reversed())
+    return true
+  }
+}
+
+extension Segment {
+  /// Promises a peer to keep the log above gcPoint for a while; false where too many peers have that promise.
+  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, now: Instant) -> Bool {
+    holds.removeAll { $0.peer == peer || $0.deadline <= now }
+    guard holds.count < StorageNodeLimits.holdsMax else { return false }
+    holds.append(Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds)))
     return true
   }
 }

@@ -337,9 +337,7 @@ extension StorageNode {
       if !others {
         if !discarding.contains(group) { discarding.append(group) }
         // It can be read, so that nothing of it is missing; what a peer still sends would bring it back.
-        let before = damages.count
-        damages.removeAll { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
-        counters.damageRepaired += UInt64(before - damages.count)
+        damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
         guard store.stageDrop(group, id) else { return .noRoom }
         store.pages.stageAheadDrop(key, .zero...through)
         return .done
@@ -394,8 +392,9 @@ extension StorageNode {
   mutating func ended(_ outcome: BackgroundOutcome, now: Instant, into out: inout [Outgoing]) {
     guard outcome.kind == .pages else { return }
     discarding.removeAll(keepingCapacity: true)
-    incomingEnded(succeeded: outcome.succeeded)
-    fetchedEnded(succeeded: outcome.succeeded)
+    let installed = incoming?.jobEnded(succeeded: outcome.succeeded) ?? 0
+    counters.baselinePagesInstalled += UInt64(installed)
+    damages.jobEnded(succeeded: outcome.succeeded)
     if !outcome.succeeded {
       fold = nil
     } else if let current = fold, current.isRetiring, outcome.retired.contains(current.sequence) {

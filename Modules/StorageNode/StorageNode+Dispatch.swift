@@ -201,6 +201,6 @@ extension StorageNode {
       scl: segment.scl, gcPoint: segment.gcPoint, knownVDL: knownVDL, minReadPoint: segment.minReadPoint,
       truncationEpoch: truncation.epoch,
       usedBytes: store.log.bytes(of: segment.group) + store.pages.bytes(of: segment.group),
-      isDamaged: isDamaged(segment.group))
+      isDamaged: damages.contains(segment.group))
   }
 }

@@ -4,7 +4,7 @@ import BorealisWire
 // What a node's host asks and tells it, besides messages, jobs and time.
 extension StorageNode {
   /// Damaged places found, and repaired, since the node was opened.
-  package var damageCounts: (found: UInt64, repaired: UInt64) { (counters.damageFound, counters.damageRepaired) }
+  package var damageCounts: (found: UInt64, repaired: UInt64) { damages.counts }
   /// The configurations of the groups that it has segments of.
   package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
 

@@ -53,7 +53,7 @@ extension StorageNode {
     let group = segments[i].group
     departures.append(new)
     if incoming?.group == group { incoming = nil }
-    damages.removeAll { $0.group == group }
+    damages.all.removeAll { $0.group == group }
     segments.remove(at: i)
     dropping.append(group)
     if store.pages.pageCount(of: group.ahead) > 0 { dropping.append(group.ahead) }

@@ -18,7 +18,7 @@ import BorealisWire
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §5.8, §5.12
 ///     folding, garbage collection                 StorageNode+Coalesce     protocol §5.11
 ///     pages that are changed all the time         StorageNode+Ahead
-///     damage                                      StorageNode+Scrub
+///     damage                                      StorageNode+Damage, StorageNode+Scrub
 ///
 /// A fact that the node acts on (epoch, truncation list, configuration, retention) holds in memory at once, and goes to
 /// the journal; every answer and ack that depends on it waits until the journal is durable up to `barrier`.
@@ -129,7 +129,7 @@ public struct StorageNode: ~Copyable, Sendable {
 
   // MARK: Damage
 
-  var damages: [Damage] = []
+  var damages = DamageList()
   var scrubPosition = ScrubPosition()
   var pruneCursor = 0
 
@@ -222,7 +222,7 @@ public struct StorageNode: ~Copyable, Sendable {
     // After a failure everything that would be staged waits for the next try.
     guard backgroundTrouble == nil else { return false }
     let folds = (canFold || fold?.isRetiring == false) && !reads.isReading(for: .folding)
-    return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || hasFetched || !dropping.isEmpty
+    return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || damages.hasFetched || !dropping.isEmpty
       || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
@@ -240,7 +240,7 @@ public struct StorageNode: ~Copyable, Sendable {
         hasFactsForSealing = true
       }
       stageIncoming()
-      stageFetched()
+      damages.stageFetched(into: &store, pins: retention.pins)
       if !store.hasBackgroundWork { stageBusyPages() }
       // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
       if foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
@@ -331,6 +331,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// What the node has done, and what it holds.
   public var statistics: StorageNodeStatistics {
     var s = counters
+    (s.damageFound, s.damageRepaired) = damages.counts
     s.isFull = diskTrouble?.isFull == true || backgroundTrouble?.isFull == true
     s.isFailed = hasFailedDisk
     s.logBytes = store.log.usedBytes

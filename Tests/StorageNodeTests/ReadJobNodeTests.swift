@@ -139,6 +139,30 @@ struct ReadJobNodeTests {
     #expect(n.answers() == [try n.expected(1)])
   }
 
+  @Test("a page with more records than jobs may bring is read, and folded, all the same")
+  func moreThanJobsBring() throws {
+    let c = try TestCluster(1, pageSize: 8192) {
+      $0.chunkSize = 1 << 20
+      $0.logLimit = 64 << 20
+      $0.changesPerVersion = 1 << 20
+    }
+    c.checksInvariants = false
+    c.create()
+    var log = TestLog(pageSize: 8192)
+    for batch in 0..<115 {
+      let before = log.last
+      for k in 0..<20 { log.write(1, at: batch, [UInt8](repeating: UInt8(batch + k), count: 8000)) }
+      c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(after: before)), c.header(), to: 0)
+      c.settle()
+    }
+    let (lsn, image) = try log.page(1, at: log.last)
+    #expect(c.read(0, testPage(1), at: log.last, requiredSCL: log.last) == .page(lsn, image))
+    c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(), to: 0)
+    c.pass(milliseconds: 500)
+    #expect(c.nodes[0].machine.statistics.chunksRetired > 16)
+    #expect(c.read(0, testPage(1), at: log.last, requiredSCL: log.last) == .page(lsn, image))
+  }
+
   @Test("a question is checked again when its bytes have come")
   func readPointHasGone() throws {
     let n = try ReadingNode()
