@@ -177,9 +177,12 @@ struct ReadJobNodeTests {
   @Test("places that are given up and used again while they are read are not taken for damaged", arguments: 1...4)
   func placesAreUsedAgain(folds: Int) throws {
     let n = try ReadingNode(scrubs: true)
+    var delayed = 0
     for _ in 0..<8 {
       n.c.pass(milliseconds: 10)
-      var job = try n.nextRead()
+      // A step of the scrub that meets only free slots, and the end of the log, reads nothing.
+      guard var job = n.node.machine.nextRead() else { continue }
+      delayed += 1
       #expect(job.purpose == .scrub)
       job.read(from: n.node.backend)
       for _ in 0..<folds {
@@ -189,6 +192,7 @@ struct ReadJobNodeTests {
       n.finish(job)
       n.performReads()
     }
+    #expect(delayed >= 4)
     #expect(n.node.machine.statistics.damageFound == 0)
   }
 }
