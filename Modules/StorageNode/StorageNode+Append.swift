@@ -57,15 +57,7 @@ extension StorageNode {
   private mutating func hear(
     _ header: MessageHeader, vdl: LSN, minReadPoint: LSN, into out: inout [Outgoing]
   ) -> Int? {
-    guard let i = index(of: header.group) else {
-      reject(header, .noSuchSegment, into: &out)
-      return nil
-    }
-    // A higher membership epoch than ours is obeyed: the writer has it from a write quorum, gossip will bring it here.
-    guard header.membershipEpoch >= segments[i].configuration.epoch else {
-      reject(header, .staleMembershipEpoch, configuration: segments[i].configuration, into: &out)
-      return nil
-    }
+    guard let i = segment(for: header, into: &out) else { return nil }
     if header.volumeEpoch >= segments[i].writerEpoch {
       segments[i].writer = header.sender
       segments[i].writerEpoch = header.volumeEpoch
@@ -170,7 +162,7 @@ extension StorageNode {
     }
     // Linked to the last record that is durable or under way: new for certain. The common case.
     if record.previousInGroup == segments[i].staged.scl, !segments[i].isHydrating { return true }
-    if !damages.isEmpty, isDamaged(record: record.lsn, group: record.group) { return true }
+    if !damages.isEmpty, damages.contains(record: record.lsn, group: record.group) { return true }
     if record.lsn <= segments[i].staged.scl || record.lsn <= segments[i].gcPoint {
       counters.recordsRepeated += 1
       return false
@@ -215,7 +207,7 @@ extension StorageNode {
         }
         store.log.insert(found.header, position: found.position)
         counters.bytesFlushed += UInt64(found.header.encodedSize)
-        if !damages.isEmpty { repaired(record: found.header.lsn, group: found.header.group) }
+        if !damages.isEmpty { damages.repaired(record: found.header.lsn, group: found.header.group) }
         if !segments[at].isHydrating {
           segments[at].chain.insert(found.header.lsn, previous: found.header.previousInGroup)
         }

@@ -13,7 +13,9 @@ extension StorageNode {
     guard let i = index(of: header.group) else { return reject(header, .noSuchSegment, into: &out) }
     guard limit == 0 || segments[i].kind == .full else { return reject(header, .tailSegment, into: &out) }
     guard !segments[i].isHydrating else { return reject(header, .notComplete, into: &out) }
-    guard hold(i, for: header.sender, now: now) else { return reject(header, .busy, into: &out) }
+    guard segments[i].hold(for: header.sender, nanoseconds: configuration.baselineHold, now: now) else {
+      return reject(header, .busy, into: &out)
+    }
     let point = segments[i].gcPoint
     let from = baseline == point ? cursor : nil
     if limit == 0 {
@@ -34,22 +36,12 @@ extension StorageNode {
         break
       }
     }
+    guard !fetched.isLacking else { return }
     if next == nil { store.pages.endListing(of: header.group) }
     counters.baselinePagesSent += UInt64(pages.count)
     send(
       .baseline(baseline: point, after: from, pages: pages, next: next), to: header.sender, group: header.group,
       into: &out)
-  }
-
-  /// Promises a peer to keep the log above gcPoint for a while.
-  private mutating func hold(_ i: Int, for peer: PeerID, now: Instant) -> Bool {
-    segments[i].holds.removeAll { $0.peer == peer || $0.deadline <= now }
-    guard segments[i].holds.count < StorageNodeLimits.holdsMax else { return false }
-    segments[i].holds.append(
-      Segment.Hold(
-        peer: peer, baseline: segments[i].gcPoint,
-        deadline: now.advanced(byNanoseconds: configuration.baselineHold)))
-    return true
   }
 
   /// Appends all versions of a page, oldest first; false where one is damaged.
@@ -62,21 +54,28 @@ extension StorageNode {
     while let lsn = store.pages.version(group, id, atOrBelow: bound) {
       var isAbsent = false
       do throws(StoreReadError) {
-        let stored = try page.withUnsafeMutableBytesTyped { raw throws(StoreReadError) in
-          try store.pages.read(group, id, atOrBelow: bound, into: raw)
-        }
-        isAbsent = stored?.isAbsent ?? true
+        isAbsent = try readVersion(group, id, atOrBelow: bound)?.isAbsent ?? true
       } catch {
         if case .damaged = error { foundDamage(page: id, lsn: lsn, group: group) }
         return false
       }
-      let used = isAbsent ? 0 : page.withUnsafeBytes { significantBytes($0) }
+      let used = isAbsent || fetched.isLacking ? 0 : page.withUnsafeBytes { significantBytes($0) }
       found.append(PageVersion(page: id, lsn: lsn, image: Array(page[..<used])))
       bytes += used + 28
       guard lsn > .zero else { break }
       bound = LSN(lsn.value - 1)
     }
     pages.append(contentsOf: found.reversed())
+    return true
+  }
+}
+
+extension Segment {
+  /// Promises a peer to keep the log above gcPoint for a while; false where too many peers have that promise.
+  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, now: Instant) -> Bool {
+    holds.removeAll { $0.peer == peer || $0.deadline <= now }
+    guard holds.count < StorageNodeLimits.holdsMax else { return false }
+    holds.append(Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds)))
     return true
   }
 }

@@ -4,9 +4,14 @@ import BorealisWire
 // What a node's host asks and tells it, besides messages, jobs and time.
 extension StorageNode {
   /// Damaged places found, and repaired, since the node was opened.
-  package var damageCounts: (found: UInt64, repaired: UInt64) { (counters.damageFound, counters.damageRepaired) }
+  package var damageCounts: (found: UInt64, repaired: UInt64) { damages.counts }
   /// The configurations of the groups that it has segments of.
   package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
+
+  /// Whether there is room in the log for a while yet.
+  package var mayFoldLater: Bool {
+    store.log.fullness < StorageNodeLimits.foldingLogFullness && store.log.diskRoom == .enough
+  }
 
   /// Has it take no records any more, as on a disk that has failed, or take them again; reads and peers are served all
   /// the while.

@@ -12,12 +12,13 @@ import BorealisWire
 ///     volume epochs, prepare, truncate, catchUp   StorageNode+Recovery     P18 §2.4, protocol §5.6
 ///     append, advance, ack                        StorageNode+Append       P18 §2.3, protocol §5.3
 ///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5.5
+///     reading the disk, by jobs                   StorageNode+ReadJobs
 ///     gossip, pull                                StorageNode+Gossip       protocol §5.9
 ///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §5.9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §5.8, §5.12
 ///     folding, garbage collection                 StorageNode+Coalesce     protocol §5.11
 ///     pages that are changed all the time         StorageNode+Ahead
-///     damage                                      StorageNode+Scrub
+///     damage                                      StorageNode+Damage, StorageNode+Scrub
 ///
 /// A fact that the node acts on (epoch, truncation list, configuration, retention) holds in memory at once, and goes to
 /// the journal; every answer and ack that depends on it waits until the journal is durable up to `barrier`.
@@ -109,6 +110,14 @@ public struct StorageNode: ~Copyable, Sendable {
   /// Of the first of them: the last page whose removal was staged.
   var droppedThrough: PageID?
 
+  // MARK: Reading the disk
+
+  var reads = ReadQueue()
+  /// The bytes of the operation that is being run: see `StorageNode+ReadJobs`.
+  var fetched = FetchedBytes(room: 0)
+  /// That operation takes no records above this LSN. Under load it would otherwise lack newer ones in each run.
+  var horizon = LSN.max
+
   // MARK: Disk
 
   /// Of the log: appends are refused.
@@ -120,10 +129,8 @@ public struct StorageNode: ~Copyable, Sendable {
 
   // MARK: Damage
 
-  var damages: [Damage] = []
-  var pageScrubCursor = 0
-  var logScrubSegment = 0
-  var logScrubLSN = LSN.zero
+  var damages = DamageList()
+  var scrubPosition = ScrubPosition()
   var pruneCursor = 0
 
   // MARK: Time
@@ -214,9 +221,9 @@ public struct StorageNode: ~Copyable, Sendable {
     if store.hasBackgroundWork { return true }
     // After a failure everything that would be staged waits for the next try.
     guard backgroundTrouble == nil else { return false }
-    let folds = canFold || fold?.isRetiring == false
-    return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || hasFetched || !dropping.isEmpty
-      || hasBusyPages
+    let folds = (canFold || fold?.isRetiring == false) && !reads.isReading(for: .folding)
+    return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || damages.hasFetched || !dropping.isEmpty
+      || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
   /// The next job of a lane; nil when there is nothing to do, or one is under way.
@@ -233,7 +240,7 @@ public struct StorageNode: ~Copyable, Sendable {
         hasFactsForSealing = true
       }
       stageIncoming()
-      stageFetched()
+      damages.stageFetched(into: &store, pins: retention.pins)
       if !store.hasBackgroundWork { stageBusyPages() }
       // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
       if foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
@@ -271,6 +278,7 @@ public struct StorageNode: ~Copyable, Sendable {
         explainDelay(found, into: &out)
       }
       let outcome = store.endBackgroundJob(succeeded: error == nil)
+      forgetGivenUpPlaces()
       if outcome.sealed != nil { hasFactsForSealing = false }
       store.log.truncation = truncation  // which may be newer than the one that has just become durable
       ended(outcome, now: now, into: &out)
@@ -323,6 +331,7 @@ public struct StorageNode: ~Copyable, Sendable {
   /// What the node has done, and what it holds.
   public var statistics: StorageNodeStatistics {
     var s = counters
+    (s.damageFound, s.damageRepaired) = damages.counts
     s.isFull = diskTrouble?.isFull == true || backgroundTrouble?.isFull == true
     s.isFailed = hasFailedDisk
     s.logBytes = store.log.usedBytes
