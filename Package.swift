@@ -71,6 +71,7 @@ let package = Package(
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
       path: "Modules/Transport"),
     .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/MetadataStore"),
+    .target(name: "BorealisBackupSink", path: "Modules/BackupSink"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/ClusterModel"),
     .target(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],

@@ -1,0 +1,55 @@
+import Synchronization
+
+/// Backups in memory: for tests, and for clusters that end with their process.
+public final class InMemoryBackupSink: BackupSink {
+  private struct State {
+    var objects: [String: [UInt8]] = [:]
+    var bytes: UInt64 = 0
+  }
+  /// Bytes that it holds at most.
+  public let capacity: UInt64?
+  private let state = Mutex(State())
+
+  /// Makes an empty sink that holds `capacity` bytes at most, or any number.
+  public init(capacity: UInt64? = nil) { self.capacity = capacity }
+
+  /// Keeps an object; `.full` where it would exceed the capacity.
+  public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    try BackupObject.check(name, size: bytes.count)
+    try state.withLock { state throws(BackupSinkError) in
+      if let known = state.objects[name] {
+        guard known == bytes else { throw BackupSinkError(.exists, name) }
+        return
+      }
+      if let capacity, state.bytes + UInt64(bytes.count) > capacity {
+        throw BackupSinkError(.full, name, "the sink in memory holds \(capacity >> 20) MiB: give the cluster a larger one")
+      }
+      state.objects[name] = bytes
+      state.bytes += UInt64(bytes.count)
+    }
+  }
+  /// The bytes of an object.
+  public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    try BackupObject.check(name)
+    guard let bytes = state.withLock({ $0.objects[name] }) else { throw BackupSinkError(.notFound, name) }
+    guard let range else { return bytes }
+    guard range.lowerBound >= 0, range.upperBound <= bytes.count else {
+      throw BackupSinkError(.invalid, name, "it has \(bytes.count) bytes, and \(range) was asked for")
+    }
+    return Array(bytes[range])
+  }
+  /// A page of names.
+  public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    let found = state.withLock { state in
+      state.objects.compactMap { name, bytes in
+        name.hasPrefix(prefix) && name > after ?? "" ? BackupObject(name: name, size: bytes.count) : nil
+      }
+    }
+    return Array(found.sorted { $0.name < $1.name }.prefix(max(0, limit)))
+  }
+  /// Forgets an object.
+  public func delete(_ name: String) async throws(BackupSinkError) {
+    try BackupObject.check(name)
+    state.withLock { $0.bytes -= UInt64($0.objects.removeValue(forKey: name)?.count ?? 0) }
+  }
+}
