@@ -156,6 +156,9 @@ let package = Package(
 
     // MARK: Plugins, by the seam that they serve
 
+    .target(
+      name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
+      path: "Plugins/BackupSink/Directory"),
     .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
     .target(
       name: "BorealisFileStorageBackend",

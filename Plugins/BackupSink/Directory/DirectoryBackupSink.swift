@@ -1,0 +1,131 @@
+import BorealisBackupSink
+import BorealisSystem
+
+/// Backups in a directory: each object is a file, and each slash in its name a folder.
+///
+/// Any number of sinks, in any number of processes, may use one directory. Only its owner can read it, since backups
+/// hold all data.
+public final class DirectoryBackupSink: BackupSink {
+  /// Objects up to this size are taken in spite of `capacity` and `keepingFree`: who wants to make room has to write a
+  /// small object before he may delete.
+  private static let exemptSizeMax = 64 << 10
+
+  private struct Usage {
+    /// Bytes of all objects; nil until somebody needs to know.
+    var stored: UInt64?
+    /// Bytes of the writes that are under way.
+    var reserved: UInt64 = 0
+    /// When this sink last looked for what killed processes left.
+    var tidied: ContinuousClock.Instant?
+  }
+
+  /// Bytes of objects that it holds at most, apart from small ones.
+  public let capacity: UInt64?
+  private let keepingFree: UInt64
+  private let tree: ObjectTree
+  /// Names come and go only under this lock, so that the count is right.
+  ///
+  /// It is taken only on threads that may block.
+  private let usage = Guarded(Usage())
+  private let turnstile = Turnstile(admitting: 32)
+
+  /// Makes a sink and touches nothing: the directory is made at the first write.
+  ///
+  /// A write of more than 64 KiB is refused as `.full` where the objects would then have more than `capacity` bytes, or
+  /// the disk less than `keepingFree` bytes free.
+  public init(at path: String, capacity: UInt64? = nil, keepingFree: UInt64 = 0) {
+    (self.tree, self.capacity, self.keepingFree) = (ObjectTree(root: path), capacity, keepingFree)
+  }
+
+  /// The size of the file system that holds `path`, or its nearest parent that exists; nil where none can be asked.
+  public static func bytesOfDisk(at path: String) -> UInt64? { ObjectTree(root: path).disk()?.total }
+
+  /// Writes a file under a temporary name, flushes it, gives it its name and flushes the folders.
+  public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    try BackupObject.check(name, size: bytes.count)
+    try await blocking(name) { () throws(BackupSinkError) in try self.store(name, bytes) }
+  }
+
+  /// Reads the range, and nothing else of the file.
+  public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    try BackupObject.check(name)
+    return try await blocking(name) { () throws(BackupSinkError) in try self.tree.read(name, range) }
+  }
+
+  /// A page of names; files whose names no object can have are passed over.
+  public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    try await blocking(prefix) { () throws(BackupSinkError) in try self.tree.list(prefix, after: after, limit: limit) }
+  }
+
+  /// Removes the file, and the folders that are empty without it.
+  public func delete(_ name: String) async throws(BackupSinkError) {
+    try BackupObject.check(name)
+    try await blocking(name) { () throws(BackupSinkError) in
+      let folder = try self.usage.withLock { usage throws(BackupSinkError) -> String? in
+        guard let size = try self.tree.remove(name) else { return nil }
+        usage.stored = usage.stored.map { $0 - min($0, size) }
+        return self.tree.removeEmptyFolders(above: name)
+      }
+      if let folder { try self.tree.flush(folder: folder, for: name) }
+    }
+  }
+
+  private func blocking<Value: Sendable>(
+    _ name: String, _ body: @escaping @Sendable () throws(BackupSinkError) -> Value
+  ) async throws(BackupSinkError) -> Value {
+    try await turnstile.pass(for: name) { () throws(BackupSinkError) in
+      try await onThread { Result(catching: body) }.get()
+    }
+  }
+
+  private func store(_ name: String, _ bytes: [UInt8]) throws(BackupSinkError) {
+    // A repeated write needs no room. Its folders are flushed all the same: the first one may have ended before that.
+    if try !tree.holds(name, bytes) {
+      let size = UInt64(bytes.count)
+      try reserve(size, for: name)
+      var reserved = size
+      defer { usage.withLock { $0.reserved -= reserved } }
+      var isThere = false
+      while !isThere {
+        let file = try tree.writeTemporary(bytes, for: name)
+        defer { file.discard() }
+        try usage.withLock { usage throws(BackupSinkError) in
+          guard try tree.publish(file, as: name) else { return }
+          usage.stored = usage.stored.map { $0 + size }
+          usage.reserved -= size
+          (reserved, isThere) = (0, true)
+        }
+        // Another write was first. If its object has been deleted since, this one begins again.
+        if !isThere { isThere = try tree.holds(name, bytes) }
+      }
+    }
+    try tree.flushFolders(above: name)
+  }
+
+  private func reserve(_ size: UInt64, for name: String) throws(BackupSinkError) {
+    try usage.withLock { usage throws(BackupSinkError) in
+      if usage.tidied.map({ $0.duration(to: .now) > .seconds(60) }) ?? true {
+        tree.removeAbandonedFiles()
+        usage.tidied = .now
+      }
+      if size > Self.exemptSizeMax { try checkRoom(for: usage.reserved + size, name, &usage) }
+      usage.reserved += size
+    }
+  }
+
+  private func checkRoom(for size: UInt64, _ name: String, _ usage: inout Usage) throws(BackupSinkError) {
+    // Another process may have deleted objects, so they are counted anew before a write is refused.
+    if let capacity, usage.stored.map({ $0 + size > capacity }) ?? true {
+      let stored = try tree.list("", after: nil, limit: .max).reduce(0) { $0 + UInt64($1.size) }
+      usage.stored = stored
+      guard stored + size <= capacity else {
+        let state = "\(tree.root) holds \(stored >> 20) MiB of backups and may hold \(capacity >> 20) MiB"
+        throw BackupSinkError(.full, name, "\(state): keep less, or choose a place with more room")
+      }
+    }
+    if keepingFree > 0, let free = tree.disk()?.free, free < size || free - size < keepingFree {
+      let state = "the disk of \(tree.root) has \(free >> 20) MiB free, and backups leave \(keepingFree >> 20) MiB"
+      throw BackupSinkError(.full, name, "\(state): make room there, or choose another place")
+    }
+  }
+}

@@ -1,0 +1,129 @@
+import BorealisBackupSink
+import BorealisSystem
+
+/// A file that is to become an object.
+///
+/// Its lock tells other processes that its writer is alive.
+struct TemporaryFile {
+  /// What the names of such files begin with.
+  ///
+  /// They all lie in the root, where they are found without a walk.
+  static let prefix = ".borealis-new-"
+  let path: String
+  let descriptor: Int32
+
+  func discard() {
+    unlink(path)
+    close(descriptor)
+  }
+}
+
+extension ObjectTree {
+  /// Writes and flushes the bytes under a temporary name.
+  func writeTemporary(_ bytes: [UInt8], for name: String) throws(BackupSinkError) -> TemporaryFile {
+    let file = try makeTemporary(for: name)
+    var (done, number) = (0, Int32(0))
+    while done < bytes.count, number == 0 {
+      let count = bytes[done...].withUnsafeBytes { write(file.descriptor, $0.baseAddress, $0.count) }
+      if count >= 0 { done += count } else if errno != EINTR { number = errno }
+    }
+    if number == 0, fsync(file.descriptor) != 0 { number = errno }
+    guard number == 0 else {
+      file.discard()
+      throw failure(number, name, "it cannot be written")
+    }
+    return file
+  }
+
+  private func makeTemporary(for name: String) throws(BackupSinkError) -> TemporaryFile {
+    let path = path(TemporaryFile.prefix + String(UInt64.random(in: .min ... .max), radix: 16))
+    let flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC
+    var descriptor = open(path, flags, 0o600)
+    if descriptor < 0, errno == ENOENT {
+      try make(directory: root, for: name)
+      descriptor = open(path, flags, 0o600)
+    }
+    guard descriptor >= 0 else { throw failure(errno, name, "no file can be made") }
+    // Where the file system has no locks nobody else gets one either, and the file is left alone.
+    while flock(descriptor, LOCK_EX) != 0, errno == EINTR {}
+    return TemporaryFile(path: path, descriptor: descriptor)
+  }
+
+  /// Makes the root, or a directory above it, durably.
+  private func make(directory: String, for name: String) throws(BackupSinkError) {
+    let parent = Files.parent(of: directory)
+    if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
+    // What lies above the root may come to hold a server's files, too: others can pass it, and it shows them nothing.
+    guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 || errno == EEXIST else {
+      throw failure(errno, name, "the directory \(directory) cannot be made for backups")
+    }
+    try? Files.syncDirectory(of: directory)
+  }
+
+  /// Gives the file its name; false where another write was first, or the file has to be written again.
+  func publish(_ file: TemporaryFile, as name: String) throws(BackupSinkError) -> Bool {
+    var number: Int32 = 0
+    // Another process may remove a folder that is still empty, between its making and the link.
+    for _ in 0..<100 {
+      number = link(file, to: name)
+      switch number {
+      case 0: return true
+      case ENOENT:
+        // Somebody who tidied up found the file in the moment before it was locked.
+        guard Files.exists(file.path) else { return false }
+        for folder in folders(above: name).dropLast().reversed() {
+          if mkdir(path(folder), 0o700) != 0, errno != EEXIST, errno != ENOENT {
+            throw failure(errno, name, "its folder cannot be made")
+          }
+        }
+      case EEXIST:
+        if try size(of: name) != nil { return false }
+        // A killed process may have left an empty folder of this name.
+        if rmdir(path(name)) != 0, errno == ENOTEMPTY || errno == EEXIST {
+          throw BackupSinkError(.invalid, name, "it is the folder of other names")
+        }
+      case ENOTDIR: throw BackupSinkError(.invalid, name, "one of its folders is the name of an object")
+      default: throw failure(number, name, "it cannot be put in place")
+      }
+    }
+    throw failure(number, name, "it cannot be put in place")
+  }
+
+  /// Gives 0, or the system's error.
+  private func link(_ file: TemporaryFile, to name: String) -> Int32 {
+    let target = path(name)
+    if linkat(AT_FDCWD, file.path, AT_FDCWD, target, 0) == 0 { return 0 }
+    let number = errno
+    guard [EPERM, EOPNOTSUPP, ENOSYS].contains(number) else { return number }
+    // Memory sticks and many shares have no links. To replace a file does no harm, as its bytes are the same.
+    if Files.exists(target) { return EEXIST }
+    return rename(file.path, target) == 0 ? 0 : errno
+  }
+
+  /// Makes a name durable.
+  ///
+  /// All its folders are flushed, since whoever made one of them may not have come to that yet.
+  func flushFolders(above name: String) throws(BackupSinkError) {
+    for folder in folders(above: name) { try flush(folder: folder, for: name) }
+  }
+
+  func flush(folder: String, for name: String) throws(BackupSinkError) {
+    let descriptor = open(path(folder), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    // The folder has gone with its last object.
+    if descriptor < 0, errno == ENOENT, !folder.isEmpty { return }
+    guard descriptor >= 0 else { throw failure(errno, name, "its folder cannot be opened") }
+    defer { close(descriptor) }
+    // Some shares cannot flush a folder, and say so with EINVAL.
+    guard fsync(descriptor) == 0 || errno == EINVAL else { throw failure(errno, name, "its folder cannot be flushed") }
+  }
+
+  /// Removes the temporary files whose writers are dead, which is known by their locks being free.
+  func removeAbandonedFiles() {
+    for name in Files.names(in: root) where name.hasPrefix(TemporaryFile.prefix) {
+      let descriptor = open(path(name), O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
+      guard descriptor >= 0 else { continue }
+      if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { unlink(path(name)) }
+      close(descriptor)
+    }
+  }
+}
