@@ -1,16 +1,16 @@
-# Everything here needs a Swift toolchain (6.1 or later) and SQLite with its header; the tool and the tests libfuse3, libpq and
-# PostgreSQL, too. Each target installs what it needs.
+# Everything here needs a Swift toolchain (6.1 or later) and SQLite with its header; the tool and the tests libfuse3, libpq,
+# libcurl, libcrypto and PostgreSQL, too. Each target installs what it needs.
 SWIFT ?= swift
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
-BUILD := -c release --traits Router --scratch-path .build
+BUILD := -c release --traits Router,S3 --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
-TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store
+TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store --disable-xctest
 SEEDS ?= 3000
 SIM_MINUTES ?= 0.75
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: package test-package setup-package setup setup-server tool test test-only sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean
+.PHONY: package test-package setup-package setup setup-server setup-s3 tool test test-only sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -21,12 +21,15 @@ setup:
 # Installs what PostgreSQL clusters need besides: libfuse3 and libpq with their headers, fusermount3, which mounts for ordinary
 # users, OpenSSL, ss, with which connections are cut, and PostgreSQL's server, together with which Debian would make and start a
 # cluster that nobody here needs.
+# The headers of libcurl and libcrypto, with which the tool reaches S3, come along.
 # udev lets everybody open /dev/fuse; where there is no udev, as in a container, this does.
 setup-server: setup
 	@set -e; missing=""; if [ "$$(uname)" = Darwin ]; then exit 0; fi; \
 	[ -f /usr/include/fuse3/fuse_lowlevel.h ] || pkg-config --exists fuse3 2>/dev/null || missing="$$missing libfuse3-dev"; \
 	command -v fusermount3 >/dev/null || missing="$$missing fuse3"; \
 	[ -f /usr/include/postgresql/libpq-fe.h ] || pkg-config --exists libpq 2>/dev/null || missing="$$missing libpq-dev"; \
+	ls /usr/include/*/curl/curl.h >/dev/null 2>&1 || pkg-config --exists libcurl 2>/dev/null || missing="$$missing libcurl4-openssl-dev"; \
+	[ -f /usr/include/openssl/evp.h ] || pkg-config --exists libcrypto 2>/dev/null || missing="$$missing libssl-dev"; \
 	ls /usr/lib/postgresql/*/bin/postgres >/dev/null 2>&1 || command -v postgres >/dev/null || missing="$$missing postgresql"; \
 	command -v zstd >/dev/null || missing="$$missing zstd"; \
 	command -v python3 >/dev/null || missing="$$missing python3"; \
@@ -41,15 +44,22 @@ setup-server: setup
 	apt-get install -y -q $$missing
 	@if [ "$$(id -u)" = 0 ] && [ -c /dev/fuse ]; then chmod 666 /dev/fuse; fi
 
+# Installs the S3 server that the tests start: MinIO, from conda-forge since Debian has none, unless `minio` is on the PATH.
+setup-s3: setup-server
+	@if [ -x .build-s3/bin/minio ] || command -v minio >/dev/null; then exit 0; fi; \
+	conda=$$(command -v micromamba || command -v mamba || command -v conda) || \
+	{ echo "the tests of S3 need MinIO: put 'minio' on the PATH, or install micromamba, then make again" >&2; exit 1; }; \
+	rm -rf .build-s3; "$$conda" create -q -y -p "$(CURDIR)/.build-s3" --override-channels -c conda-forge minio-server
+
 # Builds everything, runs every test, then the simulator twice for $(SIM_MINUTES) minutes, with pages and as a database, then the
 # examples and, each for a moment, the benchmarks; and holds the build against what was released.
-test: setup-server
+test: setup-server setup-s3
 	BOREALIS_TEST_BUILD=1 $(SWIFT) build $(TEST_BUILD) --build-tests
 	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug
 
 # For a changed line: `make test-only SUITES=VolumeTests [FILTER=name]` builds only those suites and what they need, without
 # optimisation and file by file, and runs them.
-test-only: setup-server
+test-only: setup-server $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3)
 	BOREALIS_SUITES=$(SUITES) $(SWIFT) build $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
 	.build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing $(if $(FILTER),--filter '$(FILTER)')
 
@@ -123,4 +133,4 @@ mount-stress: tool
 
 clean:
 	$(SWIFT) package clean
-	rm -rf .build .build-tests .build-quick Tests/Released/client/.build
+	rm -rf .build .build-tests .build-quick .build-s3 Tests/Released/client/.build

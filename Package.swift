@@ -1,12 +1,12 @@
 // swift-tools-version: 6.1
 import PackageDescription
 
-// Linux has the headers of libfuse and libpq where they are looked for. Homebrew has not, and pkg-config tells where;
-// asked on Linux, it would warn everybody who builds a cluster without them.
+// Linux has the headers of libfuse, libpq and libcrypto where they are looked for. Homebrew has not, and pkg-config
+// tells where; asked on Linux, it would warn everybody who builds a cluster without them.
 #if os(Linux)
-  let (fuse, pq): (String?, String?) = (nil, nil)
+  let (fuse, pq, crypto): (String?, String?, String?) = (nil, nil, nil)
 #else
-  let (fuse, pq): (String?, String?) = ("fuse3", "libpq")
+  let (fuse, pq, crypto): (String?, String?, String?) = ("fuse3", "libpq", "libcrypto")
 #endif
 
 /// Modules that programs could import with each of these products when they were released.
@@ -26,6 +26,7 @@ let package = Package(
     .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
     .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
     .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
+    .library(name: "BorealisS3", targets: ["BorealisS3"]),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .executable(name: "borealis", targets: ["BorealisCommandLine"]),
   ],
@@ -41,6 +42,9 @@ let package = Package(
       enabledTraits: ["CommandLine"]),
     .trait(
       name: "Router", description: "BorealisRouter: endpoints as TCP addresses and DNS names (swift-nio)",
+      enabledTraits: ["CommandLine"]),
+    .trait(
+      name: "S3", description: "BorealisS3: backups in S3 and stores like it (the system's libcurl and libcrypto)",
       enabledTraits: ["CommandLine"]),
     .trait(
       name: "ServiceLifecycle", description: "BorealisServiceLifecycle: a cluster as a service of a ServiceGroup",
@@ -149,7 +153,7 @@ let package = Package(
     .target(
       name: "BorealisConformance",
       dependencies: [
-        "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
+        "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
         "BorealisEndpointResolver", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet",
         "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
@@ -159,6 +163,12 @@ let package = Package(
     .target(
       name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
       path: "Plugins/BackupSink/Directory"),
+    .systemLibrary(
+      name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
+      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisS3", dependencies: ["BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
+      path: "Plugins/BackupSink/S3", exclude: ["C"]),
     .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
     .target(
       name: "BorealisFileStorageBackend",
@@ -307,6 +317,11 @@ let package = Package(
     .testTarget(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
       path: "Tests/AllocationTests"),
+    .testTarget(
+      name: "BackupSinkTests",
+      dependencies: [
+        "BorealisBackupSink", "BorealisConformance", "BorealisDirectoryBackupSink", "BorealisS3", "BorealisSystem",
+      ], path: "Tests/BackupSinkTests"),
     .testTarget(
       name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance"], path: "Tests/ClusterSeamTests"),
     .testTarget(

@@ -2,6 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisVolume
+import BorealisVolumeHost
 
 // Starting, and what a commit promises.
 extension ComputeEngineConformance {

@@ -2,6 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisVolume
+import BorealisVolumeHost
 
 // What readers show, and what becomes of instances whose storage changes.
 extension ComputeEngineConformance {

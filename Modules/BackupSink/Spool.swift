@@ -1,0 +1,233 @@
+import Synchronization
+
+/// The queue of a `SpoolingBackupSink`, apart from it so that the task which forwards does not keep the sink alive.
+///
+/// Each object in `near` has a note there, whose name is its number in the queue and whose bytes are its name: that is
+/// how the order outlives the process. The note is written before the object, and deleted after it.
+final class Spool: Sendable {
+  private static let notes = "zz.spool/"
+  static func isNote(_ name: String) -> Bool { name.hasPrefix(notes) }
+  private static func note(_ number: UInt64) -> String {
+    let digits = String(number, radix: 16)
+    return notes + String(repeating: "0", count: 16 - digits.count) + digits
+  }
+
+  private struct Entry: Equatable {
+    let object: BackupObject
+    /// Its place in the order of writing; 0 for an object that was found without a note.
+    let number: UInt64
+  }
+  private struct State {
+    var isLoaded = false
+    var nextNumber: UInt64 = 1
+    /// What is to be forwarded, the oldest first.
+    var queue: [Entry] = []
+    var entries: [String: Entry] = [:]
+    var bytes: UInt64 = 0
+    var forwarder: Task<Void, Never>?
+    var isStopped = false
+    var failure: BackupSinkError?
+    var conflict: BackupSinkError?
+
+    mutating func add(_ entry: Entry) {
+      queue.insert(entry, at: queue.lastIndex { $0.number <= entry.number }.map { $0 + 1 } ?? 0)
+      entries[entry.object.name] = entry
+      bytes += UInt64(entry.object.size)
+    }
+    mutating func remove(_ name: String) -> Entry? {
+      guard let entry = entries.removeValue(forKey: name), let index = queue.firstIndex(of: entry) else { return nil }
+      bytes -= UInt64(entry.object.size)
+      return queue.remove(at: index)
+    }
+  }
+  /// Lets one call at a time change an object; names share a fixed number of locks.
+  private struct NameLocks {
+    private let locks = (0..<64).map { _ in Turnstile(admitting: 1) }
+    func with(_ name: String, _ body: () async throws(BackupSinkError) -> Void) async throws(BackupSinkError) {
+      try await locks[name.hashValue & 63].pass(for: name, body)
+    }
+  }
+
+  let near: any BackupSink
+  let far: any BackupSink
+  private let state = Mutex(State())
+  private let loading = Turnstile(admitting: 1)
+  // Who needs both takes the far lock first. A write takes only the near one, and so never waits for `far`.
+  private let farLocks = NameLocks()
+  private let nearLocks = NameLocks()
+
+  init(near: any BackupSink, far: any BackupSink) { (self.near, self.far) = (near, far) }
+
+  var backlogBytes: UInt64 { state.withLock { $0.bytes } }
+  var failure: BackupSinkError? { state.withLock { $0.failure } }
+
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    try await load()
+    defer { startForwarding() }
+    try await nearLocks.with(name) { () throws(BackupSinkError) in
+      let number = state.withLock { state -> UInt64? in
+        guard state.entries[name] == nil else { return nil }
+        state.nextNumber += 1
+        return state.nextNumber - 1
+      }
+      // A repeated write keeps the place of the first one.
+      guard let number else { return try await near.write(name, bytes) }
+      let entry = Entry(object: BackupObject(name: name, size: bytes.count), number: number)
+      do throws(BackupSinkError) {
+        try await near.write(Self.note(number), Array(name.utf8))
+        try await near.write(name, bytes)
+        state.withLock { $0.add(entry) }
+      } catch {
+        // The write may have taken effect. What can be read here has to reach `far`, too.
+        if let found = try? await near.list(name, after: nil, limit: 1), found.first?.name != name {
+          try? await near.delete(Self.note(number))
+        } else {
+          state.withLock { $0.add(entry) }
+        }
+        throw error
+      }
+    }
+  }
+
+  func delete(_ name: String) async throws(BackupSinkError) {
+    try await load()
+    try await farLocks.with(name) { () throws(BackupSinkError) in
+      try await nearLocks.with(name) { () throws(BackupSinkError) in try await removeFromNear(name) }
+      try await far.delete(name)
+    }
+  }
+
+  /// The caller has the near lock of the name.
+  private func removeFromNear(_ name: String) async throws(BackupSinkError) {
+    try await near.delete(name)
+    guard let entry = state.withLock({ $0.remove(name) }), entry.number > 0 else { return }
+    // A note that stays does no harm, and the next process removes it.
+    try? await near.delete(Self.note(entry.number))
+  }
+
+  // MARK: What a former process left
+
+  /// Fills the queue from `near`, once and before anything is changed there.
+  private func load() async throws(BackupSinkError) {
+    if state.withLock({ $0.isLoaded }) { return }
+    try await loading.pass(for: "") { () throws(BackupSinkError) in
+      if state.withLock({ $0.isLoaded }) { return }
+      var found: [BackupObject] = []
+      var page: [BackupObject]
+      repeat {
+        page = try await near.list("", after: found.last?.name, limit: 1000)
+        found += page
+      } while page.count == 1000
+      let objects = found.filter { !Self.isNote($0.name) }
+      var unnumbered = Set(objects.map(\.name))
+      var numbers: [String: UInt64] = [:]
+      // Of two notes for one name the later is right: the object of the earlier one was deleted.
+      for note in found.reversed() where Self.isNote(note.name) {
+        let name = String(decoding: try await near.read(note.name, nil), as: UTF8.self)
+        let number = Int64(note.name.dropFirst(Self.notes.count), radix: 16).flatMap { UInt64(exactly: $0) }
+        if let number, unnumbered.remove(name) != nil {
+          numbers[name] = number
+        } else {
+          try await near.delete(note.name)
+        }
+      }
+      let entries = objects.map { Entry(object: $0, number: numbers[$0.name] ?? 0) }.sorted { $0.number < $1.number }
+      state.withLock { state in
+        for entry in entries { state.add(entry) }
+        (state.nextNumber, state.isLoaded) = ((entries.last?.number ?? 0) + 1, true)
+      }
+    }
+  }
+
+  // MARK: Forwarding
+
+  /// Starts the task that forwards, unless it runs; it ends when the queue is empty.
+  func startForwarding() {
+    state.withLock { state in
+      guard state.forwarder == nil, !state.isStopped else { return }
+      state.forwarder = Task.detached { await self.forwardAll() }
+    }
+  }
+
+  /// Cancels the task for good, and gives it to whoever wants to wait for its end.
+  func stopForwarding() -> Task<Void, Never>? {
+    let task = state.withLock { state in
+      state.isStopped = true
+      return state.forwarder
+    }
+    task?.cancel()
+    return task
+  }
+
+  private func forwardAll() async {
+    var pause = Duration.zero
+    while !Task.isCancelled {
+      let isDone = state.withLock { state in
+        if state.isLoaded, state.queue.isEmpty { (state.forwarder, state.failure) = (nil, nil) }
+        return state.forwarder == nil
+      }
+      if isDone { return }
+      do {
+        _ = try await forwardOldest(below: .max)
+        pause = .zero
+      } catch {
+        pause = min(max(pause * 2, .milliseconds(50)), .seconds(30))
+        try? await Task.sleep(for: pause)
+      }
+    }
+  }
+
+  /// Forwards in the caller's task, which does not want to sit out the long pauses of the other one.
+  func drain() async throws(BackupSinkError) {
+    try await load()
+    let end = state.withLock { $0.nextNumber }
+    var pause = Duration.zero
+    while true {
+      do {
+        guard try await forwardOldest(below: end) else { break }
+        pause = .zero
+      } catch {
+        guard error.isRetryable else { throw error }
+        pause = min(max(pause * 2, .milliseconds(50)), .seconds(1))
+        try? await Task.sleep(for: pause)
+        if Task.isCancelled { throw error }
+      }
+    }
+    if let conflict = state.withLock({ $0.conflict.take() }) { throw conflict }
+  }
+
+  /// Forwards the oldest object, where its number is below `end`; false where there is none.
+  private func forwardOldest(below end: UInt64) async throws(BackupSinkError) -> Bool {
+    do throws(BackupSinkError) {
+      try await load()
+      guard let entry = state.withLock({ $0.queue.first }), entry.number < end else { return false }
+      try await farLocks.with(entry.object.name) { () throws(BackupSinkError) in try await forward(entry) }
+      state.withLock { $0.failure = nil }
+      return true
+    } catch {
+      if !Task.isCancelled { state.withLock { $0.failure = error } }
+      throw error
+    }
+  }
+
+  /// The caller has the far lock of the name, so no delete comes between the read and the write.
+  private func forward(_ entry: Entry) async throws(BackupSinkError) {
+    let name = entry.object.name
+    guard state.withLock({ $0.entries[name] == entry }) else { return }
+    var bytes: [UInt8]?
+    try await nearLocks.with(name) { () throws(BackupSinkError) in
+      do throws(BackupSinkError) { bytes = try await near.read(name, nil) } catch {
+        // Its write had failed and taken no effect.
+        guard error.code == .notFound else { throw error }
+        try await removeFromNear(name)
+      }
+    }
+    guard let bytes else { return }
+    do { try await far.write(name, bytes) } catch {
+      // No further attempt would change that, and all later objects would wait behind this one for ever.
+      guard error.code == .exists else { throw error }
+      state.withLock { $0.conflict = error }
+    }
+    try await nearLocks.with(name) { () throws(BackupSinkError) in try await removeFromNear(name) }
+  }
+}

@@ -1,0 +1,75 @@
+/// Writes to a sink that is near, and forwards from there to one that is far, slow or sometimes away.
+///
+/// A write is durable when `near` has it. A task forwards the objects in the order in which they were written, also
+/// those that a former process left, and deletes each from `near` when `far` has it. So whoever looks at `far` alone
+/// never finds an object without those that were written before it.
+///
+/// While `far` is away, writes go on until `near` is full, and what `near` has can be read. Lists and deletes fail
+/// then, since they need both. `near` belongs to one spool at a time, which keeps its notes there under `zz.spool/`.
+public final class SpoolingBackupSink: BackupSink {
+  private let spool: Spool
+
+  /// Makes a spool, which begins at once to forward what lies in `near`.
+  public init(near: any BackupSink, far: any BackupSink) {
+    spool = Spool(near: near, far: far)
+    spool.startForwarding()
+  }
+
+  deinit { _ = spool.stopForwarding() }
+
+  /// The capacity of `far`, where everything ends.
+  public var capacity: UInt64? { spool.far.capacity }
+  /// Bytes that `far` does not have yet; what a former process left counts as soon as `near` has been listed.
+  public var backlogBytes: UInt64 { spool.backlogBytes }
+  /// Why the last attempt to forward failed; nil where it succeeded.
+  public var forwardingFailure: BackupSinkError? { spool.failure }
+
+  /// Writes to `near`, and never waits for `far`.
+  public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    try Self.check(name, size: bytes.count)
+    try await spool.write(name, bytes)
+  }
+
+  /// Reads from `near`, or else from `far`.
+  public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    try Self.check(name)
+    // Objects move from near to far, so one that moves meanwhile is found by asking in this order.
+    do { return try await spool.near.read(name, range) } catch {
+      guard error.code == .notFound else { throw error }
+      return try await spool.far.read(name, range)
+    }
+  }
+
+  /// A page of the names of both sinks.
+  public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    var near: [BackupObject] = []
+    var page: [BackupObject] = []
+    repeat {
+      page = try await spool.near.list(prefix, after: page.last?.name ?? after, limit: limit)
+      near += page.filter { !Spool.isNote($0.name) }
+    } while near.count < limit && page.count == limit
+    let names = Set(near.map(\.name))
+    let far = try await spool.far.list(prefix, after: after, limit: limit).filter { !names.contains($0.name) }
+    return Array((near + far).sorted { $0.name < $1.name }.prefix(max(0, limit)))
+  }
+
+  /// Deletes from both sinks; where the object is being forwarded, after that has ended.
+  public func delete(_ name: String) async throws(BackupSinkError) {
+    try Self.check(name)
+    try await spool.delete(name)
+  }
+
+  /// Waits until `far` has everything that was written before this call.
+  ///
+  /// - Throws: a failure that waiting does not mend, such as `.denied`; `.unavailable` where the task is cancelled;
+  ///   `.exists`, once, where `far` had other bytes under a name and has kept them.
+  public func drain() async throws(BackupSinkError) { try await spool.drain() }
+
+  /// Ends the task that forwards, and waits for that; the next spool on `near` forwards what is left.
+  public func close() async { await spool.stopForwarding()?.value }
+
+  private static func check(_ name: String, size: Int = 0) throws(BackupSinkError) {
+    try BackupObject.check(name, size: size)
+    guard !Spool.isNote(name + "/") else { throw BackupSinkError(.invalid, name, "the spool keeps its notes there") }
+  }
+}

@@ -1,0 +1,138 @@
+public import BorealisBackupSink
+import BorealisSystem
+
+/// The checks that every `BackupSink` has to pass; the numbers are those of the protocol's contract.
+///
+///     @Test(arguments: BackupSinkConformance.checks)
+///     func conforms(check: BackupSinkConformance.Check) async throws {
+///       let place = makeEmptyPlace()
+///       try await check.run { MySink(at: place) }
+///     }
+///
+/// No check can cut the power, or see whether a call blocks its thread: those two promises are left to the author.
+public enum BackupSinkConformance {
+  /// One named check.
+  public struct Check: Sendable, CustomStringConvertible {
+    /// The name, beginning with the number in the contract.
+    public let name: String
+    let body: @Sendable (SinkTrial) async throws -> Void
+
+    /// Runs the check on a store that is empty, and leaves objects in it.
+    ///
+    /// - Parameters:
+    ///   - patience: how long cancelled calls may take to end.
+    ///   - open: makes a sink on that store, as a new process would. The sink before it is not used again.
+    /// - Throws: what was promised and not found.
+    public func run(
+      patience: Duration = .seconds(30), _ open: @escaping @Sendable () async throws -> any BackupSink
+    ) async throws(ConformanceFailure) {
+      do { try await body(SinkTrial(sink: try await open(), reopen: open, patience: patience)) } catch {
+        throw ConformanceFailure(check: name, reason: "\(error)")
+      }
+    }
+    /// The name.
+    public var description: String { name }
+  }
+
+  /// All checks.
+  public static let checks: [Check] = [
+    Check(name: "1 what was written is read and listed") { try await $0.writtenIsShown() },
+    Check(name: "1 what was written is there after reopening") { try await $0.writtenSurvives() },
+    Check(name: "1 nobody sees a part of an object") { try await $0.objectsAreWhole() },
+    Check(name: "2 the same bytes can be written again") { try await $0.writesRepeat() },
+    Check(name: "2 other bytes are refused or taken whole") { try await $0.otherBytesDoNotMix() },
+    Check(name: "3 a read gives exactly its range") { try await $0.rangesAreExact() },
+    Check(name: "3 a range outside of the object is invalid") { try await $0.rangesLieWithin() },
+    Check(name: "3 what is not there is not found") { try await $0.absentIsNotFound() },
+    Check(name: "4 lists are ascending, by prefix and after a name") { try await $0.listsAreOrdered() },
+    Check(name: "4 pages leave nothing out and give nothing twice") { try await $0.pagesJoin() },
+    Check(name: "4 a page of a thousand is full") { try await $0.largePagesAreFull() },
+    Check(name: "4 lists are complete while others write") { try await $0.listsBearWriters() },
+    Check(name: "5 what was deleted is gone, and nothing else") { try await $0.deletedIsGone() },
+    Check(name: "5 deleting what is not there succeeds") { try await $0.deletesRepeat() },
+    Check(name: "6 a write that was cancelled can be repeated") { try await $0.cancelledWritesRepeat() },
+    Check(name: "7 every legal name and size is taken") { try await $0.legalIsTaken() },
+    Check(name: "7 other names and sizes are invalid") { try await $0.illegalIsRefused() },
+    Check(name: "8 many calls can be under way") { try await $0.callsOverlap() },
+    Check(name: "8 a cancelled call ends soon") { try await $0.cancelledCallsEnd() },
+  ]
+}
+
+/// A sink under a check, and what checks have in common.
+struct SinkTrial: Sendable {
+  let sink: any BackupSink
+  let reopen: @Sendable () async throws -> any BackupSink
+  let patience: Duration
+
+  /// The same trial with a new sink on the same store.
+  func reopened() async throws -> SinkTrial { SinkTrial(sink: try await reopen(), reopen: reopen, patience: patience) }
+
+  /// Bytes that depend on the name, with a period that is a prime, so that a shifted range differs.
+  func bytes(_ name: String, _ count: Int) -> [UInt8] {
+    var state = name.utf8.reduce(UInt64(1)) { $0 &* 1_000_003 &+ UInt64($1) }
+    var bytes = (0..<min(count, 4093)).map { _ in
+      state = state &* 6_364_136_223_846_793_005 &+ 1_442_695_040_888_963_407
+      return UInt8(state >> 56)
+    }
+    while bytes.count < count { bytes += bytes.prefix(count - bytes.count) }
+    return bytes
+  }
+
+  /// Runs `body` for all items, sixteen at a time.
+  func each<Item: Sendable>(_ items: [Item], _ body: @escaping @Sendable (Item) async throws -> Void) async throws {
+    try await withThrowingTaskGroup(of: Void.self) { group in
+      for (index, item) in items.enumerated() {
+        if index >= 16 { try await group.next() }
+        group.addTask { try await body(item) }
+      }
+      try await group.waitForAll()
+    }
+  }
+
+  func write(_ names: [String]) async throws { try await each(names) { try await sink.write($0, bytes($0, 3)) } }
+
+  /// All names, page by page.
+  func names(_ prefix: String = "", page limit: Int = 1000) async throws -> [String] {
+    var names: [String] = []
+    while true {
+      let page = try await sink.list(prefix, after: names.last, limit: limit).map(\.name)
+      try demand(page.count <= limit, "a page has \(page.count) names, and its limit was \(limit)")
+      for name in page {
+        try demand(name > names.last ?? "", "'\(name)' is listed after '\(names.last ?? "")'")
+        names.append(name)
+      }
+      if page.count < limit { return names }
+    }
+  }
+
+  /// The object is read with these bytes, and listed with their number.
+  func demandObject(_ name: String, _ bytes: [UInt8]) async throws {
+    let read = try await sink.read(name, nil)
+    try demand(bytesAreEqual(read, bytes), "'\(name)' gives \(read.count) bytes other than the \(bytes.count) written")
+    let listed = try await sink.list(name, after: nil, limit: 1)
+    try demand(listed == [BackupObject(name: name, size: bytes.count)], "'\(name)' is listed as \(listed)")
+  }
+
+  func demandError(_ code: BackupSinkError.Code, _ what: String, _ call: () async throws -> Void) async throws {
+    do { try await call() } catch let error as BackupSinkError {
+      return try demand(error.code == code, "\(what) should be \(code), and is: \(error)")
+    }
+    throw Finding("\(what) should be \(code), and succeeded")
+  }
+
+  /// Runs a call in a task that is cancelled after `delay`, or before the call where that is nil, until it has ended.
+  func cancel(after delay: Duration?, _ what: String, _ call: @escaping @Sendable () async throws -> Void) async throws
+  {
+    let task = Task {
+      if delay == nil { withUnsafeCurrentTask { $0?.cancel() } }
+      try? await call()
+    }
+    if let delay { try await Task.sleep(for: delay) }
+    task.cancel()
+    let hasEnded = await withTimeLimit(milliseconds: UInt64(max(0, patience / .milliseconds(1)))) {
+      await task.value
+      return true
+    }
+    try demand(hasEnded == true, "a cancelled \(what) has not ended after \(patience)")
+  }
+}

@@ -1,0 +1,146 @@
+#if S3
+  public import BorealisBackupSink
+  public import Foundation
+
+  /// Backups in a bucket of Amazon S3, or of any store that speaks its protocol.
+  ///
+  /// It uses only what all such stores offer: PUT of a whole object, GET with a range, ListObjectsV2 and DELETE. It
+  /// sends no conditions, so a write of other bytes under a name replaces the object.
+  public final class S3BackupSink: BackupSink {
+    private let client: S3Client
+
+    /// Makes a sink and sends nothing.
+    ///
+    /// - Throws: `.invalid` where the options cannot be those of any store.
+    public init(_ options: Options) throws(BackupSinkError) { client = try S3Client(options) }
+
+    /// Makes a sink for `s3://BUCKET/PREFIX`, with keys, region and endpoint from the usual variables and files.
+    ///
+    /// - Throws: `.invalid` for a malformed address or setting, `.denied` where there are no keys.
+    public convenience init(
+      address: String, environment: [String: String] = ProcessInfo.processInfo.environment
+    ) throws(BackupSinkError) {
+      try self.init(Options(address: address, environment: environment))
+    }
+
+    /// Sends the object in one request, with two checksums for the store to compare.
+    public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+      try BackupObject.check(name, size: bytes.count)
+      try await client.send(.init("PUT", key: client.address.folder + name, body: bytes), for: name) { _ in }
+    }
+
+    /// Fetches the range, and checks that the answer is that range.
+    public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+      try BackupObject.check(name)
+      if let range, range.lowerBound < 0 || range.upperBound > BackupObject.sizeMax {
+        throw BackupSinkError(.invalid, name, "no object has the bytes \(range)")
+      }
+      var request = S3Client.Request("GET", key: client.address.folder + name)
+      // HTTP has no empty range. The byte before it, or the first one, shows whether it lies within the object.
+      request.range = range.map { $0.isEmpty ? max(0, $0.lowerBound - 1)..<max(1, $0.upperBound) : $0 }
+      return try await client.send(request, for: name) { response throws(BackupSinkError) in
+        try Self.bytes(range, askedAs: request.range, in: response, name)
+      }
+    }
+
+    private static func bytes(
+      _ range: Range<Int>?, askedAs asked: Range<Int>?, in response: HTTPResponse, _ name: String
+    ) throws(BackupSinkError) -> [UInt8] {
+      let strange = BackupSinkError(.unavailable, name, "the store answers with other bytes than were asked for")
+      guard let range, let asked else {
+        guard response.status == 200 else { throw strange }
+        return response.body
+      }
+      let outside = BackupSinkError(.invalid, name, "\(range) does not lie within it")
+      switch response.status {
+      case 416:
+        guard range == 0..<0 else { throw outside }
+        return []
+      case 200:
+        // A store may ignore the range and send everything.
+        guard range.upperBound <= response.body.count else { throw outside }
+        return Array(response.body[range])
+      default:
+        // "bytes FIRST-LAST/SIZE"
+        let numbers = (response.headers["content-range"] ?? "").split { !$0.isNumber }.compactMap { Int($0) }
+        if numbers.count == 3, numbers[2] < range.upperBound { throw outside }
+        if numbers.count == 3, numbers[2] == 0 { return [] }
+        guard numbers.starts(with: [asked.lowerBound, asked.upperBound - 1]), response.body.count == asked.count else {
+          throw strange
+        }
+        return range.isEmpty ? [] : response.body
+      }
+    }
+
+    /// A page of names, from as many of the store's pages as that takes; keys that are no names are passed over.
+    public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+      // Stores refuse some prefixes that no name has, such as "../".
+      guard (try? BackupObject.check(prefix + "0")) != nil || (try? BackupObject.check(prefix)) != nil else {
+        return []
+      }
+      var request = S3Client.Request("GET")
+      request.query = ["list-type": "2", "prefix": client.address.folder + prefix]
+      if let after, after >= prefix {
+        // Some stores refuse a start that does not begin with the prefix. Such a one is before all names or behind all.
+        guard after.hasPrefix(prefix) else { return [] }
+        if !after.isEmpty { request.query["start-after"] = client.address.folder + after }
+      }
+      var found: [BackupObject] = []
+      while found.count < limit {
+        // MinIO leaves names out near the end of a small page that starts in a folder "b/" with neighbours like "b.c".
+        // So more are asked for than are needed, and the end of the page is not used.
+        let count = request.query["continuation-token"] == nil ? min(limit, 1000 - 64) + 64 : 1000
+        request.query["max-keys"] = String(count)
+        let page = try await client.send(request, for: prefix) { response throws(BackupSinkError) in
+          try self.page(in: response, prefix, after: found.last?.name ?? after ?? "")
+        }
+        found += page.objects.prefix(limit - found.count)
+        guard let next = page.next else { break }
+        guard request.query.updateValue(next, forKey: "continuation-token") != next else {
+          throw BackupSinkError(.unavailable, prefix, "the store gives the same page of the list again")
+        }
+      }
+      return found
+    }
+
+    /// An answer that is no whole, ascending list is an error: who takes it for a short one thinks backups are gone.
+    private func page(
+      in response: HTTPResponse, _ prefix: String, after: String
+    ) throws(BackupSinkError) -> (objects: [BackupObject], next: String?) {
+      func strange(_ what: String) -> BackupSinkError {
+        BackupSinkError(.unavailable, prefix, "\(client.address.url) answers with \(what)")
+      }
+      guard let list = XMLText(response.body[...]).all("ListBucketResult").first else {
+        throw strange("something that is no list of objects: is it an S3 endpoint?")
+      }
+      let folder = client.address.folder.utf8
+      var objects: [BackupObject] = []
+      for entry in list.all("Contents") {
+        guard let key = entry["Key"], let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
+          key.utf8.starts(with: Array(folder) + prefix.utf8)
+        else { throw strange("a list that has other entries than were asked for") }
+        let name = String(decoding: key.utf8.dropFirst(folder.count), as: UTF8.self)
+        guard (try? BackupObject.check(name)) != nil else { continue }
+        guard name > objects.last?.name ?? after else { throw strange("a list that is not in ascending order") }
+        objects.append(BackupObject(name: name, size: size))
+      }
+      guard list["IsTruncated"]?.lowercased() == "true" else { return (objects, nil) }
+      guard let next = list["NextContinuationToken"], !next.isEmpty else {
+        throw strange("a list that cannot be continued: does it have ListObjectsV2?")
+      }
+      return (objects, next)
+    }
+
+    /// Deletes one key.
+    public func delete(_ name: String) async throws(BackupSinkError) {
+      try BackupObject.check(name)
+      do { try await client.send(.init("DELETE", key: client.address.folder + name), for: name) { _ in } } catch {
+        guard error.code == .notFound else { throw error }
+      }
+    }
+  }
+#else
+  /// Is there with the trait `S3`.
+  @available(*, unavailable, message: "add traits: [\"S3\"] to the .package line of borealis")
+  public enum S3BackupSink {}
+#endif
