@@ -39,7 +39,9 @@ struct DamageList: Sendable {
     all.contains { $0.kind == .record && $0.lsn == lsn && $0.group == group }
   }
 
-  /// Notes a damage once. Where the list is full, a later scrub finds it again.
+  /// Notes a damage once.
+  ///
+  /// Where the list is full, a later scrub finds it again.
   mutating func add(_ damage: Damage) {
     guard all.count < StorageNodeLimits.damagesMax, !all.contains(damage) else { return }
     counts.found += 1

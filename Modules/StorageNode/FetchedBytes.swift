@@ -30,7 +30,9 @@ package struct FetchedBytes: Sendable {
   /// With no `room` nothing is ever lacking: the stores read the disk themselves.
   package init(room: Int) { self.room = room }
 
-  /// Whether this run of the operation has missed a place. Then it only names places, and nothing that it makes counts.
+  /// Whether this run of the operation has missed a place.
+  ///
+  /// Then it only names places, and nothing that it makes counts.
   var isLacking: Bool { !lacking.isEmpty }
   /// Whether the operation has named as many bytes as it may hold in memory.
   var isFull: Bool { room <= 0 }
@@ -52,7 +54,9 @@ package struct FetchedBytes: Sendable {
     return .lacking
   }
 
-  /// Returns the places that are lacking, for a job. The operation must not run before `take` has that job.
+  /// Returns the places that are lacking, for a job.
+  ///
+  /// The operation must not run before `take` has that job.
   mutating func beginJob() -> [DiskRange] {
     var places: [DiskRange] = []
     swap(&places, &lacking)

@@ -36,7 +36,9 @@ package struct ReadJob: Sendable {
   package let purpose: Purpose
   /// The places, ascending.
   package let places: [DiskRange]
-  /// The bytes of the places that are done, one behind the other. A place that has failed has its room here, too.
+  /// The bytes of the places that are done, one behind the other.
+  ///
+  /// A place that has failed has its room here, too.
   private(set) var bytes: [UInt8] = []
   /// Why places could not be read, by where they begin in `bytes`.
   private(set) var failures: [(at: Int, error: StorageBackendError)] = []

@@ -28,7 +28,9 @@ struct WaitingRead: Sendable {
 
 /// The reads of a node that are not finished.
 struct ReadQueue: Sendable {
-  /// Whether a host performs the jobs. Otherwise the node performs each at once.
+  /// Whether a host performs the jobs.
+  ///
+  /// Otherwise the node performs each at once.
   var isHandedOut = false
   var waiting: [WaitingRead] = []
   /// The jobs that the host has not taken yet.
@@ -48,7 +50,9 @@ extension StorageNode {
   /// The next read job; nil where there is none.
   package mutating func nextRead() -> ReadJob? { reads.jobs.isEmpty ? nil : reads.jobs.removeFirst() }
 
-  /// Takes a read job back. An answer and the scrub go on at once; folding goes on in `nextJob`.
+  /// Takes a read job back.
+  ///
+  /// An answer and the scrub go on at once; folding goes on in `nextJob`.
   package mutating func complete(_ job: ReadJob, now: Instant, into out: inout [Outgoing]) {
     guard let k = reads.waiting.firstIndex(where: { $0.job == job.id }) else { return }
     reads.waiting[k].job = nil

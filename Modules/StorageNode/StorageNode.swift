@@ -115,7 +115,9 @@ public struct StorageNode: ~Copyable, Sendable {
   var reads = ReadQueue()
   /// The bytes of the operation that is being run: see `StorageNode+ReadJobs`.
   var fetched = FetchedBytes(room: 0)
-  /// That operation takes no records above this LSN. Under load it would otherwise lack newer ones in each run.
+  /// That operation takes no records above this LSN.
+  ///
+  /// Under load it would otherwise lack newer ones in each run.
   var horizon = LSN.max
 
   // MARK: Disk

@@ -49,13 +49,17 @@ enum StorageNodeLimits {
   static let readRunPages = 64
   /// Bytes of pages in it, for pages that are large.
   static let readRunBytes = 1 << 20
-  /// Bytes that read jobs bring for one operation. The node reads the rest itself, piece by piece: a page can have more
-  /// records than memory holds.
+  /// Bytes that read jobs bring for one operation.
+  ///
+  /// The node reads the rest itself, piece by piece: a page can have more records than memory holds.
   static let fetchedBytes = 16 << 20
-  /// Read jobs for one operation. Where its places have moved as often as that, the node reads them itself, so that
-  /// every operation ends.
+  /// Read jobs for one operation.
+  ///
+  /// Where its places have moved as often as that, the node reads them itself, so that every operation ends.
   static let readRounds = 8
-  /// Operations that wait for read jobs. Further questions are dropped, and their senders repeat them.
+  /// Operations that wait for read jobs.
+  ///
+  /// Further questions are dropped, and their senders repeat them.
   static let waitingReadsMax = 256
   /// Places in one file up to which each is read by itself.
   static let recordsTogether = 3

@@ -161,7 +161,9 @@ extension Simulation {
     while let job = node.process?.machine.nextRead() { begin(job, i) }
   }
 
-  /// Starts a read job. It sees the disk as it is now, or as it is when the job ends.
+  /// Starts a read job.
+  ///
+  /// It sees the disk as it is now, or as it is when the job ends.
   ///
   /// With `slowDisk` some jobs take so long that the node gives their places up and uses them again, and some fail.
   private func begin(_ started: ReadJob, _ i: Int) {
