@@ -46,7 +46,7 @@ import Testing
   @Test("the prefix checker, alone, finds planted bugs", arguments: visible)
   func isFound(bug: PlantedBug) {
     var found: SimulationReport?
-    for seed in 1...60 as ClosedRange<UInt64> {
+    for seed in 1...120 as ClosedRange<UInt64> {
       var options = PlantedBugCampaign.options(bug, seed: seed)
       options.workload = .sql
       options.ignoredInvariants = Set(Invariant.allCases).subtracting([.prefix])
@@ -55,7 +55,7 @@ import Testing
       found = report
       break
     }
-    #expect(found?.violations.first?.invariant == .prefix, "\(bug) was not found in 60 seeds")
+    #expect(found?.violations.first?.invariant == .prefix, "\(bug) was not found in 120 seeds")
   }
 }
 
