@@ -58,6 +58,8 @@
       } catch { thrown = error }
       _ = server.process.signal(SIGKILL)
       _ = await onThread { server.process.waitForEnd(milliseconds: 60_000) }
+      // The process may end before the last reference to the server does.
+      await onThread { Files.removeAll(server.scratch.path) }
       if let thrown { throw thrown }
     }
 

@@ -124,8 +124,9 @@ public final class DirectoryBackupSink: BackupSink {
       }
     }
     if keepingFree > 0, let free = tree.disk()?.free, free < size || free - size < keepingFree {
-      let state = "the disk of \(tree.root) has \(free >> 20) MiB free, and backups leave \(keepingFree >> 20) MiB"
-      throw BackupSinkError(.full, name, "\(state): make room there, or choose another place")
+      let state = "the disk of \(tree.root) has \(free >> 20) MiB free"
+      let need = "\(size >> 10) KiB are to be written and \(keepingFree >> 20) MiB kept free"
+      throw BackupSinkError(.full, name, "\(state), \(need): make room there, or choose another place")
     }
   }
 }
