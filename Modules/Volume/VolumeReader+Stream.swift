@@ -87,6 +87,8 @@ extension VolumeReader {
     attachSentAt = now
     send(.attach, into: &e)
   }
+  /// Tells the writer that this reader ends, so that it need not wait for the registration to expire.
+  package func sendDetached(into e: inout VolumeEffects) { send(.detached, into: &e) }
   private func send(_ message: Message, into e: inout VolumeEffects) {
     let header = MessageHeader(volume: volume, sender: instance, volumeEpoch: epoch, opening: opening)
     e.sends.append(Outgoing(to: writer, bytes: message.encoded(header)))

@@ -20,6 +20,9 @@ extension VolumeWriter {
         return
       }
       send(.detached, to: peer, into: &e)
+    case .detached:
+      readers.removeAll { $0.peer == peer }
+      updateMinReadPoint()
     default: counters.messagesDropped += 1
     }
   }

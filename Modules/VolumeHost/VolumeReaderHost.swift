@@ -206,14 +206,17 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Violated invariants; empty when all hold.
   public func checkInvariants() -> [String] { reader.withLock { $0.checkInvariants() } }
 
-  /// Detaches: its read point no longer holds anything back once its registration has expired.
+  /// Detaches, and tells the writer so: its read points hold nothing back any more.
   public func close() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     access.transport.unregister(instance)
     ticker.raise()
     readAhead.end()
     reads.close(VolumeError(.closed, operation: "read"))
-    reader.withLock { $0.close() }
+    step { reader, effects in
+      reader.close()
+      reader.sendDetached(into: &effects)
+    }
     points.withLock { $0 = PointCache(capacity: 0) }
   }
 

@@ -281,7 +281,8 @@ public enum Message: Hashable, Sendable {
   case vdlAdvanced(vdl: LSN)
   /// Reader to writer: my lowest outstanding read point, and how far I have applied.
   case readPoint(lowest: LSN, applied: LSN)
-  /// Writer to reader: your registration expired or your stream is gone; attach again.
+  /// Writer to reader: your registration expired or your stream is gone; attach again. Reader to writer: I end, hold
+  /// nothing back for me.
   case detached
   /// Writer to reader: these configurations are new.
   case configurations([GroupConfiguration])

@@ -35,6 +35,25 @@ struct ReadPointTests {
     return found
   }
 
+  /// Otherwise its read point would keep the nodes from folding for ten seconds, and then be reported as silent.
+  @Test func aReaderThatIsClosedTellsItsWriter() throws {
+    let fleet = try StorageFleet.inMemory()
+    defer { fleet.stop() }
+    let volume = try Volume.create(on: fleet)
+    defer { volume.close() }
+    let (leaving, staying) = (try VolumeReaderHost(of: volume), try VolumeReaderHost(of: volume))
+    defer { staying.close() }
+    let expired = Atomic(0)
+    volume.onEvent { if case .readerExpired = $0 { expired.add(1, ordering: .relaxed) } }
+    _ = leaving.openReadPoint()
+    try write(volume, 0..<4, 1)
+    #expect(volume.statistics.readers == 2)
+    leaving.close()
+    for _ in 0..<500 where volume.statistics.readers > 1 { Thread.sleep(forTimeInterval: 0.01) }
+    #expect(volume.statistics.readers == 1)
+    #expect(expired.load(ordering: .relaxed) == 0)
+  }
+
   @Test func whoShowsTheVolumeIsToldOfItsLossBeforeAReadFails() throws {
     let fleet = try StorageFleet.inMemory()
     defer { fleet.stop() }
