@@ -5,6 +5,7 @@ import BorealisSystem
 ///
 /// `borealis up` has the file locked as long as it lives, and leaves its number in it: who finds a number and no lock
 /// knows that the cluster was not stopped, but killed. A stop in good order, or `borealis down`, empties the file.
+/// It holds nothing but that number, so that `kill $(cat up.pid)` works. Its inode is noted in `up.inode`.
 public final class ClusterLease: Sendable {
   /// What the file says.
   public enum State: Hashable, Sendable {
@@ -18,9 +19,15 @@ public final class ClusterLease: Sendable {
   /// The file of a directory.
   public static func path(in directory: String) -> String { directory + "/up.pid" }
 
-  private let descriptor: Int32
+  private static func inodePath(in directory: String) -> String { directory + "/up.inode" }
 
-  private init(_ descriptor: Int32) { self.descriptor = descriptor }
+  private let descriptor: Int32
+  private let inodePath: String
+
+  private init(_ descriptor: Int32, in directory: String) {
+    self.descriptor = descriptor
+    inodePath = Self.inodePath(in: directory)
+  }
   deinit { close(descriptor) }
 
   /// Looks who runs the cluster in a directory; changes nothing.
@@ -29,17 +36,21 @@ public final class ClusterLease: Sendable {
     guard file >= 0 else { return .none }
     defer { close(file) }
     let isFree = flock(file, LOCK_SH | LOCK_NB) == 0
-    guard let process = Note(of: file)?.process else { return isFree ? .none : .held(process: 0) }
+    guard let process = number(in: file, as: Int32.self) else { return isFree ? .none : .held(process: 0) }
     return isFree ? .left(process: process) : .held(process: process)
   }
   /// Whether the directory was copied while a process ran the cluster in the original, or after that was killed.
   ///
-  /// The number that the process has left names its file, too, and a copy is another one.
+  /// The process has noted the inode of its file, and a copy of the file has another one.
   public static func isCopy(_ directory: String) -> Bool {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return false }
     defer { close(file) }
-    return Note(of: file).map { $0.inode != inode(of: file) } ?? false
+    let note = open(inodePath(in: directory), O_RDONLY | O_CLOEXEC)
+    guard note >= 0 else { return false }
+    defer { close(note) }
+    guard number(in: file, as: Int32.self) != nil, let noted = number(in: note, as: UInt64.self) else { return false }
+    return noted != inode(of: file)
   }
 
   /// Becomes who runs the cluster; nil where somebody else is.
@@ -49,7 +60,7 @@ public final class ClusterLease: Sendable {
     let path = path(in: directory)
     let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
     guard file >= 0 else { throw ControlError("\(path) cannot be written: \(String(cString: strerror(errno)))") }
-    let lease = ClusterLease(file)
+    let lease = ClusterLease(file, in: directory)
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return nil }
     return lease
   }
@@ -58,30 +69,38 @@ public final class ClusterLease: Sendable {
   /// - Throws: where the file cannot be written; others then take the cluster for one that was stopped, should this
   ///   process be killed.
   public func mark() throws(ControlError) -> Bool {
-    let wasMarked = Note(of: descriptor) != nil
-    let text = Array("\(getpid()) \(ClusterLease.inode(of: descriptor))\n".utf8)
-    guard ftruncate(descriptor, 0) == 0, pwrite(descriptor, text, text.count, 0) == text.count else {
-      throw ControlError("up.pid cannot be written: \(String(cString: strerror(errno)))")
+    let wasMarked = Self.number(in: descriptor, as: Int32.self) != nil
+    // The inode comes first: beside an older one the new mark would look like a copy.
+    let note = open(inodePath, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
+    defer { if note >= 0 { close(note) } }
+    let noteFailure = note >= 0 ? Self.write(Self.inode(of: descriptor), to: note) : String(cString: strerror(errno))
+    if let failure = Self.write(UInt64(getpid()), to: descriptor) {
+      throw ControlError("up.pid cannot be written: \(failure)")
     }
-    // Where that fails, the mark is lost with the machine's power at worst.
-    _ = fsync(descriptor)
+    if let noteFailure { throw ControlError("up.inode cannot be written: \(noteFailure)") }
     return wasMarked
   }
   /// The cluster is not meant to run any more.
-  public func clear() { _ = ftruncate(descriptor, 0) }
+  public func clear() {
+    _ = ftruncate(descriptor, 0)
+    unlink(inodePath)
+  }
 
-  /// What a process has left.
-  private struct Note {
-    let process: Int32
-    let inode: UInt64
-
-    init?(of file: Int32) {
-      var bytes = [UInt8](repeating: 0, count: 64)
-      let count = pread(file, &bytes, bytes.count, 0)
-      let parts = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self).split { $0 == " " || $0 == "\n" }
-      guard parts.count == 2, let process = Int32(parts[0]), let inode = UInt64(parts[1]) else { return nil }
-      (self.process, self.inode) = (process, inode)
+  /// Makes a number all that a file holds; returns the reason where that fails.
+  private static func write(_ number: UInt64, to file: Int32) -> String? {
+    let text = Array("\(number)\n".utf8)
+    guard ftruncate(file, 0) == 0, pwrite(file, text, text.count, 0) == text.count else {
+      return String(cString: strerror(errno))
     }
+    // Where that fails, the number is lost with the machine's power at worst.
+    _ = fsync(file)
+    return nil
+  }
+  /// The number that a file begins with; nil where it has none.
+  private static func number<T: FixedWidthInteger>(in file: Int32, as type: T.Type) -> T? {
+    var bytes = [UInt8](repeating: 0, count: 64)
+    let count = pread(file, &bytes, bytes.count, 0)
+    return T(String(decoding: bytes.prefix(max(0, count)), as: UTF8.self).prefix { !$0.isWhitespace })
   }
   private static func inode(of file: Int32) -> UInt64 {
     var status = stat()
