@@ -148,8 +148,10 @@ extension PostgreSQLTests {
 
         try await run("ALTER DATABASE postgres ALLOW_CONNECTIONS false", on: client)
         try await isHealthy("a database that is closed")
+        await #expect(throws: SQLError.self, "no other database is taken") { try await writer.execute("SELECT 1") }
         try await run("DROP DATABASE postgres WITH (FORCE)", on: client)
         try await isHealthy("a database that is gone")
+        #expect(try await writer.value("SELECT current_database()::text") == "template1")
         // Whatever is asked there ends at once.
         try await run("CREATE DATABASE other", on: client)
         try await run("ALTER DATABASE template1 ALLOW_CONNECTIONS false", on: client)

@@ -90,6 +90,8 @@ package struct ConnectionTarget: Hashable, Sendable {
       return true
     }
     guard !otherDatabases.isEmpty else { return false }
+    // A user's statements must not land in another database while theirs is there, and only closed for the moment.
+    guard application != OwnConnection.session.rawValue || state == SQLState.noDatabase else { return false }
     database = otherDatabases.removeFirst()
     return true
   }

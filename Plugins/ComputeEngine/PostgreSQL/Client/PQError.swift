@@ -29,6 +29,8 @@ enum SQLState {
   static let shutdown = "57P01"
   /// It takes no connections: it starts, or ends.
   static let notThere = "57P03"
+  /// There is no database of that name.
+  static let noDatabase = "3D000"
   /// Somebody else has a lock, and the time for it is over.
   static let lockNotAvailable = "55P03"
   /// A code as errors have it.

@@ -114,7 +114,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   func attachment() -> Attachment? { state.attachment }
   var isTerminated: Bool { state.isTerminated }
 
-  /// A new connection, as the superuser, to the database `postgres`.
+  /// A new connection, as the superuser, to the database `postgres`; to `template1` where that does not exist.
   public func connect() async throws(SQLError) -> any SQLConnection {
     try state.admitConnection()
     let connection = PostgreSQLConnection(self)

@@ -207,6 +207,7 @@ package final class PostgreSQLServer: Sendable {
       database: database, application: use.rawValue)
     target.version = installation.version
     if use != .session { target.otherUsers = [ClusterRole.name] }
+    if use == .session, database == Self.ownDatabase { target.otherDatabases = ["template1"] }
     return use.isLasting ? target : target.orElse(configuration.databases(), version: target.version)
   }
   /// Where the cluster's own connections are, as long as users leave it there.
