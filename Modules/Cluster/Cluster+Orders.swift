@@ -62,7 +62,11 @@ extension Cluster {
       switch notice {
       case .starting(let name, let role): beginning.enterInstance("starting \(role) \(name)")
       case .log(let name, let level, let line): servers.add(ServerLogEntry(name, level, line))
-      case .waits(let name, ""): activities.end(name)
+      case .waits(let name, ""):
+        guard let reason = activities.reason(of: name) else { return }
+        activities.end(name)
+        // What follows a colon describes the want, and is out of date now.
+        log.add(.waitEnded(name, for: String(reason.prefix { $0 != ":" })))
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
         if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }

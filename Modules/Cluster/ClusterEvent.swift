@@ -39,6 +39,8 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case failoverStalled(reason: String)
     /// Instances, or a change of the cluster, wait for something that takes its time; for people.
     case waiting(String, for: String)
+    /// An instance that runs has again what it was waiting for, such as room for its tables; for people.
+    case waitEnded(InstanceIdentifier, for: String)
     /// Somebody outside of this cluster has opened its volume: it takes no writes until it is started again.
     case volumeTaken
     /// A storage node was started or stopped.
@@ -104,6 +106,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case .failoverCompleted(let report): report.timeline
     case .failoverStalled(let reason): "failover cannot be completed yet: \(reason)"
     case .waiting(let who, let reason): "\(who): waiting for \(reason)"
+    case .waitEnded(let instance, let want): "\(instance) has \(want) again"
     case .volumeTaken: "somebody else has opened the volume; start the cluster again to take it back"
     case .storageNode(let node, let isRunning): "storage node \(node) \(isRunning ? "runs" : "is down")"
     case .storageNodeNotOpened(let node, let reason):

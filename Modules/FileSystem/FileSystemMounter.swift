@@ -57,6 +57,8 @@ public struct MountOptions: Sendable {
   /// Nil: they always may. Asked when a file of `growingFreely` bytes or more is to grow by a write or `fallocate`,
   /// which then fails with `ENOSPC`. Everything else goes on, so that an engine can still write its log, and make room.
   public var refusesGrowth: (@Sendable () -> Bool)?
+  /// Is told how files grow and are filled, for whoever answers `refusesGrowth`.
+  package var promised: PromisedRoom?
   /// A file smaller than this may grow however little room is left.
   ///
   /// An engine that fills the segments of its log before their use needs the size of one: it ends where it cannot write

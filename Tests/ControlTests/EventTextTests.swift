@@ -62,9 +62,10 @@ struct EventTextTests {
     case .volume: 17
     case .waiting: 18
     case .storage: 19
+    case .waitEnded: 20
     }
   }
-  private static let clusterPlaces = 20
+  private static let clusterPlaces = 21
 
   @Test("no event of a volume or a cluster shows people a Swift value")
   func sentences() throws {
@@ -95,7 +96,7 @@ struct EventTextTests {
         .capacityChanged("a", InstanceClass.localSmall.capacity), .failoverBegan(.writerEnded, from: "a"),
         .instanceDrained("a", isEmpty: true), .failoverCompleted(report), .failoverStalled(reason: "no quorum"),
         .volumeTaken,
-        .storageNode("n1", isRunning: false), .waiting("a", for: "the new writer"),
+        .storageNode("n1", isRunning: false), .waiting("a", for: "the new writer"), .waitEnded("a", for: "room"),
         .storage(.damage(NodeID(3), found: 5, repaired: 4)), .storage(.nodeFound(NodeID(3))),
         .storageNodeNotOpened("n1", reason: "its directory is gone"),
       ] + volume.map { .volume($0) }

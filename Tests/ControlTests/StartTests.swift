@@ -30,6 +30,8 @@ struct StartTests {
       var lease = try ClusterLease.take(directory)
       #expect(try lease?.mark() == false)
       #expect(ClusterLease.state(of: directory) == .held(process: getpid()))
+      // Scripts hand all that the file holds to `kill`.
+      #expect(try String(contentsOfFile: ClusterLease.path(in: directory), encoding: .utf8) == "\(getpid())\n")
       #expect(try ClusterLease.take(directory) == nil)
       // As when the process is killed: nobody clears it.
       lease = nil
@@ -37,7 +39,9 @@ struct StartTests {
       #expect(!ClusterLease.isCopy(directory))
       let copy = directory + "/copy"
       try FileManager.default.createDirectory(atPath: copy, withIntermediateDirectories: false)
-      try FileManager.default.copyItem(atPath: ClusterLease.path(in: directory), toPath: ClusterLease.path(in: copy))
+      for name in ["/up.pid", "/up.inode"] {
+        try FileManager.default.copyItem(atPath: directory + name, toPath: copy + name)
+      }
       #expect(ClusterLease.isCopy(copy))
       lease = try ClusterLease.take(directory)
       #expect(try lease?.mark() == true)
@@ -125,6 +129,35 @@ struct StartTests {
       server.stop()
       await cluster.stop()
     }
+  }
+
+  /// SQLite, whose instance a test can speak for.
+  private struct WantingEngine: ComputeEngine {
+    let name = "wanting"
+    let onStart: @Sendable (InstanceStart) -> Void
+    func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
+      onStart(start)
+      return try await SQLiteEngine().start(start)
+    }
+  }
+
+  @Test("an event tells when an instance has again what it was in want of")
+  func wantEnds() async throws {
+    let onWait = Mutex<(@Sendable (String) -> Void)?>(nil)
+    let engine = WantingEngine { start in onWait.withLock { $0 = start.onWait } }
+    let cluster = try await Cluster.start(
+      ClusterConfiguration("orders") {
+        Storage(.inMemory)
+        Engine(engine)
+        Writer()
+      })
+    for text in ["", "room for tables to grow: the disks have 5 MiB", "", ""] { onWait.withLock { $0 }?(text) }
+    #expect(
+      cluster.recentEvents.map(\.description).filter { $0.contains("room") || $0.hasSuffix("again") } == [
+        "orders-1: waiting for room for tables to grow: the disks have 5 MiB",
+        "orders-1 has room for tables to grow again",
+      ])
+    await cluster.stop()
   }
 
   /// SQLite that is not ready before its storage is closed.

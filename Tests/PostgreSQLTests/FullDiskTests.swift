@@ -2,6 +2,7 @@ import Borealis
 import BorealisComputeEngine
 import BorealisCore
 import BorealisFileSystem
+import BorealisSystem
 import Foundation
 import Synchronization
 import Testing
@@ -76,6 +77,73 @@ extension PostgreSQLTests {
       }
     }
 
+    /// The disks show nothing of rows in the server's buffers, and little of pages that are mostly zeros.
+    ///
+    /// Here they show nothing at all: 40 MiB more than what is kept for the log stay free, whatever is written.
+    @Test func roomThatWasGrantedDoesNotCountAsFree() async throws {
+      let room = Mutex(MountCapacity(total: .gibibytes(1), free: .gibibytes(1)))
+      let change: (inout PostgreSQLOptions) -> Void = { options in options.room = { room.withLock { $0 } } }
+      func rows(_ count: Int) -> String { "INSERT INTO g SELECT repeat('x', 1000) FROM generate_series(1, \(count))" }
+      try await withEngine(change) { engine in
+        let writer = try await TestWriter(engine, TestDisks())
+        // A new database has pages of zeros, too.
+        let promised = try #require(writer.instance.attachment()?.database.limit?.promised)
+        let own = promised.bytes(now: SystemClock.now).value
+        room.withLock { $0.free = ByteCount(own + (64 + 64 + 48 + 40) << 20) }
+        // 50 MiB, which the server's buffers hold.
+        try await writer.execute("CREATE UNLOGGED TABLE g (b text)")
+        Self.expectRefused(await #expect(throws: SQLError.self) { try await writer.execute(rows(45_000)) })
+        try await writer.execute("DROP TABLE g; CREATE TABLE g (b text)")
+        try await Self.untilNoticed()
+        // What is written out counts no more.
+        for _ in 0..<5 {
+          try await writer.execute(rows(9000))
+          try await writer.execute("CHECKPOINT")
+        }
+        // One row on each page: 8 MiB of pages a round, of which records carry an eighth.
+        try await writer.execute("DROP TABLE g; CREATE TABLE g (b text) WITH (fillfactor = 10)")
+        let error = await #expect(throws: SQLError.self) {
+          for _ in 0..<8 {
+            try await writer.execute(rows(1000))
+            try await writer.execute("CHECKPOINT")
+          }
+        }
+        Self.expectRefused(error)
+        await writer.stop()
+      }
+    }
+
+    @Test func promisedRoomEndsWithFoldingAndWithTheFile() {
+      let (promised, file) = (PromisedRoom(pageSize: 8192), InodeNumber(7))
+      func bytes(at seconds: UInt64) -> UInt64 {
+        promised.bytes(now: Instant(nanoseconds: seconds * 1_000_000_000)).value
+      }
+      func write(page: UInt64, filled: Int) {
+        let content = [UInt8](repeating: 0, count: 8192 - filled) + [UInt8](repeating: 1, count: filled)
+        content.withUnsafeBytes { promised.wrote(file, at: page * 8192, $0) }
+      }
+      promised.grew(file, by: 0..<(4 * 8192))
+      write(page: 0, filled: 0)
+      #expect(bytes(at: 0) == 4 * 8192)
+      // Only the first write of a page counts.
+      for _ in 0..<2 { write(page: 0, filled: 8192) }
+      write(page: 1, filled: 1024)
+      #expect(bytes(at: 1) == 2 * 8192 + 7168)
+      #expect(bytes(at: 61) == 2 * 8192 + 7168)
+      #expect(bytes(at: 122) == 2 * 8192)
+      promised.cut(file, to: 3 * 8192)
+      #expect(bytes(at: 123) == 8192)
+      write(page: 2, filled: 1024)
+      promised.cut(file, to: 0)
+      #expect(bytes(at: 124) == 0)
+      // The nodes fold the pages of a large file even after it was removed.
+      promised.grew(file, by: 0..<(200 * 8192))
+      for page in UInt64(0)..<200 { write(page: page, filled: 1024) }
+      promised.cut(file, to: 0)
+      #expect(bytes(at: 125) == 200 * 7168)
+      #expect(bytes(at: 190) == 200 * 7168 && bytes(at: 251) == 0)
+    }
+
     @Test func itIsToldWhenTablesCannotGrowAndWhenTheyCanAgain() async throws {
       let room = Mutex(MountCapacity(total: .gibibytes(10), free: .gibibytes(9)))
       let told = Mutex<[String?]>([])
@@ -87,7 +155,8 @@ extension PostgreSQLTests {
       room.withLock { $0.free = .mebibytes(5) }
       try await Self.untilNoticed()
       #expect(limit.refusesGrowth && limit.refusesGrowth)
-      #expect(told.withLock { $0.count == 1 && $0[0]?.hasPrefix("room on the disks: they have 5 MiB") == true })
+      #expect(
+        told.withLock { $0.count == 1 && $0[0]?.hasPrefix("room for tables to grow: the disks have 5 MiB") == true })
       room.withLock { $0.free = .gibibytes(9) }
       try await Self.untilNoticed()
       limit.lookAgain()

@@ -45,6 +45,7 @@ extension FUSEMount {
         try? files.close(file)
         throw error
       }
+      options.promised?.cut(file.inode, to: 0)
     }
     let handle = FileHandle(file: file, blocks: blockFiles?.assembler(for: file.inode))
     return opened(information, as: handles.withLock { $0.add(handle) })
@@ -143,11 +144,19 @@ extension FUSEMount {
   // MARK: Room
 
   /// Refuses the growth of a file that is not small, where little room is left.
-  func checkGrowth(of file: OpenFile, to end: UInt64, _ operation: StaticString) throws(FileSystemError) {
+  ///
+  /// Growth that is granted counts as promised room, unless it leaves a gap: that is how a segment of a log gets its
+  /// size, and the log has a reserve of its own.
+  func checkGrowth(
+    of file: OpenFile, from offset: UInt64, to end: UInt64, _ operation: StaticString
+  ) throws(FileSystemError) {
     guard let refusesGrowth = options.refusesGrowth else { return }
     let size = try files.attributes(of: file).size
-    guard end > size, size >= options.growingFreely.value, refusesGrowth() else { return }
-    throw FileSystemError(.noSpace, operation: operation, inode: file.inode)
+    guard end > size else { return }
+    if size >= options.growingFreely.value, refusesGrowth() {
+      throw FileSystemError(.noSpace, operation: operation, inode: file.inode)
+    }
+    if offset <= size { options.promised?.grew(file.inode, by: size..<end) }
   }
   func write(
     _ number: UInt64, at offset: UInt64, _ bytes: UnsafeRawBufferPointer
@@ -155,8 +164,9 @@ extension FUSEMount {
     if let own = localFiles?.file(number) { return .written(try own.write(at: offset, bytes)) }
     let handle = try handle(number)
     func write(_ offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(FileSystemError) {
-      try checkGrowth(of: handle.file, to: offset &+ UInt64(bytes.count), "write")
+      try checkGrowth(of: handle.file, from: offset, to: offset &+ UInt64(bytes.count), "write")
       try persistently { () throws(FileSystemError) in _ = try files.write(handle.file, at: offset, bytes) }
+      options.promised?.wrote(handle.file.inode, at: offset, bytes)
     }
     if let blocks = handle.blocks { try blocks.write(at: offset, bytes, write) } else { try write(offset, bytes) }
     return .written(bytes.count)
@@ -168,7 +178,7 @@ extension FUSEMount {
     guard !overflow, end <= VolumeFileSystem.fileSizeMax else { return .error(EFBIG) }
     if let own = localFiles?.file(number) { return try allocate(own, mode, at: offset, count: count) }
     let file = try file(number)
-    if mode & FALLOC_FL_KEEP_SIZE == 0 { try checkGrowth(of: file, to: end, "allocate") }
+    if mode & FALLOC_FL_KEEP_SIZE == 0 { try checkGrowth(of: file, from: offset, to: end, "allocate") }
     switch mode {
     case 0: try files.allocate(file, to: end)
     case FALLOC_FL_KEEP_SIZE: break  // A volume has no blocks to reserve beyond the end.

@@ -48,6 +48,7 @@ extension FUSEMount {
       // ftruncate(2) is a change of a file that has that size already, truncate(2) is not.
       if isOpen, let size = change.size, try files.attributes(of: inode).size == size { change.modified = now }
       try files.setAttributes(of: inode, change)
+      if let size = change.size { options.promised?.cut(inode, to: size) }
       return .attributes(try files.attributes(of: inode))
     } catch {
       // A directory that was removed, and that a process has open: it is changed as long as it is there for somebody.
@@ -141,6 +142,7 @@ extension FUSEMount {
       throw error
     }
     blockFiles?.removed(before.inode)
+    options.promised?.cut(before.inode, to: 0)
     if before.type == .directory { localFiles?.removed(before.inode) }
     if let older = removed.add(before, held: held) { try? files.close(older) }
   }

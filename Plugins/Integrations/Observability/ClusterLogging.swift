@@ -74,6 +74,7 @@
       case .failoverCompleted: "failoverCompleted"
       case .failoverStalled: "failoverStalled"
       case .waiting: "waiting"
+      case .waitEnded: "waitEnded"
       case .volumeTaken: "volumeTaken"
       case .storageNode: "storageNode"
       case .storageNodeNotOpened: "storageNodeNotOpened"
@@ -107,6 +108,7 @@
         ]
       case .failoverStalled(let reason): ["reason": "\(reason)"]
       case .waiting(let who, let reason): ["who": "\(who)", "reason": "\(reason)"]
+      case .waitEnded(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
       case .storageNode(let node, let isRunning): ["node": "\(node)", "isRunning": "\(isRunning)"]
       case .storageNodeNotOpened(let node, let reason): ["node": "\(node)", "reason": "\(reason)"]
       case .storage(let event): ["detail": "\(event)"]

@@ -55,7 +55,8 @@ public struct PostgreSQLOptions: Sendable {
   /// error "No space left on device", while commits, checkpoints and what makes room go on.
   ///
   /// At most a sixteenth of all the room: `max_wal_size` and `wal_keep_size` are set so that they fit into it. Another
-  /// sixteenth is left for what replication slots keep (`max_slot_wal_keep_size`).
+  /// sixteenth is left for what replication slots keep (`max_slot_wal_keep_size`), and 48 MiB for the storage nodes'
+  /// own work. Room that tables were granted and have not filled yet does not count as free.
   public var reserve = ByteCount.gibibytes(1)
   /// The most bytes that the temporary files of one instance may take of its machine's disk; nil: half of it.
   ///

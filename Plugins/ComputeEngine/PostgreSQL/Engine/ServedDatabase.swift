@@ -62,7 +62,8 @@ final class ServedDatabase: Sendable {
       }
       // What a reader writes is in its overlay, which has a limit of its own.
       let onWait = order.onWait
-      let limit = view.overlay == nil ? GrowthLimit(order.engine.options) { onWait($0 ?? "") } : nil
+      let promised = PromisedRoom(pageSize: view.files.pageSize)
+      let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files.
       let hasStarted = Flag()
       let mount = try order.mount(view.files, in: path, owner, limit) { hasStarted.isRaised }

@@ -81,7 +81,7 @@ struct ServerOrder: Sendable {
     options.refusesLinks = refusesLinks
     // A reader's, too: they need no room in its overlay.
     var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
-    if let room = GrowthLimit(engine.options) {
+    if let room = GrowthLimit(engine.options, promised: limit?.promised) {
       room.begin()
       scratch.refusesGrowth = { room.refusesGrowth }
     }
@@ -89,6 +89,7 @@ struct ServerOrder: Sendable {
     if let limit {
       options.capacity = engine.options.room
       options.refusesGrowth = { limit.refusesGrowth }
+      options.promised = limit.promised
     }
     return try engine.mounter.mount(files, at: path, options: options)
   }
