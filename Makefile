@@ -4,7 +4,7 @@ SWIFT ?= swift
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
 BUILD := -c release --traits Router,S3 --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
-TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none --disable-index-store --disable-xctest
+TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
 SEEDS ?= 3000
 SIM_MINUTES ?= 0.75
 PACKAGE := Plugins/Products/CommandLine/Package

@@ -112,6 +112,15 @@ let package = Package(
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/StorageFleet"),
     .target(
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
+    ),
+    .target(
+      name: "BorealisBackup",
+      dependencies: [
+        "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisSystem",
+        "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/Backup"),
+    .target(
       name: "BorealisFileSystem",
       dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
       path: "Modules/FileSystem"),
@@ -125,21 +134,22 @@ let package = Package(
     .target(
       name: "BorealisInstanceHost",
       dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisMetadataStore", "BorealisSystem",
-        "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+        "BorealisArchive", "BorealisBackup", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
+        "BorealisMetadataStore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/InstanceHost"),
     .target(
       name: "BorealisCluster",
       dependencies: [
-        "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore", "BorealisReplicationPolicy",
-        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisVolume",
-        "BorealisVolumeHost", "BorealisWire",
+        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
+        "BorealisCore", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
+        "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Cluster"),
     .target(
       name: "BorealisManagement",
       dependencies: [
-        "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore", "BorealisEndpointResolver",
+        "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
+        "BorealisEndpointResolver",
       ], path: "Modules/Management"),
 
     // MARK: What tests are built of
@@ -160,15 +170,6 @@ let package = Package(
 
     // MARK: Plugins, by the seam that they serve
 
-    .target(
-      name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
-      path: "Plugins/BackupSink/Directory"),
-    .systemLibrary(
-      name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
-      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
-    .target(
-      name: "BorealisS3", dependencies: ["BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
-      path: "Plugins/BackupSink/S3", exclude: ["C"]),
     .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
     .target(
       name: "BorealisFileStorageBackend",
@@ -178,6 +179,15 @@ let package = Package(
     .target(
       name: "BorealisFileMetadataStore", dependencies: ["BorealisCore", "BorealisMetadataStore", "BorealisSystem"],
       path: "Plugins/MetadataStore/File"),
+    .target(
+      name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
+      path: "Plugins/BackupSink/Directory"),
+    .systemLibrary(
+      name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
+      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisS3", dependencies: ["BorealisBackup", "BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
+      path: "Plugins/BackupSink/S3", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisSQLite", path: "Plugins/ComputeEngine/SQLite/C", pkgConfig: "sqlite3",
       providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite3"])]),
@@ -227,7 +237,7 @@ let package = Package(
     .target(
       name: "BorealisObservability",
       dependencies: [
-        "BorealisCluster", "BorealisClusterModel", "BorealisVolume",
+        "BorealisBackup", "BorealisCluster", "BorealisClusterModel", "BorealisVolume",
         .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
         .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
       ], path: "Plugins/Integrations/Observability"),
@@ -244,12 +254,12 @@ let package = Package(
     .target(
       name: "Borealis",
       dependencies: [
-        "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine",
-        "BorealisCoordinator", "BorealisCore", "BorealisEndpointResolver", "BorealisFileMetadataStore",
-        "BorealisFileStorageBackend", "BorealisFileSystem", "BorealisManagement", "BorealisMetadataStore",
-        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend",
-        "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport",
-        "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+        "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
+        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisDirectoryBackupSink",
+        "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
+        "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite",
+        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost",
+        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Plugins/Products/Borealis"),
     .target(
       name: "BorealisRuntime",
@@ -263,7 +273,7 @@ let package = Package(
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
     .target(
-      name: "BorealisClusterDirectory", dependencies: ["Borealis", "BorealisSQLShell", "BorealisSystem"],
+      name: "BorealisClusterDirectory", dependencies: ["Borealis", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
       path: "Plugins/Products/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -273,8 +283,8 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisMount", "BorealisPostgreSQL",
-        "BorealisRouter", "BorealisSystem",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMount",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Plugins/Products/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
     .target(name: "CBorealisBench", path: "Plugins/Products/Laboratory/C"),
@@ -290,14 +300,15 @@ let package = Package(
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory", "BorealisMount",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem",
-        "CBorealisStandardFiles",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory",
+        "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
+        "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),
 
     // MARK: Examples
 
+    .executableTarget(name: "BranchPerTest", dependencies: ["Borealis"], path: "Examples/BranchPerTest"),
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
     .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
     .executableTarget(
@@ -318,10 +329,16 @@ let package = Package(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
       path: "Tests/AllocationTests"),
     .testTarget(
+      name: "ArchiveTests", dependencies: ["BorealisArchive", "BorealisCore", "BorealisWire"],
+      path: "Tests/ArchiveTests"),
+    .testTarget(
       name: "BackupSinkTests",
       dependencies: [
         "BorealisBackupSink", "BorealisConformance", "BorealisDirectoryBackupSink", "BorealisS3", "BorealisSystem",
       ], path: "Tests/BackupSinkTests"),
+    .testTarget(
+      name: "BackupTests", dependencies: ["Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisSystem"],
+      path: "Tests/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance"], path: "Tests/ClusterSeamTests"),
     .testTarget(

@@ -23,7 +23,7 @@ part() { # part NAME COMMAND...
 }
 tests=("$build/borealisPackageTests.xctest" --testing-library swift-testing)
 examples() { for name in Examples/*; do echo "== $name"; "$build/${name#*/}" || return; done; }
-benchmarks() { for kind in volume sqlite postgresql; do "$build/borealis" bench $kind --trial || return; done; }
+benchmarks() { for kind in volume sqlite postgresql time; do "$build/borealis" bench $kind --trial || return; done; }
 
 # Swift has one thread for each processor, and clusters are tasks. Tests of machines never suspend, and clients of mounts and
 # of the router block. So each of these groups has a process of its own.

@@ -22,7 +22,8 @@ public final class InMemoryBackupSink: BackupSink {
         return
       }
       if let capacity, state.bytes + UInt64(bytes.count) > capacity {
-        throw BackupSinkError(.full, name, "the sink in memory holds \(capacity >> 20) MiB: give the cluster a larger one")
+        throw BackupSinkError(
+          .full, name, "the sink in memory holds \(capacity >> 20) MiB: give the cluster a larger one")
       }
       state.objects[name] = bytes
       state.bytes += UInt64(bytes.count)

@@ -173,7 +173,7 @@ extension Cluster {
     activities.change = "a failover to \(next.identifier), for which the volume is opened"
     // Without a quorum it may take for ever, and what they have in memory is all that can be read.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
-    do throws(ClusterError) { return try await takeVolume(for: next.capacity) } catch {
+    do throws(ClusterError) { return try await takeVolume(for: next.capacity).epoch } catch {
       // The readers go on as ones, and can be asked again.
       if !isRestart { change(next.identifier) { $0.become(next.state) } }
       for name in withdrawn { publish(name) }

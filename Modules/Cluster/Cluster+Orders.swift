@@ -13,11 +13,13 @@ extension Cluster {
   var hasWriter: Bool { members.contains { $0.role == .writer && $0.state == .available } }
 
   /// Has the volume opened for the next writer, which fences the one before.
-  func takeVolume(for capacity: InstanceCapacity, mayCreate: Bool = false) async throws(ClusterError) -> VolumeEpoch {
+  func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
+    -> TakenVolume
+  {
     do throws(InstanceError) {
-      let epoch = try await host.takeVolume(for: capacity, mayCreate: mayCreate)
-      (hasVolume, lastEpoch) = (true, UInt64(epoch.value))
-      return epoch
+      let taken = try await host.takeVolume(for: capacity, taking)
+      (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
+      return taken
     } catch { throw ClusterError(error) }
   }
   func order(_ member: Member, to duty: InstanceOrder.Duty) -> InstanceOrder {
@@ -70,6 +72,7 @@ extension Cluster {
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
         if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
+      case .backup(let event): log.add(.backup(event))
       case .volume(let event):
         switch event {
         // The writer tells these once each time that they begin or end.
@@ -104,6 +107,7 @@ extension ClusterError {
     switch error {
     case .volume(let failure): self = .volume(failure)
     case .engine(let failure): self = .engine(failure)
+    case .backup(let failure): self = .refused("\(failure)")
     case .withdrawn: self = .refused("its writer has ended")
     }
   }

@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisInstanceHost
 import BorealisStorageBackend
 import BorealisCapacityScaler
@@ -41,6 +42,9 @@ public actor Cluster {
   nonisolated let engine: any ComputeEngine
   /// Opens the volume and runs the engines.
   nonisolated let host: any InstanceHost
+  nonisolated let archiving: ArchiverSettings
+  /// Runs when the cluster has ended: a clone in memory gives up its hold.
+  var atEnd: (@Sendable () async -> Void)?
 
   var members: [Member] = []
   /// Whether the volume that was opened last has a writer, or is about to get one.
@@ -78,8 +82,9 @@ public actor Cluster {
     self.fleet = fleet
     var options = configuration.storage.volume
     options.policy = configuration.storage.replication
+    archiving = configuration.archiving(engine: engine.name)
     host = LocalInstanceHost(
-      cluster: configuration.identifier, engine: engine, access: fleet.access, options: options,
+      cluster: configuration.identifier, engine: engine, access: fleet.access, options: options, archiving: archiving,
       onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration)
     writer = ClusterEndpoint(.cluster, directory)
@@ -105,6 +110,12 @@ public actor Cluster {
   public static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
+    try await self.start(configuration, defaultEngine: engine, observedBy: start, .openOrCreate)
+  }
+  static func start(
+    _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
+    _ taking: VolumeTaking
+  ) async throws(ClusterError) -> Cluster {
     do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
     start.enter("opening the storage nodes")
     let storage = configuration.storage
@@ -117,7 +128,7 @@ public actor Cluster {
     defer { start.end() }
     do throws(ClusterError) {
       guard start.take(cluster) else { throw ClusterError.stopped }
-      try await cluster.begin()
+      try await cluster.begin(taking)
     } catch {
       await cluster.stop()
       throw start.isGivenUp ? .stopped : error
@@ -129,18 +140,18 @@ public actor Cluster {
   private static let tidyInterval: UInt64 = 60_000_000_000
 
   /// A change like others: the end waits for it.
-  private func begin() async throws(ClusterError) {
+  private func begin(_ taking: VolumeTaking) async throws(ClusterError) {
     try await alone("the start of the cluster") { () async throws(ClusterError) in
       reportUnopenedNodes()
       beginning.enter("opening the volume")
-      try await startInstances()
+      try await startInstances(taking)
     }
   }
-  private func startInstances() async throws(ClusterError) {
+  private func startInstances(_ taking: VolumeTaking) async throws(ClusterError) {
     let all = configuration.resolvedInstances
     nextNumber = all.count
     guard let first = all.first(where: { $0.role == .writer }) else { return }
-    try await startWriter(first)
+    try await startWriter(first, taking)
     if isStopped { throw .stopped }
     // All of them first: they are started side by side.
     let arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
@@ -164,9 +175,9 @@ public actor Cluster {
   }
 
   /// Starts the first writer, on a new volume where there is none.
-  private func startWriter(_ described: InstanceConfiguration) async throws(ClusterError) {
+  private func startWriter(_ described: InstanceConfiguration, _ taking: VolumeTaking) async throws(ClusterError) {
     var member = newMember(described, as: .writer)
-    let epoch = try await takeVolume(for: member.capacity, mayCreate: true)
+    let epoch = try await takeVolume(for: member.capacity, taking).epoch
     member.begin(try await makeWriter(member, at: epoch, from: nil), as: .writer)
     activities.end(member.identifier)
     members.append(member)
@@ -212,6 +223,7 @@ public actor Cluster {
     hasVolume = false
     let fleet = fleet
     await onThread { fleet.stop() }
+    await atEnd?()
     log.add(.clusterStopped)
     log.finish()
     servers.finish()

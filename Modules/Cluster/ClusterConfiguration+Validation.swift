@@ -44,6 +44,10 @@ extension ClusterConfiguration {
     checkStorage(note)
     checkInstances(note)
     checkEndpoints(note)
+    if !Backup.windows.contains(backup.window) {
+      note("backup.window", "is \(backup.window / .days(1)) days", "give 1 to 35 days")
+    }
+    if backup.interval < .milliseconds(10) { note("backup.interval", "is \(backup.interval)", "give 10 ms or more") }
     let checks = healthChecks
     if checks.intervalMilliseconds < 10 || checks.timeoutMilliseconds < 10 {
       note("healthChecks", "intervals and time limits below 10 ms leave no time to answer", "give 10 ms or more")

@@ -1,3 +1,4 @@
+import BorealisBackup
 public import BorealisCapacityScaler
 public import BorealisClusterModel
 public import BorealisComputeEngine
@@ -46,6 +47,8 @@ public struct ClusterConfiguration: Sendable {
   public var balancing: any EndpointResolver = RoundRobinResolver()
   /// How instances are watched.
   public var healthChecks = HealthChecks()
+  /// Where it is backed up to, and for how long.
+  public var backup = Backup()
 
   /// A cluster of one writer on a volume in memory, to be changed.
   public init(_ identifier: String) { self.identifier = identifier }
@@ -156,6 +159,10 @@ public struct StoragePlace: Sendable {
   /// For people: `memory`, or a path.
   public let name: String
   let open: Open
+  /// Where backups go unless the configuration says otherwise; nil: to memory.
+  package var backupBeside: (@Sendable () -> BackupPlace)?
+  /// Whether the volume ends with its cluster.
+  var isPassing = false
   /// Describes a place of one's own: any backend, any number of nodes.
   public init(_ name: String, open: @escaping Open) {
     self.name = name
@@ -163,9 +170,11 @@ public struct StoragePlace: Sendable {
   }
   /// In memory: gone with the process.
   public static var inMemory: StoragePlace {
-    StoragePlace("memory") { storage throws(StorageBackendError) in
+    var place = StoragePlace("memory") { storage throws(StorageBackendError) in
       try StorageFleet.inMemory(policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
+    place.isPassing = true
+    return place
   }
 }
 

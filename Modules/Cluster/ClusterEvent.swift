@@ -1,3 +1,4 @@
+import BorealisBackup
 public import BorealisClusterModel
 import BorealisReplicationPolicy
 import BorealisStorageFleet
@@ -7,6 +8,8 @@ public import BorealisVolume
 /// Something that happened in a cluster.
 public struct ClusterEvent: Sendable, CustomStringConvertible {
   /// What happened.
+  ///
+  /// More kinds may come: switch with a `default`.
   public enum Kind: Sendable {
     /// The cluster takes connections.
     case clusterStarted
@@ -51,6 +54,8 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case storage(StorageFleetEvent)
     /// The volume tells something: repair, growth, trouble of a node.
     case volume(VolumeEvent)
+    /// The backup tells something.
+    case backup(BackupEvent)
   }
   /// When, in nanoseconds since 1970.
   public let time: UInt64
@@ -73,6 +78,11 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
       case .nodeFound: .info
       case .damage, .fileRestored: .warning
       case .fileLost: .error
+      }
+    case .backup(let event):
+      switch event {
+      case .trouble, .gap, .newHistory: .warning
+      case .troubleEnded, .copied, .backtracked: .info
       }
     case .volume(let event):
       switch event {
@@ -113,6 +123,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
       "storage node \(node) could not be opened, and a spare takes its place where there is one: \(reason)"
     case .storage(let event): "\(event)"
     case .volume(let event): "\(event)"
+    case .backup(let event): "\(event)"
     }
   }
 }

@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisCapacityScaler
 import BorealisInstanceHost
 import BorealisStorageFleet
@@ -114,6 +115,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var failovers: [FailoverReport]
   /// What is under way, and instances that wait for something, each with since when; nil where there is nothing.
   public var underWay: [String]?
+  /// The backup; nil before the first writer.
+  public var backup: BackupStatus?
 }
 
 extension Cluster {
@@ -133,7 +136,7 @@ extension Cluster {
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
       instances: sorted.map { describe($0, vdl) }, nodes: describeNodes(groups),
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
-      failovers: failovers, underWay: underWay.isEmpty ? nil : underWay)
+      failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup)
   }
   private func zoneName(_ zone: ZoneID) -> String {
     configuration.zones.indices.contains(Int(zone.value)) ? configuration.zones[Int(zone.value)] : "\(zone)"

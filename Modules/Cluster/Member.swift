@@ -45,7 +45,9 @@ struct Member: Sendable {
   /// Who waits for its first start.
   var arrival: ReaderArrival?
 
-  /// Changes its state. Answers to checks that are under way no longer count.
+  /// Changes its state.
+  ///
+  /// Answers to checks that are under way no longer count.
   mutating func become(_ new: State) {
     state = new
     generation += 1

@@ -1,3 +1,5 @@
+import BorealisArchive
+import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
@@ -15,8 +17,10 @@ import BorealisCore
 package protocol InstanceHost: Sendable {
   /// Opens the volume for writing, which fences the writer before, and keeps it for an order to write at that epoch.
   ///
-  /// - Parameter mayCreate: a volume is created where there is none.
-  func takeVolume(for capacity: InstanceCapacity, mayCreate: Bool) async throws(InstanceError) -> VolumeEpoch
+  /// From then on the host archives the volume's log.
+  func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError) -> TakenVolume
+  /// Waits until all that is durable now can be restored; gives the number of the history, and where it ends.
+  func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
   /// Starts an engine; returns when it takes connections.
   func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun
   /// Gives a running engine another duty: it is promoted, or follows a new writer.
@@ -32,11 +36,13 @@ package protocol InstanceHost: Sendable {
   func terminate(_ run: InstanceRun)
   /// Plays a fault, for drills and tests.
   func inject(_ fault: EngineFault, into run: InstanceRun)
-  /// Stops all engines in good order, and closes the volume.
+  /// Stops all engines in good order, archives what they have written, and closes the volume.
   func stop() async
 
   /// The volume as the last writer has it; nil before the first one.
   var volume: VolumeReport? { get }
+  /// How the backup is; nil before the first writer.
+  var backup: BackupStatus? { get }
   /// What an engine has done.
   func report(of run: InstanceRun) -> InstanceReport
   /// Where a reader stands in the volume; nil for a writer.

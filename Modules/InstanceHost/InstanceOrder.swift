@@ -1,3 +1,5 @@
+import BorealisArchive
+import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
@@ -24,7 +26,26 @@ package struct InstanceOrder: Hashable, Sendable {
   }
 }
 
-/// One engine of an instance, from its start to its end. An instance that is started again has another run.
+/// How a host comes by the volume for a writer.
+package enum VolumeTaking: Sendable {
+  case open
+  case openOrCreate
+  /// It is created, and shows a state of some backup.
+  case create(from: VolumeOrigin)
+  /// It is opened, and shows an earlier state of its own from then on.
+  case backtrack(to: VolumeOrigin)
+}
+
+/// What came of taking the volume.
+package struct TakenVolume: Sendable {
+  package let epoch: VolumeEpoch
+  /// After a backtrack, the position in the backup that the volume has left.
+  package var left: ArchivePosition?
+}
+
+/// One engine of an instance, from its start to its end.
+///
+/// An instance that is started again has another run.
 package struct InstanceRun: Hashable, Sendable {
   package let instance: InstanceIdentifier
   /// The number of the order that started it.
@@ -50,6 +71,8 @@ package enum InstanceStep: Hashable, Sendable {
 package enum InstanceError: Error, Sendable {
   /// The volume could not be opened or followed; the engine is as it was.
   case volume(VolumeError)
+  /// The backup that the volume was to be taken back in, or made from, has failed; the volume is closed and as it was.
+  case backup(BackupError)
   /// The cluster withdrew the order before the engine heard of it.
   case withdrawn
   /// The engine failed at it, and has to be started anew.

@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
@@ -14,6 +15,8 @@ package enum InstanceNotice: Sendable {
   case waits(InstanceIdentifier, String)
   /// The volume's writer tells something.
   case volume(VolumeEvent)
+  /// The archiver tells something.
+  case backup(BackupEvent)
 }
 
 /// What an engine has done, and where it is found.

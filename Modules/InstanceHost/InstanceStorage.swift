@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisClusterModel
 import BorealisCore
 import BorealisMetadataStore
@@ -14,15 +15,23 @@ struct InstanceStorage: Sendable {
 
   /// Becomes the volume's one writer.
   func openWriter(
-    _ capacity: InstanceCapacity, mayCreate: Bool, succeeding former: Volume?
+    _ capacity: InstanceCapacity, _ taking: VolumeTaking, succeeding former: Volume?
   ) async throws(InstanceError) -> Volume {
     try await opening { () throws(VolumeError) in
       var options = options
       options.cacheBytes = Self.cacheBytes(of: capacity)
       options.cacheSurvives = true
-      if mayCreate, try isNew() { return try Volume.create(on: access, options: options) }
+      if case .openOrCreate = taking, try isNew() { return try Volume.create(on: access, options: options) }
+      if case .create(let origin) = taking {
+        let volume = try Volume.create(on: access, options: options)
+        try volume.inherit(origin.encoded)
+        return volume
+      }
       return try Volume.open(on: access, options: options, succeeding: former)
     }
+  }
+  func inherit(_ origin: VolumeOrigin, on volume: Volume) async throws(InstanceError) {
+    try await opening { () throws(VolumeError) in try volume.inherit(origin.encoded) }
   }
   private func isNew() throws(VolumeError) -> Bool {
     do { return try Volume.isMissing(on: access) } catch { throw VolumeError(error, operation: "open") }

@@ -1,3 +1,5 @@
+import BorealisArchive
+import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
@@ -14,12 +16,15 @@ package final class LocalInstanceHost: InstanceHost {
     var isTerminated = false
   }
   private struct State: Sendable {
-    /// The engines, the oldest first. One that was terminated stays until its instance has another.
+    /// The engines, the oldest first.
+    ///
+    /// One that was terminated stays until its instance has another.
     var running: [Running] = []
     /// The orders under way, with their storage once that is open.
     var orders: [UInt64: EngineStorage?] = [:]
     /// The volume that was opened last, in use or closed: the next writer takes over its cache.
     var writer: Volume?
+    var archiver: LogArchiverHost?
 
     mutating func forgetReplaced() {
       let all = running
@@ -31,6 +36,7 @@ package final class LocalInstanceHost: InstanceHost {
   private let cluster: String
   private let engine: any ComputeEngine
   private let storage: InstanceStorage
+  private let archiving: ArchiverSettings
   private let tell: @Sendable (InstanceNotice) -> Void
   private let state = Mutex(State())
 
@@ -41,21 +47,61 @@ package final class LocalInstanceHost: InstanceHost {
   ///   - onNotice: called on any thread; it must not block.
   package init(
     cluster: String, engine: any ComputeEngine, access: VolumeAccess, options: VolumeOptions,
+    archiving: ArchiverSettings,
     onNotice: @escaping @Sendable (InstanceNotice) -> Void
   ) {
     self.cluster = cluster
     self.engine = engine
+    self.archiving = archiving
+    var access = access
+    access.findOrigins(in: archiving.places, own: archiving.place)
     storage = InstanceStorage(access: access, options: options)
     tell = onNotice
   }
 
   // MARK: Orders
 
-  package func takeVolume(for capacity: InstanceCapacity, mayCreate: Bool) async throws(InstanceError) -> VolumeEpoch {
-    let new = try await storage.openWriter(capacity, mayCreate: mayCreate, succeeding: state.withLock { $0.writer })
-    state.withLock { $0.writer = new }
+  package func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError)
+    -> TakenVolume
+  {
+    let new = try await storage.openWriter(capacity, taking, succeeding: state.withLock { $0.writer })
     new.onEvent { [tell] in tell(.volume($0)) }
-    return new.epoch
+    let archiver = LogArchiverHost(new, archiving) { [tell] in tell(.backup($0)) }
+    let former = state.withLock { state in
+      defer { (state.writer, state.archiver) = (new, archiver) }
+      return state.archiver
+    }
+    // What that one has not archived, the new one pulls from the nodes.
+    await former?.stop(isOrderly: false)
+    await archiver.start()
+    var taken = TakenVolume(epoch: new.epoch)
+    if case .backtrack(let origin) = taking { taken.left = try await backtrack(new, to: origin, archiver) }
+    await archiver.startCopying()
+    return taken
+  }
+  /// Has the volume inherit an earlier state of its own, once the state that it leaves is in the backup.
+  private func backtrack(_ volume: Volume, to target: VolumeOrigin, _ archiver: LogArchiverHost)
+    async throws(InstanceError) -> ArchivePosition?
+  {
+    var origin = target
+    let former = volume.heir.flatMap { try? VolumeOrigin(decoding: $0.inheritance.origin) }
+    do throws(InstanceError) {
+      do throws(BackupError) { origin.left = try await archiver.flush().head } catch { throw .backup(error) }
+      try await storage.inherit(origin, on: volume)
+    } catch {
+      volume.close()
+      throw error
+    }
+    if let former { await archiver.retire(former) }
+    return origin.left
+  }
+
+  package func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition) {
+    guard let archiver = state.withLock({ $0.archiver }) else {
+      throw BackupError(.cluster, "the cluster does not run")
+    }
+    let (history, head) = try await archiver.flush()
+    return (history.number, head)
   }
 
   package func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun {
@@ -163,6 +209,7 @@ package final class LocalInstanceHost: InstanceHost {
     await withTaskGroup(of: Void.self) { group in
       for running in last.running { group.addTask { await running.engine.stop() } }
     }
+    await last.archiver?.stop(isOrderly: true)
     last.writer?.close()
   }
 
@@ -175,6 +222,8 @@ package final class LocalInstanceHost: InstanceHost {
         groups: $0.configurations, statistics: $0.statistics)
     }
   }
+
+  package var backup: BackupStatus? { state.withLock { $0.archiver }?.status }
 
   package func report(of run: InstanceRun) -> InstanceReport {
     var report = InstanceReport()

@@ -10,7 +10,9 @@ public actor ManagementDesk {
   public struct Surroundings: Sendable {
     /// Adds to a status what the cluster itself does not know.
     public var onStatus: @Sendable (ClusterStatus) async -> ClusterStatus = { $0 }
-    /// Called after each change that should outlast the process. Where it throws, the change stays.
+    /// Called after each change that should outlast the process.
+    ///
+    /// Where it throws, the change stays.
     public var onChange: @Sendable () async throws -> Void = {}
     /// Called after each change of the custom endpoints, one at a time, with the ports that were asked for by name.
     ///
@@ -42,7 +44,7 @@ public actor ManagementDesk {
     do {
       let reply = try await carryOut(request)
       switch request {
-      case .status, .fault, .stop: break
+      case .status, .archive, .backtrack, .fault, .stop: break
       default: try await surroundings.onChange()
       }
       return reply
@@ -76,6 +78,8 @@ public actor ManagementDesk {
     case .removeEndpoint(let name):
       try await inTurn { try await self.removeEndpoint(name) }
       return .done(name)
+    case .archive: return .archived(try await cluster.archive())
+    case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
     case .fault(let fault, let target): return .done(try await play(fault, target))
     case .stop:
       surroundings.onStop()

@@ -1,7 +1,10 @@
+import BorealisBackup
 import BorealisCluster
 import BorealisEndpointResolver
 
-/// What an operator asks of a cluster, through whatever door. The desk checks the names in it.
+/// What an operator asks of a cluster, through whatever door.
+///
+/// The desk checks the names in it.
 public enum ManagementRequest: Hashable, Sendable, Codable {
   /// Describe the cluster; answered with `.status`.
   case status
@@ -19,6 +22,10 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
   case modifyEndpoint(String, EndpointRule)
   /// Remove a custom endpoint.
   case removeEndpoint(String)
+  /// Wait until all that was acknowledged can be restored; answered with `.archived`.
+  case archive
+  /// Take the cluster back, or forth, in place; answered with `.backtrack`.
+  case backtrack(to: PointInTime)
   /// Break a part, for a drill; answered with the name of what was hit.
   case fault(Fault, target: String?)
   /// Have the cluster stop; answered before it has.
@@ -64,6 +71,10 @@ public enum ManagementReply: Hashable, Sendable, Codable {
   case status(ClusterStatus)
   /// The failover has ended.
   case failover(FailoverReport)
+  /// The backup is complete up to here.
+  case archived(BackupEnd)
+  /// The backtrack has ended.
+  case backtrack(BacktrackReport)
   /// The request was carried out, on what is named.
   case done(String)
 }
@@ -91,6 +102,11 @@ public struct ManagementError: Error, Hashable, Sendable, Codable, CustomStringC
   init(_ error: any Error) {
     if let known = error as? ManagementError {
       self = known
+      return
+    }
+    if let failure = error as? BackupError {
+      let codes: [BackupError.Code: Code] = [.notFound: .notFound, .notRestorable: .refused, .refused: .refused]
+      self.init(codes[failure.code] ?? .failed, failure.description)
       return
     }
     switch error as? ClusterError {

@@ -115,7 +115,9 @@ public final class StorageFleet: Sendable {
     disks.withLock { $0[i].isWanted = true }
     try turns[i].withLock { _ throws(StorageBackendError) in try begin(i) }
   }
-  /// Starts node `i` unless it runs. The caller holds `turns[i]`.
+  /// Starts node `i` unless it runs.
+  ///
+  /// The caller holds `turns[i]`.
   func begin(_ i: Int) throws(StorageBackendError) {
     if hosts.withLock({ $0[i] != nil }) { return }
     let backend = try openBackend(topology[i])
@@ -198,7 +200,9 @@ public final class StorageFleet: Sendable {
 
   func setFailure(_ error: StorageBackendError?, of i: Int) { failures.withLock { $0[i] = error } }
 
-  /// How writers and readers reach these nodes. Whoever holds it keeps the fleet alive.
+  /// How writers and readers reach these nodes.
+  ///
+  /// Whoever holds it keeps the fleet alive.
   public var access: VolumeAccess {
     var access = plainAccess
     access.whyDown = { [self] in startFailure(of: $0)?.detail }

@@ -192,6 +192,4 @@ package struct PageStore: ~Copyable, Sendable {
   }
   /// Slots of the page file.
   package var slotCount: Int { table.slotCount }
-  /// Slots that hold nothing.
-  package var freeSlotCount: Int { table.freeCount }
 }

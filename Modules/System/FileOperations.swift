@@ -1,7 +1,9 @@
 /// Files and directories, for callers that take the system's errors as they are.
 package typealias Files = FileOperations<SystemError>
 
-/// Small files that are replaced durably, and directories whose owner and mode matter. All calls block.
+/// Small files that are replaced durably, and directories whose owner and mode matter.
+///
+/// All calls block.
 package enum FileOperations<Failure: SystemFailure> {
   /// What the system said last.
   package static func reason(_ code: Int32 = errno) -> String { String(cString: strerror(code)) }

@@ -1,11 +1,11 @@
 import BorealisCore
 import BorealisWire
 
-/// Stream records at a reader, put into the volume's order by the volume chain.
+/// Records at a reader or an archiver, put into the volume's order by the volume chain.
 ///
 /// Messages come per group, in any order, twice or never; each record says which one came before it in the volume.
 /// Records that link up to the last one known are *ready*; the others wait for the hole to fill.
-struct StreamBuffer: Sendable {
+package struct StreamBuffer: Sendable {
   struct Ready: Sendable {
     var lsn: LSN
     var slot: UInt32
@@ -28,11 +28,13 @@ struct StreamBuffer: Sendable {
   private var waiting: [LSN: Place] = [:]
   private var ready = Ring(filler: Ready(lsn: .zero, slot: 0, offset: 0, isConsistencyPoint: false))
   /// The last record that links up.
-  private(set) var chainEnd = LSN.zero
+  package private(set) var chainEnd = LSN.zero
   private var isStarted = false
-  private(set) var bytes = 0
+  package private(set) var bytes = 0
 
-  var readyCount: Int { ready.count }
+  package init() {}
+
+  package var readyCount: Int { ready.count }
   var waitingCount: Int { waiting.count }
   func readyRecord(_ index: Int) -> Ready { ready[index] }
 
@@ -41,7 +43,7 @@ struct StreamBuffer: Sendable {
     self = StreamBuffer()
   }
   /// The chain goes on above `vdl`, at this epoch: records that came early are put in their places.
-  mutating func start(after vdl: LSN, epoch: VolumeEpoch) throws(DecodeError) {
+  package mutating func start(after vdl: LSN, epoch: VolumeEpoch) throws(DecodeError) {
     let early = slots
     self = StreamBuffer()
     chainEnd = vdl
@@ -49,7 +51,7 @@ struct StreamBuffer: Sendable {
     for slot in early where slot.epoch == epoch { try add(slot.batch, epoch: epoch) }
   }
   /// Takes the records of a message in.
-  mutating func add(_ batch: RecordBatch, epoch: VolumeEpoch) throws(DecodeError) {
+  package mutating func add(_ batch: RecordBatch, epoch: VolumeEpoch) throws(DecodeError) {
     var slot = Slot(batch: batch, epoch: epoch)
     let number = free.popLast() ?? slots.count
     if isStarted {
@@ -90,12 +92,12 @@ struct StreamBuffer: Sendable {
     }
   }
   /// The message that holds the first ready record, and where in it the record begins.
-  func first() -> (bytes: [UInt8], offset: Int)? {
+  package func first() -> (bytes: [UInt8], offset: Int)? {
     guard let first = ready.first else { return nil }
     return (slots[Int(first.slot)].batch.bytes, Int(first.offset))
   }
   /// Lets go of the first ready record.
-  mutating func removeFirst() {
+  package mutating func removeFirst() {
     guard let first = ready.popFirst() else { return }
     let number = Int(first.slot)
     slots[number].count -= 1

@@ -79,6 +79,8 @@ struct VolumeCatalog: Sendable {
     let place = UInt32(truncatingIfNeeded: place(of: page, entry))
     if place >= entries[entry].touched { entries[entry].touched = place + 1 }
   }
+  /// The objects that have extents, in ascending order.
+  var objects: [ObjectID] { heads.keys.sorted().map { ObjectID($0) } }
   /// The first entry of an object; follow `nextOfObject`.
   func firstEntry(of object: ObjectID) -> Int? { heads[object.value].map { Int($0) - 1 } }
 

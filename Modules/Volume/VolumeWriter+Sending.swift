@@ -39,7 +39,7 @@ extension VolumeWriter {
     precondition(unsealed?.group != group, "a batch is sent with a record that is not sealed")
     logBytes += Self.logBytesOfBatch
     groups[group].batchSizeHint = min(configuration.batchBytesMax, max(1024, bytes.count + bytes.count / 4))
-    groups[group].purge(vdl: vdl)
+    groups[group].purge(vdl: vdl, into: &tap)
     groups[group].enqueue(
       SentBatch(
         bytes: bytes, first: groups[group].openFirst, last: groups[group].lastIssued,
@@ -79,7 +79,7 @@ extension VolumeWriter {
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     guard !fenced else { return }
     for group in groups.indices {
-      groups[group].purge(vdl: vdl)
+      groups[group].purge(vdl: vdl, into: &tap)
       sendIfDue(group, now: now, into: &e)
       resend(group, now: now, into: &e)
       heartbeat(group, now: now, into: &e)

@@ -96,6 +96,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var readers: [ReaderRegistration] = []
   /// VDL that readers were told last.
   var streamedVDL: LSN
+  var tap = ArchiveTap()
 
   // Reused, so that a commit does not allocate.
   var delta = DeltaEncoder()

@@ -173,10 +173,11 @@ struct WriterGroup: ReadableGroup, Sendable {
     lastSentAt = now
     queued -= 1
   }
-  /// Forgets batches that VDL has passed.
-  mutating func purge(vdl: LSN) {
+  /// Forgets batches that VDL has passed; an archiver may want them.
+  mutating func purge(vdl: LSN, into tap: inout ArchiveTap) {
     while let first = batches.first, first.last <= vdl {
       batches.popFirst()
+      tap.keep(first.bytes)
       if covered > 0 { covered -= 1 } else { bytesUnderWay -= first.bytes.count }
     }
   }

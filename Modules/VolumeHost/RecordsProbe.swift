@@ -22,7 +22,9 @@ final class RecordsProbe: MessageReceiver {
     answered.raise()
   }
 
-  /// A running node that holds records of the volume; nil where none does. Blocks.
+  /// A running node that holds records of the volume; nil where none does.
+  ///
+  /// Blocks.
   ///
   /// - Throws: `.unavailable` where half of the running nodes or more have not answered by the deadline.
   static func firstHolder(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) -> NodeID? {

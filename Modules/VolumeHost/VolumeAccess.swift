@@ -2,9 +2,12 @@ import BorealisCore
 import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisTransport
+import BorealisVolume
 import Synchronization
 
-/// How writers and readers reach the storage nodes of a volume: by messages alone. It runs none of them.
+/// How writers and readers reach the storage nodes of a volume: by messages alone.
+///
+/// It runs none of them.
 public struct VolumeAccess: Sendable {
   /// What all nodes of the volume are set to, as far as a writer has to keep to it.
   public struct NodeLimits: Hashable, Sendable {
@@ -29,11 +32,22 @@ public struct VolumeAccess: Sendable {
   public let metadataStore: any MetadataStore
   /// What the nodes are set to.
   public let limits: NodeLimits
-  /// Says why a node is down, for errors; nil where that is not known. Never waits.
+  /// Says why a node is down, for errors; nil where that is not known.
+  ///
+  /// Never waits.
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
+  /// Opens the pages that a volume's header says it inherits, and blocks while it does.
+  ///
+  /// It is nil where no backup can be reached.
+  package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
   let peers = PeerNumbers()
 
-  /// Describes the way to a volume's nodes. Everybody who uses one transport has to use copies of one value.
+  /// A number that nobody else has on the transport, for somebody who asks the nodes.
+  package func newPeer() -> PeerID { peers.next() }
+
+  /// Describes the way to a volume's nodes.
+  ///
+  /// Everybody who uses one transport has to use copies of one value.
   public init(
     volume: VolumeID, topology: [NodePlacement], transport: any Transport, metadataStore: any MetadataStore,
     limits: NodeLimits

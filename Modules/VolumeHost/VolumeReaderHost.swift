@@ -16,6 +16,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let access: VolumeAccess
   private let instance: PeerID
   private let writer: PeerID
+  private let heirs = HeirSlot()
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let points: Mutex<PointCache>
@@ -43,9 +44,18 @@ public final class VolumeReaderHost: MessageReceiver {
   /// pages can be read.
   ///
   /// - Throws: `.unavailable` where the writer does not answer in time, or has ended.
-  public init(
+  public convenience init(
     on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount = .mebibytes(64),
     timeoutMilliseconds: UInt64 = 10_000
+  ) throws(VolumeError) {
+    try self.init(rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds)
+    guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
+    heirs.set(
+      try Heir.find(on: access) { page, buffer throws(VolumeError) in try readRaw(page, at: nil, into: buffer) })
+  }
+  /// The same for a reader that shows the pages as the nodes have them, whatever the volume inherits.
+  package init(
+    rawOn access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64
   ) throws(VolumeError) {
     self.access = access
     pageSize = access.limits.pageSize
@@ -124,6 +134,14 @@ public final class VolumeReaderHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
+    guard let heir = heirs.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    return try heir.read(page, into: buffer) { page, buffer throws(VolumeError) in
+      try readRaw(page, at: readPoint, into: buffer)
+    }
+  }
+  private func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer)
+    throws(VolumeError) -> LSN
+  {
     let (lsn, wantsAhead) = reader.withLock { reader in
       guard readPoint.map({ reader.isAttached && $0 <= reader.appliedVDL }) ?? true else { return (LSN?.none, false) }
       return (reader.readCached(page, into: buffer), reader.takeReadAheadWish())
@@ -159,7 +177,12 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Reads a page: suspends instead of blocking.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    try await reads.value { id in self.begin(page, readPoint, id) }
+    if let heir = heirs.active(at: readPoint) {
+      return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
+        try readRaw(page, at: readPoint, into: buffer)
+      }
+    }
+    return try await reads.value { id in self.begin(page, readPoint, id) }
   }
 
   /// Calls `body` with a read point (the applied VDL now) that stays readable until `body` has returned, or half of the
@@ -198,7 +221,10 @@ public final class VolumeReaderHost: MessageReceiver {
     let (isKnown, isFenced, found) = reader.withLock {
       $0.isAttached ? (true, false, $0.pagesInUse(of: object, from: index)) : (false, $0.isFenced, nil)
     }
-    if isKnown { return found }
+    if isKnown {
+      guard let heir = heirs.active(at: heirs.any.map { _ in lowestReadPoint }) else { return found }
+      return try heir.pagesInUse(of: object, from: index, own: found)
+    }
     throw told(
       VolumeError(isFenced ? .fenced : .unavailable, operation: "pagesInUse", detail: "no stream to follow"))
   }

@@ -25,7 +25,10 @@ public final class VolumeWriterHost: MessageReceiver {
   public var pageSize: Int { metadata.pageSize }
   /// The volume epoch at which this writer opened it.
   public let epoch: VolumeEpoch
-  let access: VolumeAccess
+  package let access: VolumeAccess
+  /// The void ranges of the volume at this opening.
+  package let truncation: TruncationList
+  let heirs = HeirSlot()
   let instance: PeerID
   private let writer: Guarded<VolumeWriter>
   private let reads = PendingReads()
@@ -51,6 +54,7 @@ public final class VolumeWriterHost: MessageReceiver {
     self.metadata = metadata
     self.epoch = opened.epoch
     self.access = access
+    truncation = opened.truncation
     self.instance = instance
     self.cacheSurvives = cacheSurvives
     writer = Guarded(
@@ -62,7 +66,7 @@ public final class VolumeWriterHost: MessageReceiver {
     step { writer, effects in writer.start(now: SystemClock.now, into: &effects) }
     while true {
       let (open, fenced, failure) = writer.withLock { ($0.isOpen, $0.isFenced, $0.openFailure) }
-      if open { return }
+      if open { break }
       if let failure {
         close()
         throw failure
@@ -75,6 +79,7 @@ public final class VolumeWriterHost: MessageReceiver {
       }
       isOpen.wait(milliseconds: 2)
     }
+    try findHeir()
   }
 
   deinit { close() }
@@ -127,7 +132,7 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
   /// Blocks until there may be room again: a tick at the latest.
-  private func waitForRoom() throws(VolumeError) {
+  func waitForRoom() throws(VolumeError) {
     try room.wait { id throws(VolumeError) in
       roomQueue.withLock { $0.append(id) }
       return false
@@ -136,6 +141,9 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// `commit` that suspends instead of blocking.
   public func commit(_ transaction: MiniTransaction) async throws(VolumeError) -> LSN {
+    if heirs.active() != nil {
+      return try await onThread(throwing: { [self] () throws(VolumeError) in try commit(transaction, isAwaited: true) })
+    }
     while true {
       do throws(VolumeError) { return try tryCommit(transaction) } catch {
         guard error.code == .wouldBlock else { throw error }
@@ -147,13 +155,19 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
 
-  /// `commit` or, where nobody waits for it yet, `commitLater`, that never blocks.
+  /// `commit` or, where nobody waits for it yet, `commitLater`, that never waits for room.
+  ///
+  /// On a clone or a restored volume it waits for a page of the backup that it changes in part.
   ///
   /// - Throws: as `commit`; `.wouldBlock` where there is no room now: nothing was applied, and `waitForRoom` tells when
   ///   to try again.
   public func tryCommit(
     _ transaction: borrowing MiniTransaction, isAwaited: Bool = true
   ) throws(VolumeError) -> LSN {
+    if let heir = heirs.active() { return try tryCommit(transaction, isAwaited: isAwaited, as: heir) }
+    return try tryCommitRaw(transaction, isAwaited: isAwaited)
+  }
+  func tryCommitRaw(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
     var effects = VolumeEffects()
     let timestamp = SystemClock.wallClock
     let now = SystemClock.now
@@ -172,6 +186,10 @@ public final class VolumeWriterHost: MessageReceiver {
   /// - Throws: as `commit`.
   @discardableResult
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
+    if let heir = heirs.active() { return try discard(object, as: heir) }
+    return try discardRaw(object)
+  }
+  func discardRaw(_ object: ObjectID) throws(VolumeError) -> LSN? {
     var last: LSN?
     while true {
       var effects = VolumeEffects()
@@ -248,6 +266,15 @@ public final class VolumeWriterHost: MessageReceiver {
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
+    guard let heir = heirs.active(at: readPoint) else { return try readRaw(page, at: readPoint, into: buffer) }
+    return try heir.read(page, into: buffer) { page, buffer throws(VolumeError) in
+      try readRaw(page, at: readPoint, into: buffer)
+    }
+  }
+  /// Reads a page as the nodes have it, whatever the volume inherits.
+  func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError)
+    -> LSN
+  {
     if readPoint == nil {
       let (lsn, wantsAhead) = writer.withLock { ($0.readCached(page, into: buffer), $0.takeReadAheadWish()) }
       if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
@@ -265,6 +292,11 @@ public final class VolumeWriterHost: MessageReceiver {
   package func read(
     _ page: PageID, atOrAfter readPoint: LSN, into buffer: UnsafeMutableRawBufferPointer
   ) throws(VolumeError) -> LSN {
+    if let heir = heirs.active(at: readPoint) {
+      let needed = [page, heir.inheritance.bit(of: page).map]
+      let isOutOfReach = writer.withLock { writer in needed.contains { writer.isHeadOutOfReach($0) } }
+      return try read(page, at: isOutOfReach ? readPoint : nil, into: buffer)
+    }
     let (lsn, wantsAhead, isOutOfReach) = writer.withLock { writer in
       let lsn = writer.readCached(page, into: buffer)
       return (lsn, writer.takeReadAheadWish(), lsn == nil && writer.isHeadOutOfReach(page))
@@ -278,7 +310,12 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Reads a page: suspends instead of blocking.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
-    try await reads.value { id in self.begin(page, readPoint, id) }
+    if let heir = heirs.active(at: readPoint) {
+      return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
+        try readRaw(page, at: readPoint, into: buffer)
+      }
+    }
+    return try await reads.value { id in self.begin(page, readPoint, id) }
   }
 
   private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
@@ -299,8 +336,23 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// The first pages of `object` from `index` on that may hold data, by whole extents; nil where there are none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+    let own = rawPagesInUse(of: object, from: index)
+    guard let heir = heirs.active(at: heirs.any.map { _ in writer.withLock { $0.minReadPoint } }) else { return own }
+    return try heir.pagesInUse(of: object, from: index, own: own)
+  }
+  /// The same for the pages that the nodes have, whatever the volume inherits.
+  package func rawPagesInUse(of object: ObjectID, from index: UInt64) -> Range<UInt64>? {
     writer.withLock { $0.pagesInUse(of: object, from: index) }
   }
+
+  // MARK: Archiving
+
+  /// The objects of which the nodes have pages, in ascending order.
+  package var objects: [ObjectID] { writer.withLock { $0.objects } }
+  /// The durable batches since the last call; the first call begins to keep them.
+  package func takeDurableBatches() -> [RecordBatch] { writer.withLock { $0.takeDurableBatches() } }
+  /// Has the nodes keep the records above `lsn` for as long as commits do not suffer; nil lets them go.
+  package func holdLog(after lsn: LSN?) { writer.withLock { $0.holdLog(after: lsn) } }
 
   // MARK: Operating
 

@@ -10,6 +10,11 @@ extension Message {
   private static var minReadPointOffset: Int { vdlOffset + 8 }
   private static var recordsOffset: Int { minReadPointOffset + 8 }
 
+  /// The records of an append message that this process has encoded.
+  package static func records(ofAppend append: [UInt8]) -> RecordBatch {
+    RecordBatch(bytes: append, range: recordsOffset..<append.count)
+  }
+
   /// Begins an `append` message, to which the caller adds records; `sealAppend` ends it.
   package static func beginAppend(_ header: MessageHeader, capacity: Int) -> [UInt8] {
     var bytes = begin(kind: appendKind, header, capacity: capacity)

@@ -63,9 +63,10 @@ struct EventTextTests {
     case .waiting: 18
     case .storage: 19
     case .waitEnded: 20
+    case .backup: 21
     }
   }
-  private static let clusterPlaces = 21
+  private static let clusterPlaces = 22
 
   @Test("no event of a volume or a cluster shows people a Swift value")
   func sentences() throws {
@@ -99,6 +100,7 @@ struct EventTextTests {
         .storageNode("n1", isRunning: false), .waiting("a", for: "the new writer"), .waitEnded("a", for: "room"),
         .storage(.damage(NodeID(3), found: 5, repaired: 4)), .storage(.nodeFound(NodeID(3))),
         .storageNodeNotOpened("n1", reason: "its directory is gone"),
+        .backup(.trouble("the bucket does not answer")), .backup(.gap(afterLSN: 7)), .backup(.copied),
       ] + volume.map { .volume($0) }
     #expect(Set(cluster.map(Self.place)).count == Self.clusterPlaces)
     for kind in cluster {

@@ -1,6 +1,5 @@
 import BorealisSystem
 
-
 /// The address that a name server of this machine has for a name (RFC 1035); nil where it has none, or does not answer.
 func lookUp(_ name: String, at port: UInt16) -> String? {
   let socket = Glibc.socket(AF_INET, Int32(SOCK_DGRAM.rawValue), 0)

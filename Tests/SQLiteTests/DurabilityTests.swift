@@ -49,7 +49,7 @@ struct DurabilityTests {
     for node in 0..<3 { one.fleet.stop(NodeID(UInt32(node))) }
     let vfs = one.vfs
     let before = one.volume.statistics.commits
-    let writer = WorkerThread { try? SQLiteSession(vfs, "/test.db").execute("INSERT INTO t VALUES (1)") }
+    let writer = WorkerThread { _ = try? SQLiteSession(vfs, "/test.db").execute("INSERT INTO t VALUES (1)") }
     while one.volume.statistics.commits == before { usleep(1000) }
     let answers = Mutex<[String]>([])
     let reader = WorkerThread {
@@ -62,7 +62,7 @@ struct DurabilityTests {
     let failing = WorkerThread {
       let code = codeOf {
         let session = try SQLiteSession(vfs, "/test.db", busyTimeoutMilliseconds: 60_000)
-        try session.transaction { try session.execute("INSERT INTO t VALUES (1)") }
+        _ = try session.transaction { try session.execute("INSERT INTO t VALUES (1)") }
       }
       answers.withLock { $0.append("code \(code & 0xFF)") }
     }

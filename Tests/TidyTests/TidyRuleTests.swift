@@ -130,7 +130,8 @@ import Testing
 
   @Test func longFunctionsAreSeen() {
     func found(_ head: String, body: Int) -> [Int] {
-      let text = "struct S {\n  func short() {}\n\(head)\n" + String(repeating: "    step()\n", count: body) + "  }\n}\n"
+      let text =
+        "struct S {\n  func short() {}\n\(head)\n" + String(repeating: "    step()\n", count: body) + "  }\n}\n"
       return TidyRules.functionLength(SourceText(path: "Modules/X.swift", text: text)).map(\.line)
     }
     #expect(found("  func f() {", body: 68) == [])
@@ -141,7 +142,9 @@ import Testing
   @Test func declarationsWithoutAUserAreSeen() {
     let library = SourceText(
       path: "Modules/X.swift",
-      text: "public func offered() {}\nfunc tested() {}\n/// forgotten\nfunc forgotten() {}\nlet shown = 1\nf(\"\\(shown)\")")
+      text:
+        "public func offered() {}\nfunc tested() {}\n/// forgotten\nfunc forgotten() {}\nlet shown = 1\nf(\"\\(shown)\")"
+    )
     let test = SourceText(path: "Tests/X.swift", text: "func check() { tested() }")
     #expect(TidyRules.unused([library, test]).map(\.message) == ["nobody uses `forgotten`: remove it"])
   }

@@ -34,7 +34,9 @@ enum TidyRules {
   /// A function with so many cases is a table, which is read one case at a time.
   private static let tableCases = 25
 
-  /// A function fits on a screen. The sources are formatted, so its end is the next brace that stands below its start.
+  /// A function fits on a screen.
+  ///
+  /// The sources are formatted, so its end is the next brace that stands below its start.
   static func functionLength(_ file: SourceText) -> [Violation] {
     guard !file.path.hasPrefix("Tests/") else { return [] }
     func indent(_ line: String) -> Int { line.utf8.prefix { $0 == 32 }.count }
@@ -47,7 +49,9 @@ enum TidyRules {
         return indent(line) <= depth && first != nil && first != UInt8(ascii: ")") && first != UInt8(ascii: "{")
       }
       guard let end, file.code[end].dropFirst(depth).hasPrefix("}"), end - start >= functionLinesMax else { return nil }
-      guard file.code[start...end].count(where: { $0.drop { $0 == " " }.hasPrefix("case ") }) < tableCases else { return nil }
+      guard file.code[start...end].count(where: { $0.drop { $0 == " " }.hasPrefix("case ") }) < tableCases else {
+        return nil
+      }
       let message = "a function of \(end - start + 1) lines, at most \(functionLinesMax): give its steps names"
       return Violation(path: file.path, line: start + 1, message: message)
     }
@@ -73,7 +77,10 @@ enum TidyRules {
     }
   }
   /// Names that other packages, or the language, call by themselves.
-  private static let witnesses: Set<Substring> = ["OutboundIn", "handlerAdded", "handlerRemoved", "channelReadComplete", "channelWritabilityChanged", "channelInactive", "allKeys", "nestedContainer", "nestedUnkeyedContainer", "callAsFunction"]
+  private static let witnesses: Set<Substring> = [
+    "OutboundIn", "handlerAdded", "handlerRemoved", "channelReadComplete", "channelWritabilityChanged",
+    "channelInactive", "allKeys", "nestedContainer", "nestedUnkeyedContainer", "callAsFunction",
+  ]
 
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [
@@ -163,7 +170,9 @@ enum TidyRules {
   }
   static func isMachine(_ path: String) -> Bool { machineFolders.contains { path.hasPrefix($0) } }
 
-  /// What a target may depend on, by the folder that it is in. The first line that fits counts.
+  /// What a target may depend on, by the folder that it is in.
+  ///
+  /// The first line that fits counts.
   private static let folders: [(folder: String, mayUse: [String])] = [
     ("Modules/System", ["Modules/System/"]),
     ("Modules/", ["Modules/"]),

@@ -1,6 +1,5 @@
 import BorealisSystem
 
-
 // Arrays of bytes by whole ranges: element by element they are slow in debug builds.
 
 /// Whether both hold the same bytes; quick in debug builds, too.

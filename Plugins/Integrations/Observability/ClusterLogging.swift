@@ -80,6 +80,7 @@
       case .storageNodeNotOpened: "storageNodeNotOpened"
       case .storage: "storage"
       case .volume: "volume"
+      case .backup: "backup"
       }
     }
     /// The text of an entry, where the event's own has more than one line.
@@ -113,6 +114,7 @@
       case .storageNodeNotOpened(let node, let reason): ["node": "\(node)", "reason": "\(reason)"]
       case .storage(let event): ["detail": "\(event)"]
       case .volume(let event): ["detail": "\(event)"]
+      case .backup(let event): ["detail": "\(event)"]
       }
     }
   }

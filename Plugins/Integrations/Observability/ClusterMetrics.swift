@@ -16,7 +16,9 @@
   /// - gauges `borealis_connections`, `borealis_connections_max`, `borealis_reader_lag_milliseconds`,
   ///   `borealis_reader_lag_records` (0 for the writer), `borealis_instance_available`, `borealis_instance_is_writer`
   ///   (instance; 1 or 0); `borealis_node_used_bytes`, `borealis_node_lag_records`, `borealis_node_running` (node);
-  ///   `borealis_volume_durable_lsn`, `borealis_volume_epoch`, `borealis_volume_groups`
+  ///   `borealis_volume_durable_lsn`, `borealis_volume_epoch`, `borealis_volume_groups`;
+  ///   `borealis_backup_backlog_bytes`, `borealis_backup_bytes`, `borealis_backup_gaps`, `borealis_backup_troubled` (1
+  ///   or 0), `borealis_backup_latest_seconds` (the latest restorable moment, since 1970)
   public struct ClusterMetrics: Sendable {
     private let cluster: Cluster
     private let interval: Duration

@@ -1,4 +1,5 @@
 #if Observability
+  import BorealisBackup
   import BorealisCluster
   import CoreMetrics
 
@@ -43,6 +44,13 @@
       set(Key(label: "borealis_volume_durable_lsn"), Double(status.vdl))
       set(Key(label: "borealis_volume_epoch"), Double(status.epoch))
       set(Key(label: "borealis_volume_groups"), Double(status.groups))
+      if let backup = status.backup, backup.place != nil {
+        set(Key(label: "borealis_backup_backlog_bytes"), Double(backup.backlogBytes))
+        set(Key(label: "borealis_backup_bytes"), Double(backup.bytes))
+        set(Key(label: "borealis_backup_gaps"), Double(backup.gaps))
+        set(Key(label: "borealis_backup_latest_seconds"), Double(backup.latest ?? 0) / 1e9)
+        set(Key(label: "borealis_backup_troubled"), backup.trouble == nil ? 0 : 1)
+      }
       for report in status.failovers.dropFirst(failoversSeen) {
         func key(_ label: String) -> Key { Key(label: label, dimension: "cause", value: report.cause.rawValue) }
         add(key("borealis_failovers_total"), 1)

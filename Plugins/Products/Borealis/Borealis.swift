@@ -1,4 +1,6 @@
 // The umbrella: `import Borealis` gives the volume, its seams and the parts that need nothing from outside.
+@_exported public import BorealisBackup
+@_exported public import BorealisBackupSink
 @_exported public import BorealisCapacityScaler
 @_exported public import BorealisCluster
 @_exported public import BorealisClusterModel
@@ -11,6 +13,7 @@
 @_exported public import BorealisStorageNodeHost
 @_exported public import BorealisVolumeHost
 @_exported public import BorealisCore
+@_exported public import BorealisDirectoryBackupSink
 @_exported public import BorealisEndpointResolver
 @_exported public import BorealisFileStorageBackend
 @_exported public import BorealisFileSystem

@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisComputeEngine
 import BorealisCluster
 import BorealisCore
@@ -8,10 +9,12 @@ import BorealisStorageFleet
 extension StoragePlace {
   /// On files, a directory for each storage node; the same call opens what is there.
   public static func files(at directory: String) -> StoragePlace {
-    StoragePlace(directory) { storage throws(StorageBackendError) in
+    var place = StoragePlace(directory) { storage throws(StorageBackendError) in
       try StorageFleet.files(
         at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
+    place.backupBeside = { .beside(directory) }
+    return place
   }
 }
 
@@ -36,6 +39,21 @@ extension Cluster {
     _ configuration: ClusterConfiguration, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
     try await self.start(configuration, defaultEngine: SQLiteEngine(), observedBy: start)
+  }
+  /// Starts a new cluster as a backup has one at `point`, with SQLite where `configuration` names no engine.
+  ///
+  /// It answers at once, and copies the pages in the background.
+  /// - Parameters:
+  ///   - configuration: the new cluster, on storage that has no volume yet.
+  ///   - place: where the backup is.
+  ///   - name: which one, by its cluster's name or its identifier, where the place has several.
+  ///   - point: the moment or the snapshot.
+  public static func restore(
+    _ configuration: ClusterConfiguration, from place: BackupPlace, named name: String? = nil,
+    to point: PointInTime = .latest
+  ) async throws(BackupError) -> Cluster {
+    try await restore(
+      configuration, from: try await BackupHistory.find(name, in: place), to: point, defaultEngine: SQLiteEngine())
   }
   /// Runs `body` on a cluster that ends with it, however it ends.
   ///

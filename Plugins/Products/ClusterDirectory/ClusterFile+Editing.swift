@@ -42,6 +42,8 @@ extension ClusterFile {
     take(\.zones)
     take(\.parameters)
     take(\.isBegun)
+    take(\.backupTo)
+    take(\.backupDays)
     if let ports {
       var known = found.ports ?? [:]
       for (name, port) in ports where port != before.ports?[name] { known[name] = port }

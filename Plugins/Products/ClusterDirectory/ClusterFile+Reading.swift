@@ -7,7 +7,7 @@ import Foundation
 extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun",
+    "isBegun", "backupTo", "backupDays",
   ]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
@@ -53,6 +53,7 @@ extension ClusterFile {
       }
     }
     try check(root, settings, "")
+    try check(root, "backupDays", isIn: 1...35)
     try check(root, "spares", isIn: 0...100)
     if case .array(let instances)? = root["instances"]?.value {
       for instance in instances {

@@ -52,6 +52,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var ports: [String: UInt16]?
   /// Parameters of the servers of a server engine, such as `wal_level`: counted with the next start of the cluster.
   public var parameters: [String: String]?
+  /// Where it is backed up to: a directory, `s3://bucket/prefix`, or `none`; nil for the folder `backup` beside it.
+  public var backupTo: String?
+  /// How many days back any commit can be restored, 1 to 35; nil for 1.
+  public var backupDays: Int?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
   /// What stands for the name server among the ports: no endpoint can have that name.
@@ -157,6 +161,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       throw ControlError("replication policy '\(replication)' is not known here; there are: \(known)")
     }
     configuration.storage = Storage(.files(at: directory), replication: policy, spares: spares)
+    configuration.backup = try backup(in: directory)
     for instance in instances {
       guard let size = InstanceClass.named(instance.size) else {
         throw ControlError(

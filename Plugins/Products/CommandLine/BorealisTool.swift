@@ -12,7 +12,7 @@ struct BorealisTool: AsyncParsableCommand {
     commandName: "borealis",
     abstract: "An Aurora that you can run yourself: a log-structured cluster volume with six copies in three zones.",
     version: version,
-    subcommands: Laboratory.demos + clusters + volumes + Laboratory.instruments + [
+    subcommands: Laboratory.demos + clusters + backups + volumes + Laboratory.instruments + [
       PSQLFeed.self, NoCommand<BorealisTool>.self,
     ],
     defaultSubcommand: NoCommand<BorealisTool>.self)
@@ -20,6 +20,10 @@ struct BorealisTool: AsyncParsableCommand {
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ChaosCommand.self,
+  ]
+  private static let backups: [any ParsableCommand.Type] = [
+    BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,
+    AtCommand.self,
   ]
   private static let volumes: [any ParsableCommand.Type] = [
     FormatCommand.self, FileSystemCommand.self, MountCommand.self,

@@ -27,6 +27,8 @@ public enum ControlReply: Codable, Sendable, Hashable {
   case event(time: UInt64, level: String, text: String)
   /// A failover that has ended.
   case failover(FailoverReport)
+  /// What the desk has answered, where no other line says it.
+  case reply(ManagementReply)
   /// The columns of the rows that follow.
   case columns([String])
   /// Some rows.

@@ -1,4 +1,5 @@
 import Borealis
+import Foundation
 import BorealisClusterDirectory
 
 // Typed requests as lines of the socket, and back. The lines are those of every version, since a newer tool may talk to
@@ -32,6 +33,9 @@ extension ControlRequest {
     case .removeEndpoint(let name): self = endpoint("remove", name, .init(), nil)
     case .fault(let fault, let target): self = line("chaos", ["fault": fault.rawValue, "target": target])
     case .stop: self.init("stop")
+    case .archive, .backtrack:
+      // What no earlier version knows travels as it is.
+      self.init("request", ["json": String(decoding: (try? JSONEncoder().encode(request)) ?? Data(), as: UTF8.self)])
     }
   }
 
@@ -53,6 +57,12 @@ extension ControlRequest {
       }
       return .fault(fault, target: arguments["target"])
     case "stop": return .stop
+    case "request":
+      guard let request = try? JSONDecoder().decode(ManagementRequest.self, from: Data(try required("json").utf8))
+      else {
+        throw ControlError("this cluster does not know that request; are both of one version?")
+      }
+      return request
     default: throw ControlError("'\(command)' is no request that this cluster knows; are both of one version?")
     }
   }

@@ -92,6 +92,9 @@ final class ControlSession {
     case .failover(let report):
       try socket.write(ControlReply.failover(report))
       return report.newWriter
+    case let other:
+      try socket.write(ControlReply.reply(other))
+      return ""
     }
   }
 

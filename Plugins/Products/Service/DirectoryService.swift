@@ -112,7 +112,7 @@ package struct DirectoryService: Sendable {
     #endif
     server.serve(ManagementDesk(cluster, surroundings))
     let events = cluster.events
-    await report.begun(await cluster.status().picture + "\n" + greeting(listening))
+    await report.begun(await cluster.status().picture + "\n" + advice(file) + greeting(listening))
     let saving = Task {
       for await event in events {
         switch event.kind {
@@ -129,6 +129,9 @@ package struct DirectoryService: Sendable {
     await cluster.stop()
     await saving.value
     await report.finish()
+  }
+  private func advice(_ file: ClusterFile) -> String {
+    file.backupTo == nil ? "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n" : ""
   }
   private func greeting(_ listening: ListeningEndpoints?) -> String {
     let word = ShellWord.quoted(directory)

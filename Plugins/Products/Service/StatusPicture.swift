@@ -40,6 +40,7 @@ extension ClusterStatus {
         [$0.name, $0.members.isEmpty ? "nobody" : $0.members.joined(separator: " ")]
           + (isServed ? [$0.address ?? ""] : [])
       })
+    if let backup { lines += [""] + backup.lines }
     if let underWay { lines += ["", "under way:"] + underWay.map { "  \($0)" } }
     if let last = failovers.last {
       lines += [
@@ -67,4 +68,28 @@ package func table(_ header: [String], _ rows: [[String]]) -> [String] {
     return String(text.reversed().drop { $0 == " " }.reversed())
   }
   return [line(header), line(widths.map { String(repeating: "-", count: $0) })] + rows.map(line)
+}
+
+extension BackupStatus {
+  fileprivate var lines: [String] {
+    var lines = ["backup \(place ?? "is switched off")"]
+    if place != nil {
+      lines[0] += "   window \(windowSeconds / 86400) d   \(ByteCount(bytes))   backlog \(ByteCount(backlogBytes))"
+      if let earliest, let latest {
+        lines.append(
+          "  restorable \(utc(min(earliest, latest))) to \(utc(latest))" + (gaps > 0 ? ", with \(gaps) gaps" : ""))
+      } else {
+        lines.append("  nothing is restorable yet")
+      }
+    }
+    if let fullCopyBytes { lines.append("  a full copy is being written: \(ByteCount(fullCopyBytes)) so far") }
+    if let trouble { lines.append("  it does not go on: \(trouble)") }
+    if let origin { lines.append("  pages that it has not changed come from \(origin)") }
+    if let copiedBytes, let bytesToCopy {
+      let part = Int(20 * copiedBytes / max(1, bytesToCopy))
+      let bar = String(repeating: "█", count: part) + String(repeating: "░", count: 20 - part)
+      lines.append("  copied \(bar) \(ByteCount(copiedBytes)) of \(ByteCount(bytesToCopy))")
+    }
+    return lines
+  }
 }

@@ -13,7 +13,8 @@ struct UpCommand: AsyncParsableCommand {
     commandName: "up", abstract: "Run a cluster that is kept in a directory, until Ctrl-C or `borealis down`.",
     discussion: """
       The first time it makes the cluster: six storage nodes in three zones, a writer and readers. Later it starts what \
-      cluster.json in the directory says. Options other than the directory count the first time only.
+      cluster.json in the directory says. Options that describe the cluster count the first time only; those of the \
+      backup count whenever they are given, and stay.
 
       With --engine postgresql the instances are PostgreSQL servers, the one that is installed, on mounts of the volume.
       """)
@@ -27,6 +28,7 @@ struct UpCommand: AsyncParsableCommand {
         fast as a direct connection), relay (this process), automatic (the kernel where it can; the default).
         """) var forwarding: Forwarding?
   #endif
+  @OptionGroup var backup: BackupOptions
   @Flag(help: "Show every line of the servers' logs, not only what failed.") var verbose = false
 
   func run() async throws {
@@ -38,7 +40,9 @@ struct UpCommand: AsyncParsableCommand {
     #endif
     do {
       try await service.run {
-        let file = try first.cluster(in: directory)
+        let known = try first.cluster(in: directory)
+        let file = try backup.applied(to: known)
+        if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if file.engine == "sqlite" { tellUnused(forServers, file) }
         return file
       }

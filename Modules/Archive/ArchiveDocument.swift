@@ -1,0 +1,211 @@
+import BorealisCore
+import BorealisWire
+
+/// A small object of an archive: magic, kind, version, fields, and a checksum over all of that.
+package protocol ArchiveDocument: Sendable {
+  static var kind: UInt16 { get }
+  init(from r: inout ByteReader) throws(DecodeError)
+  func encode(into b: inout [UInt8])
+}
+
+extension ArchiveDocument {
+  private static var magic: UInt32 { 0x4344_5242 }
+
+  package var encoded: [UInt8] {
+    var b: [UInt8] = []
+    b.appendInteger(Self.magic)
+    b.appendInteger(Self.kind)
+    b.appendInteger(UInt16(1))
+    encode(into: &b)
+    b.appendInteger(CRC32C.checksum(b))
+    return b
+  }
+  /// Reads a document at the start of `bytes`.
+  package init(decoding bytes: [UInt8]) throws(DecodeError) {
+    self = try bytes.reading("archive.document") { r throws(DecodeError) in
+      guard try r.u32() == Self.magic, try r.u16() == Self.kind else { throw DecodeError(.badMagic, r.structure) }
+      guard try r.u16() == 1 else { throw DecodeError(.unsupportedVersion, r.structure, offset: 6) }
+      let document = try Self(from: &r)
+      let checksum = CRC32C.checksum(Array(bytes[..<r.offset]))
+      guard try r.u32() == checksum else { throw DecodeError(.checksumMismatch, r.structure) }
+      return document
+    }
+  }
+}
+
+/// Whose history a folder of a sink holds.
+package struct HistoryCard: ArchiveDocument, Hashable {
+  package static let kind: UInt16 = 1
+  package var cluster: String
+  package var engine: String
+  package var pageSize: Int
+
+  package init(cluster: String, engine: String, pageSize: Int) {
+    (self.cluster, self.engine, self.pageSize) = (cluster, engine, pageSize)
+  }
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    self.init(cluster: try r.text(), engine: try r.text(), pageSize: Int(try r.u32()))
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.append(text: cluster)
+    b.append(text: engine)
+    b.appendInteger(UInt32(pageSize))
+  }
+}
+
+/// The parts of a base, in the order of their pages.
+package struct BaseList: ArchiveDocument {
+  package struct Part: Sendable {
+    package let last: PageID
+    package let size: Int
+    package init(last: PageID, size: Int) { (self.last, self.size) = (last, size) }
+  }
+  package static let kind: UInt16 = 2
+  package var parts: [Part] = []
+
+  package init() {}
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    for _ in 0..<(try r.count(itemSize: 20)) { parts.append(Part(last: try r.page(), size: Int(try r.u32()))) }
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.appendInteger(UInt32(parts.count))
+    for part in parts {
+      b.append(part.last)
+      b.appendInteger(UInt32(part.size))
+    }
+  }
+}
+
+/// A snapshot or a hold: what it takes to restore its position is not deleted.
+package struct ArchivePin: ArchiveDocument, Hashable {
+  package static let kind: UInt16 = 3
+  package var position: ArchivePosition
+  /// When the commit at the position was made, in nanoseconds since 1970.
+  package var time: UInt64
+  /// When it ends by itself, likewise; `.max` for never.
+  package var expires: UInt64
+  /// Who needs it, for people.
+  package var owner: String
+
+  package init(_ position: ArchivePosition, time: UInt64, expires: UInt64 = .max, owner: String) {
+    (self.position, self.time, self.expires, self.owner) = (position, time, expires, owner)
+  }
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    self.init(
+      ArchivePosition(try r.lsn(), run: try r.u32()), time: try r.u64(), expires: try r.u64(), owner: try r.text())
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.append(position.lsn)
+    b.appendInteger(position.run)
+    b.appendInteger(time)
+    b.appendInteger(expires)
+    b.append(text: owner)
+  }
+}
+
+/// Objects that a collector is about to delete: whoever finds them here does without them.
+package struct TrashList: ArchiveDocument {
+  package static let kind: UInt16 = 4
+  package var names: [String]
+
+  package init(_ names: [String]) { self.names = names }
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    names = try (0..<(try r.count(itemSize: 4))).map { _ throws(DecodeError) in try r.text() }
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.appendInteger(UInt32(names.count))
+    for name in names { b.append(text: name) }
+  }
+}
+
+/// Kept in the volume itself: which history it is archived in, and by which runs it has been.
+package struct VolumeLineage: ArchiveDocument {
+  package static let kind: UInt16 = 5
+  /// The page that holds it.
+  package static let page = PageID(object: ObjectID(.max), index: 0)
+  /// Runs that are remembered: they fit into the smallest page.
+  package static let runsMax = 120
+  package var history: UInt64
+  /// The oldest first.
+  package var runs: [UInt32] = []
+
+  package init(history: UInt64) { self.history = history }
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    history = try r.u64()
+    for _ in 0..<(try r.count(itemSize: 4)) { runs.append(try r.u32()) }
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.appendInteger(history)
+    b.appendInteger(UInt32(runs.count))
+    for run in runs { b.appendInteger(run) }
+  }
+}
+
+/// Kept in a volume that inherits pages: from which state of which archive.
+package struct VolumeOrigin: ArchiveDocument, Hashable {
+  package static let kind: UInt16 = 6
+  /// The sink; empty for the volume's own, which may move with its directory.
+  package var address: String
+  package var history: UInt64
+  package var commit: ArchivedCommit
+  package var run: UInt32
+  /// The name of the hold that keeps that state.
+  package var hold: String
+  /// Whether the pages are copied in the background, so that the volume comes to stand on its own.
+  package var isCopied: Bool
+  /// Where the volume itself was before a backtrack; nil for other volumes.
+  package var left: ArchivePosition?
+
+  package var position: ArchivePosition { ArchivePosition(commit.lsn, run: run) }
+
+  package init(address: String, history: UInt64, commit: ArchivedCommit, run: UInt32, hold: String, isCopied: Bool) {
+    (self.address, self.history, self.commit) = (address, history, commit)
+    (self.run, self.hold, self.isCopied) = (run, hold, isCopied)
+  }
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    self.init(
+      address: try r.text(), history: try r.u64(), commit: ArchivedCommit(lsn: try r.lsn(), time: try r.u64()),
+      run: try r.u32(), hold: try r.text(), isCopied: try r.u8() == 1)
+    let position = ArchivePosition(try r.lsn(), run: try r.u32())
+    left = position.run == 0 ? nil : position
+  }
+  package func encode(into b: inout [UInt8]) {
+    b.append(text: address)
+    b.appendInteger(history)
+    b.append(commit.lsn)
+    b.appendInteger(commit.time)
+    b.appendInteger(run)
+    b.append(text: hold)
+    b.append(isCopied ? 1 : 0)
+    b.append(left?.lsn ?? .zero)
+    b.appendInteger(left?.run ?? 0)
+  }
+}
+
+extension ByteReader {
+  fileprivate mutating func text() throws(DecodeError) -> String {
+    String(decoding: try raw(try count(itemSize: 1)), as: UTF8.self)
+  }
+  fileprivate mutating func page() throws(DecodeError) -> PageID {
+    PageID(object: ObjectID(try u64()), index: try u64())
+  }
+}
+
+extension [UInt8] {
+  func reading<T>(_ structure: StaticString, _ body: (inout ByteReader) throws(DecodeError) -> T) throws(DecodeError)
+    -> T
+  {
+    try withUnsafeBytesTyped { raw throws(DecodeError) in
+      var reader = ByteReader(raw, structure: structure)
+      return try body(&reader)
+    }
+  }
+  fileprivate mutating func append(text: String) {
+    appendInteger(UInt32(text.utf8.count))
+    append(contentsOf: text.utf8)
+  }
+  mutating func append(_ page: PageID) {
+    appendInteger(page.object.value)
+    appendInteger(page.index)
+  }
+}

@@ -1,0 +1,256 @@
+import BorealisCore
+import BorealisWire
+
+// A layer holds changes sorted by page, so that one read gives all that it has of a page. Both the log and the parts of
+// a base are layers. Documentation/Formats-Archive.md has the bytes.
+
+/// The end of a mini-transaction: a state that can be restored.
+package struct ArchivedCommit: Hashable, Sendable {
+  package var lsn: LSN
+  /// Nanoseconds since 1970.
+  ///
+  /// Within a layer they never decrease.
+  package var time: UInt64
+  package init(lsn: LSN, time: UInt64) { (self.lsn, self.time) = (lsn, time) }
+}
+
+/// Writes a layer; the pages are added in ascending order.
+package struct LayerWriter: Sendable {
+  private var data: [UInt8] = []
+  private var index: [UInt8] = []
+  private var open: (page: PageID, start: Int)?
+  private let pageSize: Int
+
+  package init(pageSize: Int, capacity: Int = 0) {
+    self.pageSize = pageSize
+    data.reserveCapacity(capacity)
+  }
+  /// Bytes so far.
+  package var size: Int { data.count + index.count }
+
+  /// Adds a change of the last page, or of a later one.
+  package mutating func add(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
+    begin(page)
+    data.append(lsn)
+    data.appendInteger(UInt32(payload.count) << 8 | UInt32(kind.rawValue))
+    data.append(contentsOf: payload)
+  }
+  /// Adds changes as another layer has them.
+  package mutating func add(_ page: PageID, changes: ArraySlice<UInt8>) {
+    begin(page)
+    data.append(contentsOf: changes)
+  }
+  private mutating func begin(_ page: PageID) {
+    guard open?.page != page else { return }
+    precondition(open.map { $0.page < page } ?? true, "the pages of a layer ascend")
+    endPage()
+    open = (page, data.count)
+  }
+  private mutating func endPage() {
+    guard let (page, start) = open else { return }
+    index.append(page)
+    index.appendInteger(UInt32(start))
+    index.appendInteger(UInt32(data.count - start))
+    index.appendInteger(data[start...].withUnsafeBytes { CRC32C.checksum($0) })
+  }
+
+  /// The whole object.
+  package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
+    endPage()
+    var table: [UInt8] = []
+    for commit in commits {
+      table.append(commit.lsn)
+      table.appendInteger(commit.time)
+    }
+    var foot: [UInt8] = []
+    for number in [LayerFoot.magic, LayerFoot.version, UInt32(pageSize), UInt32(data.count)] {
+      foot.appendInteger(number)
+    }
+    for part in [table, index] {
+      foot.appendInteger(UInt32(part.count))
+      foot.appendInteger(CRC32C.checksum(part))
+    }
+    foot.appendInteger(CRC32C.checksum(foot))
+    data += table
+    data += index
+    data += foot
+    return data
+  }
+}
+
+/// The last bytes of a layer, which say where its other parts are.
+package struct LayerFoot: Sendable {
+  package static let size = 36
+  static let magic: UInt32 = 0x594C_5242
+  static let version: UInt32 = 1
+  package let pageSize: Int
+  package let commitRange: Range<Int>
+  package let indexRange: Range<Int>
+  private let commitChecksum: UInt32
+  private let indexChecksum: UInt32
+
+  /// Reads the foot at the end of `tail`, which is the end of an object of `objectSize` bytes.
+  package init(tail: [UInt8], objectSize: Int) throws(DecodeError) {
+    guard tail.count >= Self.size else { throw DecodeError(.truncated, "layer.foot") }
+    let bytes = Array(tail.suffix(Self.size))
+    let n = try bytes.reading("layer.foot") { r throws(DecodeError) in
+      try (0..<9).map { _ throws(DecodeError) in try r.u32() }
+    }
+    guard n[0] == Self.magic else { throw DecodeError(.badMagic, "layer.foot") }
+    guard n[8] == CRC32C.checksum(bytes.dropLast(4)) else { throw DecodeError(.checksumMismatch, "layer.foot") }
+    guard n[1] == Self.version else { throw DecodeError(.unsupportedVersion, "layer.foot", offset: 4) }
+    pageSize = Int(n[2])
+    commitRange = Int(n[3])..<(Int(n[3]) + Int(n[4]))
+    indexRange = commitRange.upperBound..<(commitRange.upperBound + Int(n[6]))
+    (commitChecksum, indexChecksum) = (n[5], n[7])
+    guard indexRange.upperBound + Self.size == objectSize, commitRange.count % 16 == 0,
+      indexRange.count % LayerIndex.entrySize == 0
+    else { throw DecodeError(.invalidField, "layer.foot", offset: 12) }
+  }
+  /// Reads the bytes of `commitRange`.
+  package func commits(_ bytes: [UInt8]) throws(DecodeError) -> [ArchivedCommit] {
+    guard CRC32C.checksum(bytes) == commitChecksum else { throw DecodeError(.checksumMismatch, "layer.commits") }
+    return try bytes.reading("layer.commits") { r throws(DecodeError) in
+      try (0..<bytes.count / 16).map { _ throws(DecodeError) in ArchivedCommit(lsn: try r.lsn(), time: try r.u64()) }
+    }
+  }
+  /// Reads the bytes of `indexRange`.
+  package func index(_ bytes: [UInt8]) throws(DecodeError) -> LayerIndex {
+    guard CRC32C.checksum(bytes) == indexChecksum else { throw DecodeError(.checksumMismatch, "layer.index") }
+    let index = LayerIndex(bytes: bytes)
+    for i in 0..<index.count where index[i].range.upperBound > commitRange.lowerBound {
+      throw DecodeError(.invalidField, "layer.index", offset: i * LayerIndex.entrySize)
+    }
+    return index
+  }
+}
+
+/// Where in a layer the changes of each page are.
+package struct LayerIndex: Sendable {
+  package struct Entry: Sendable {
+    package let page: PageID
+    package let range: Range<Int>
+    let checksum: UInt32
+
+    /// The changes in the bytes of `range`, the oldest first.
+    package func changes(in bytes: ArraySlice<UInt8>) throws(DecodeError) -> [PageChange] {
+      guard bytes.withUnsafeBytes({ CRC32C.checksum($0) }) == checksum else {
+        throw DecodeError(.checksumMismatch, "layer.changes", offset: range.lowerBound)
+      }
+      var (found, at): ([PageChange], Int) = ([], bytes.startIndex)
+      while at < bytes.endIndex {
+        guard bytes.endIndex - at >= 12 else { throw DecodeError(.truncated, "layer.changes") }
+        let (lsn, word): (UInt64, UInt32) = bytes[at...].withUnsafeBytes { ($0.integer(at: 0), $0.integer(at: 8)) }
+        let end = at + 12 + Int(word >> 8)
+        guard let kind = RecordKind(rawValue: UInt8(truncatingIfNeeded: word)), end <= bytes.endIndex else {
+          throw DecodeError(.invalidField, "layer.changes", offset: range.lowerBound)
+        }
+        found.append(PageChange(lsn: LSN(lsn), kind: kind, payload: bytes[(at + 12)..<end]))
+        at = end
+      }
+      return found
+    }
+  }
+  static let entrySize = 28
+  let bytes: [UInt8]
+
+  package var count: Int { bytes.count / Self.entrySize }
+  package subscript(i: Int) -> Entry {
+    bytes.withUnsafeBytes { raw in
+      let at = i * Self.entrySize
+      let (start, length): (UInt32, UInt32) = (raw.integer(at: at + 16), raw.integer(at: at + 20))
+      return Entry(
+        page: PageID(object: ObjectID(raw.integer(at: at)), index: raw.integer(at: at + 8)),
+        range: Int(start)..<(Int(start) + Int(length)), checksum: raw.integer(at: at + 24))
+    }
+  }
+  /// The place of the first entry whose page is `page` or a later one.
+  package func place(of page: PageID) -> Int { firstPlace(count) { self[$0].page >= page } }
+  package func entry(of page: PageID) -> Entry? {
+    let at = place(of: page)
+    return at < count && self[at].page == page ? self[at] : nil
+  }
+  /// The first pages from `page` on that it has, one after the other and 256 at most.
+  package func span(from page: PageID) -> PageSpan? {
+    let at = place(of: page)
+    guard at < count else { return nil }
+    var span = PageSpan(first: self[at].page, count: 1)
+    while span.count < 256, at + span.count < count, self[at + span.count].page == span.end { span.count += 1 }
+    return span
+  }
+}
+
+/// Pages of one object that follow each other.
+package struct PageSpan: Hashable, Sendable {
+  package var first: PageID
+  package var count: Int
+  package init(first: PageID, count: Int) { (self.first, self.count) = (first, count) }
+  /// The page after the last one.
+  package var end: PageID { PageID(object: first.object, index: first.index + UInt64(count)) }
+  package var pages: [PageID] { (first.index..<end.index).map { PageID(object: first.object, index: $0) } }
+}
+
+/// One record, as a layer keeps it.
+package struct PageChange: Sendable {
+  package let lsn: LSN
+  package let kind: RecordKind
+  package let payload: ArraySlice<UInt8>
+
+  /// The page that `changes`, the newest first, make; nil where it is absent.
+  package static func page(from changes: [PageChange], size: Int) throws(DecodeError) -> [UInt8]? {
+    guard let newest = changes.first, newest.kind != .discard else { return nil }
+    var (page, failure): ([UInt8], DecodeError?) = ([UInt8](repeating: 0, count: size), nil)
+    page.withUnsafeMutableBytes { page in
+      for change in changes.reversed() {
+        change.payload.withUnsafeBytes { payload in
+          do throws(DecodeError) { try RecordPayload.apply(kind: change.kind, payload: payload, to: page) } catch {
+            failure = error
+          }
+        }
+      }
+    }
+    if let failure { throw failure }
+    return page
+  }
+}
+
+/// A layer that was read as a whole, with all its checksums checked.
+package struct WholeLayer: Sendable {
+  package let commits: [ArchivedCommit]
+  package let index: LayerIndex
+  private let pageSize: Int
+  private let bytes: [UInt8]
+
+  package init(_ bytes: [UInt8]) throws(DecodeError) {
+    let foot = try LayerFoot(tail: bytes, objectSize: bytes.count)
+    (self.bytes, pageSize) = (bytes, foot.pageSize)
+    commits = try foot.commits(Array(bytes[foot.commitRange]))
+    index = try foot.index(Array(bytes[foot.indexRange]))
+    for i in 0..<index.count { _ = try index[i].changes(in: bytes[index[i].range]) }
+  }
+  /// One layer with all that `layers` have, which follow each other in the log.
+  package static func join(_ layers: [WholeLayer]) -> [UInt8] {
+    let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }
+    var writer = LayerWriter(pageSize: layers[0].pageSize, capacity: layers.reduce(0) { $0 + $1.bytes.count })
+    for (n, entry) in entries.sorted(by: { ($0.1.page, $0.0) < ($1.1.page, $1.0) }) {
+      writer.add(entry.page, changes: layers[n].bytes[entry.range])
+    }
+    return writer.finish(commits: layers.flatMap(\.commits))
+  }
+}
+
+/// The first of `0..<count` for which `holds`, which then holds for all later ones; `count` where there is none.
+package func firstPlace(_ count: Int, where holds: (Int) -> Bool) -> Int {
+  var (low, high) = (0, count)
+  while low < high {
+    let middle = (low + high) / 2
+    if holds(middle) { high = middle } else { low = middle + 1 }
+  }
+  return low
+}
+
+extension UnsafeRawBufferPointer {
+  fileprivate func integer<T: FixedWidthInteger & BitwiseCopyable>(at offset: Int) -> T {
+    T(littleEndian: loadUnaligned(fromByteOffset: offset, as: T.self))
+  }
+}

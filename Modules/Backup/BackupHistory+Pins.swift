@@ -1,0 +1,128 @@
+import BorealisArchive
+import BorealisClusterModel
+import BorealisCore
+import BorealisSystem
+
+// Snapshots and holds. Each is written first and planned afterwards: then either the collector has seen it, or it has
+// seen the collector's announcement (`Collector`).
+extension BackupHistory {
+  /// Keeps a point until it is released or `expires`, together with all that the volume inherited there.
+  ///
+  /// - Throws: `.damaged` where the point has just left the window; nothing is held then.
+  package func hold(
+    _ point: ArchivedPoint, as name: String, for owner: String, expires: UInt64 = .max, _ places: KnownPlaces
+  ) async throws(BackupError) {
+    let pin = ArchivePin(point.position, time: point.commit.time, expires: expires, owner: owner)
+    try await place(pin, at: Self.holdName(name, point.position), as: name, places)
+  }
+  private func place(_ pin: ArchivePin, at object: String, as name: String, _ places: KnownPlaces)
+    async throws(BackupError)
+  {
+    try await write(object, pin.encoded)
+    do throws(BackupError) {
+      guard let (_, origin) = try await PastPages(self, at: pin.position).origin() else { return }
+      let point = ArchivedPoint(commit: origin.commit, run: origin.run)
+      try await other(origin, places).hold(point, as: name, for: pin.owner, expires: pin.expires, places)
+    } catch {
+      try? await delete(object)
+      throw error
+    }
+  }
+  /// Ends a hold.
+  ///
+  /// Those in other histories end as far as these can be reached.
+  package func release(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError) {
+    await releaseInherited(name, at: position, places)
+    try await delete(Self.holdName(name, position))
+  }
+  private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async {
+    guard let (_, origin) = try? await PastPages(self, at: position).origin() else { return }
+    try? await other(origin, places).release(name, at: origin.position, places)
+  }
+  private static func holdName(_ name: String, _ position: ArchivePosition) -> String {
+    "\(ArchiveName.holds)\(name).\(position.lsn.value)"
+  }
+
+  /// Holds a point for a volume that is to inherit it, and says that in the words of the volume's header.
+  package func origin(
+    at point: ArchivedPoint, for owner: String, isCopied: Bool, expires: UInt64 = .max, _ places: KnownPlaces
+  ) async throws(BackupError) -> VolumeOrigin {
+    let name = hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8)
+    try await hold(point, as: name, for: owner, expires: expires, places)
+    return VolumeOrigin(
+      address: place.address, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
+  }
+  /// Lets the hold of an origin end after `window`: the volume no longer inherits it, but states in its own archive do.
+  package func retire(_ origin: VolumeOrigin, after window: Duration, for owner: String, _ places: KnownPlaces)
+    async throws(BackupError)
+  {
+    let (now, point) = (SystemClock.wallClock, ArchivedPoint(commit: origin.commit, run: origin.run))
+    try await hold(
+      point, as: "\(origin.hold)-\(now / 1_000_000)", for: "the window of \(owner)", expires: now + window.nanoseconds,
+      places)
+    try await release(origin.hold, at: origin.position, places)
+  }
+  /// Ends the hold of that name, which `summary` shows: the clone that had it must be gone, or it loses its data.
+  public func release(hold name: String, sources: [BackupPlace] = []) async throws(BackupError) {
+    let holds = try await pins(in: ArchiveName.holds).filter { $0.name.hasPrefix(name + ".") }
+    guard !holds.isEmpty else { throw BackupError(.notFound, "backup \(identifier) has no hold '\(name)'") }
+    for hold in holds { try await release(name, at: hold.pin.position, KnownPlaces([place] + sources)) }
+  }
+
+  // MARK: Snapshots
+
+  func snapshot(_ name: String) async throws(BackupError) -> ArchivePin {
+    let all = try await pins(in: ArchiveName.snapshots)
+    if let found = all.first(where: { $0.name == name }) { return found.pin }
+    let names = all.isEmpty ? "none" : all.map(\.name).joined(separator: ", ")
+    throw BackupError(.notFound, "there is no snapshot '\(name)'; there are: \(names)")
+  }
+  /// Gives a point a name, and keeps it until the snapshot is deleted.
+  ///
+  /// Nothing is copied.
+  package func makeSnapshot(_ name: String, at point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {
+    if let problem = IdentifierRules.problem(of: name) {
+      throw BackupError(.refused, "'\(name)' is no name for a snapshot: it \(problem)")
+    }
+    guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil else {
+      throw BackupError(.refused, "there is a snapshot '\(name)' already; delete it first, or choose another name")
+    }
+    let pin = ArchivePin(point.position, time: point.commit.time, owner: "snapshot \(name) of backup \(identifier)")
+    try await place(pin, at: ArchiveName.snapshots + name, as: "\(identifier)-\(name)", places)
+  }
+  /// Deletes a snapshot; the next collection of a running cluster frees what it alone has kept.
+  ///
+  /// - Parameter sources: places of backups that the volume was made from, where they are of another kind than this
+  ///   one.
+  public func deleteSnapshot(_ name: String, sources: [BackupPlace] = []) async throws(BackupError) {
+    let pin = try await snapshot(name)
+    await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
+    try await delete(ArchiveName.snapshots + name)
+  }
+  /// Copies a snapshot to another place, where it needs nothing else; gives the new history that holds it.
+  ///
+  /// A copy that is interrupted leaves objects, but no history that is listed.
+  ///
+  /// - Parameters:
+  ///   - sources: as for `deleteSnapshot`.
+  ///   - progress: called with the bytes that are copied so far.
+  @discardableResult
+  public func copySnapshot(
+    _ name: String, to target: BackupPlace, sources: [BackupPlace] = [], progress: @Sendable (UInt64) -> Void = { _ in }
+  ) async throws(BackupError) -> BackupHistory {
+    let (pin, card) = (try await snapshot(name), try await card())
+    let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))
+    let copy = BackupHistory(.random(in: 1...UInt64.max), in: target)
+    let (lsn, run) = (pin.position.lsn, pin.position.run)
+    let base = ArchiveBase(begin: lsn, end: lsn, run: run, time: pin.time)
+    let list = try await copy.writeParts(of: base, from: source, progress: progress)
+    let layer = LogLayer(
+      after: .init(LSN(lsn.value - 1), run: 0), through: pin.position, firstTime: pin.time, lastTime: pin.time)
+    try await copy.write(
+      layer.name, LayerWriter(pageSize: card.pageSize).finish(commits: [.init(lsn: lsn, time: pin.time)]))
+    try await copy.write(base.name, list.encoded)
+    try await copy.write(ArchiveName.snapshots + name, pin.encoded)
+    try await copy.introduce(card)
+    return copy
+  }
+}

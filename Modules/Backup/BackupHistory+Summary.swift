@@ -1,0 +1,110 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+
+/// What a history holds.
+public struct BackupSummary: Hashable, Sendable, Codable {
+  /// A snapshot or a hold.
+  public struct Pin: Hashable, Sendable, Codable {
+    /// Its name.
+    public let name: String
+    /// The commit that it keeps.
+    public let point: RestorePoint
+    /// Who needs it, for people.
+    public let owner: String
+    /// When it ends by itself, in nanoseconds since 1970; nil for never.
+    public let expires: UInt64?
+  }
+  /// The history's identifier.
+  public let history: String
+  /// The name of the cluster that began it.
+  public let cluster: String
+  /// That cluster's engine.
+  public let engine: String
+  /// What can be restored, the oldest first.
+  ///
+  /// Between two windows there is a gap.
+  public let windows: [RestoreWindow]
+  /// The snapshots, by name.
+  public let snapshots: [Pin]
+  /// What clones and restores hold.
+  public let holds: [Pin]
+  /// Bytes in the sink.
+  public let bytes: UInt64
+}
+
+extension BackupHistory {
+  /// Lists the history; reads no page.
+  public func summary() async throws(BackupError) -> BackupSummary {
+    func described(_ folder: String) async throws(BackupError) -> [BackupSummary.Pin] {
+      try await pins(in: folder).map { name, pin in
+        BackupSummary.Pin(
+          name: String(name.prefix { $0 != "." }), point: RestorePoint(lsn: pin.position.lsn, time: pin.time),
+          owner: pin.owner, expires: pin.expires == .max ? nil : pin.expires)
+      }
+    }
+    let (card, map) = (try await card(), try await map())
+    return BackupSummary(
+      history: identifier, cluster: card.cluster, engine: card.engine,
+      windows: map.stretches(upTo: map.head).reversed().compactMap(\.window),
+      snapshots: try await described(ArchiveName.snapshots), holds: try await described(ArchiveName.holds),
+      bytes: map.bytes(of: map.names))
+  }
+
+  /// Reads every object that a window, a snapshot or a hold needs, and checks its checksums.
+  ///
+  /// - Parameters:
+  ///   - sources: places of backups that the volume was made from, where they are of another kind than this one.
+  ///   - progress: called with the bytes that are checked, and with how many there are.
+  /// - Returns: what is wrong, for people; empty where all is well. A gap in the log is among it.
+  /// - Throws: where the sink cannot be read.
+  public func verify(
+    sources: [BackupPlace] = [], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
+  ) async throws(BackupError) -> [String] {
+    let map = try await map()
+    guard let head = map.head else { return ["nothing is archived yet"] }
+    var problems: [String] = []
+    var positions = [("the last commit", head)]
+    for folder in [ArchiveName.snapshots, ArchiveName.holds] {
+      positions += try await pins(in: folder).map { (folder + $0.name, $0.pin.position) }
+    }
+    for (name, position) in positions {
+      do throws(BackupError) { _ = try await PastVolume(self, at: position, KnownPlaces([place] + sources)) } catch {
+        guard error.code != .sink else { throw error }
+        problems.append("\(name) cannot be restored: \(error)")
+      }
+    }
+    let stretches = map.stretches(upTo: head)
+    for (newer, older) in zip(stretches, stretches.dropFirst()) {
+      // Log that has left the window around a snapshot or a hold is no gap.
+      guard let end = older.steps.last, let begin = newer.steps.first,
+        !positions.contains(where: { end.layer.after.lsn < $0.1.lsn && $0.1.lsn <= end.upTo })
+      else { continue }
+      problems.append("the log has a gap from \(utc(end.layer.lastTime)) to \(utc(begin.layer.firstTime))")
+    }
+    var layers = stretches.flatMap { $0.steps.map(\.layer.name) }
+    for base in stretches.flatMap(\.bases) {
+      do throws(BackupError) {
+        layers += try await (document(base.name) as BaseList?)?.parts.indices.map(base.partName) ?? []
+      } catch { problems.append("\(error)") }
+    }
+    var done: UInt64 = 0
+    let total = map.bytes(of: layers)
+    for name in layers {
+      do throws(BackupError) { _ = try await wholeLayer(name) } catch {
+        guard error.code != .sink else { throw error }
+        if try await !hasExpired(name, after: error, map) { problems.append("\(error)") }
+      }
+      done += map.bytes(of: [name])
+      progress(done, total)
+    }
+    return problems
+  }
+  /// Whether an object that was listed has been deleted by a running cluster since, and is not missed.
+  private func hasExpired(_ name: String, after error: BackupError, _ before: ArchiveMap) async throws(BackupError)
+    -> Bool
+  {
+    guard error.sinkError?.code == .notFound, before.sizes[name] != nil else { return false }
+    return try await map().sizes[name] == nil
+  }
+}

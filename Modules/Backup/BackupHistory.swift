@@ -1,0 +1,145 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+
+/// The backups of one volume: a folder of a sink, named by a random number.
+public struct BackupHistory: Sendable {
+  private static let cards = "histories/"
+  /// Where it is kept.
+  public let place: BackupPlace
+  package let number: UInt64
+  /// The number in 16 hexadecimal digits: the name of its folder.
+  public var identifier: String { hexadecimal(number, digits: 16) }
+
+  package init(_ number: UInt64, in place: BackupPlace) { (self.number, self.place) = (number, place) }
+
+  /// The one history of a place, or the one whose identifier or cluster's name is `name`.
+  ///
+  /// - Throws: `.notFound` where there is none, or several; the text lists those that there are.
+  public static func find(_ name: String? = nil, in place: BackupPlace) async throws(BackupError) -> BackupHistory {
+    let all = try await all(in: place)
+    let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
+    if found.count == 1 { return found[0].history }
+    guard !all.isEmpty else {
+      throw BackupError(.notFound, "there are no backups in \(place.address): is that the place?")
+    }
+    let list = all.map { "\($0.history.identifier) (\($0.cluster))" }.joined(separator: ", ")
+    throw BackupError(.notFound, "name one of the backups in \(place.address): \(list)")
+  }
+  /// All histories of a place, with the names of their clusters.
+  public static func all(in place: BackupPlace) async throws(BackupError) -> [(history: BackupHistory, cluster: String)]
+  {
+    var found: [(BackupHistory, String)] = []
+    for object in try await list(cards, in: place) {
+      guard let number = UInt64(object.name.dropFirst(cards.count), radix: 16) else { continue }
+      let history = BackupHistory(number, in: place)
+      found.append((history, try await history.card().cluster))
+    }
+    return found
+  }
+
+  package func card() async throws(BackupError) -> HistoryCard {
+    let bytes = try await calling { () async throws(BackupSinkError) in
+      try await place.sink.read(Self.cards + identifier, nil)
+    }
+    return try decoding(Self.cards + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
+  }
+  /// Makes the history known, unless it is.
+  func introduce(_ card: HistoryCard) async throws(BackupError) {
+    guard try await Self.list(Self.cards + identifier, in: place).isEmpty else { return }
+    try await calling { () async throws(BackupSinkError) in
+      try await place.sink.write(Self.cards + identifier, card.encoded)
+    }
+  }
+
+  // MARK: Objects, by their names within the folder
+
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupError) {
+    try await calling { () async throws(BackupSinkError) in try await place.sink.write("\(identifier)/\(name)", bytes) }
+  }
+  func read(_ name: String, _ range: Range<Int>? = nil) async throws(BackupError) -> [UInt8] {
+    if range?.isEmpty == true { return [] }
+    return try await calling { () async throws(BackupSinkError) in
+      try await place.sink.read("\(identifier)/\(name)", range)
+    }
+  }
+  func delete(_ name: String) async throws(BackupError) {
+    try await calling { () async throws(BackupSinkError) in try await place.sink.delete("\(identifier)/\(name)") }
+  }
+  /// The sizes of the objects whose names begin with `prefix`.
+  func sizes(_ prefix: String = "") async throws(BackupError) -> [String: Int] {
+    let objects = try await Self.list("\(identifier)/\(prefix)", in: place)
+    return Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
+  }
+  /// A document; nil where it was deleted since it was listed.
+  func document<Document: ArchiveDocument>(_ name: String) async throws(BackupError) -> Document? {
+    let bytes: [UInt8]
+    do throws(BackupError) { bytes = try await read(name) } catch {
+      guard error.sinkError?.code == .notFound else { throw error }
+      return nil
+    }
+    return try decoding(name) { () throws(DecodeError) in try Document(decoding: bytes) }
+  }
+  /// The foot of a layer, and as much of the layer's end as one request brings.
+  func foot(of name: String, size: Int) async throws(BackupError) -> (foot: LayerFoot, tail: [UInt8]) {
+    let tail = try await read(name, max(0, size - (64 << 10))..<size)
+    return (try decoding(name) { () throws(DecodeError) in try LayerFoot(tail: tail, objectSize: size) }, tail)
+  }
+  func index(of name: String, size: Int) async throws(BackupError) -> LayerIndex {
+    let (foot, tail) = try await foot(of: name, size: size)
+    let count = foot.indexRange.count + LayerFoot.size
+    let bytes =
+      count <= tail.count ? Array(tail.suffix(count).dropLast(LayerFoot.size)) : try await read(name, foot.indexRange)
+    return try decoding(name) { () throws(DecodeError) in try foot.index(bytes) }
+  }
+  func commits(of layer: LogLayer) async throws(BackupError) -> [ArchivedCommit] {
+    let foot = try await foot(of: layer.name, size: layer.size).foot
+    let bytes = try await read(layer.name, foot.commitRange)
+    return try decoding(layer.name) { () throws(DecodeError) in try foot.commits(bytes) }
+  }
+  /// A whole layer, with all checksums checked.
+  func wholeLayer(_ name: String) async throws(BackupError) -> WholeLayer {
+    let bytes = try await read(name)
+    let layer = await onThread { Result { () throws(DecodeError) in try WholeLayer(bytes) } }
+    return try decoding(name) { () throws(DecodeError) in try layer.get() }
+  }
+
+  /// What there is to restore from: all objects but those that a collector has announced to delete.
+  package func map() async throws(BackupError) -> ArchiveMap {
+    // The announcements are read first. One that has ended by then has deleted its objects before they are listed.
+    var doomed: [String] = []
+    for name in try await sizes(ArchiveName.trash).keys {
+      doomed += try await (document(name) as TrashList?)?.names ?? []
+    }
+    return ArchiveMap(try await sizes()).without(doomed)
+  }
+  /// The snapshots or the holds, by their names within `folder`.
+  func pins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
+    var found: [(String, ArchivePin)] = []
+    for name in try await sizes(folder).keys.sorted() {
+      if let pin: ArchivePin = try await document(name) { found.append((String(name.dropFirst(folder.count)), pin)) }
+    }
+    return found
+  }
+
+  func decoding<T>(_ name: String, _ body: () throws(DecodeError) -> T) throws(BackupError) -> T {
+    do { return try body() } catch {
+      let cause = error.code == .unsupportedVersion ? "was written by a later version" : "is damaged (\(error))"
+      throw BackupError(.damaged, "\(place.address): backup object '\(identifier)/\(name)' \(cause)")
+    }
+  }
+  private func calling<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupError) -> T {
+    do { return try await body() } catch { throw BackupError(error, in: place.address) }
+  }
+  private static func list(_ prefix: String, in place: BackupPlace) async throws(BackupError) -> [BackupObject] {
+    var found: [BackupObject] = []
+    while true {
+      do {
+        let page = try await place.sink.list(prefix, after: found.last?.name, limit: 1000)
+        found += page
+        if page.count < 1000 { return found }
+      } catch { throw BackupError(error, in: place.address) }
+    }
+  }
+}

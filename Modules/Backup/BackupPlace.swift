@@ -1,0 +1,83 @@
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+
+/// Where backups are kept: a sink, and the address by which clones and restored volumes find it again.
+public struct BackupPlace: Sendable {
+  /// A path, `s3://bucket/prefix`, or a name of one's own.
+  public let address: String
+  /// The sink.
+  public let sink: any BackupSink
+  /// Opens other places of the same kind by their addresses; nil for an address of another kind.
+  let sibling: @Sendable (String) -> BackupPlace?
+
+  /// Describes a place.
+  ///
+  /// - Parameter sibling: opens the place of another address, for volumes that were made from a backup there.
+  public init(
+    _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupPlace? = { _ in nil }
+  ) {
+    (self.address, self.sink, self.sibling) = (address, sink, sibling)
+  }
+  /// A new sink in memory, gone with the process, that holds `capacity` at most.
+  public static func inMemory(capacity: ByteCount = .mebibytes(256)) -> BackupPlace {
+    BackupPlace(
+      "memory:" + hexadecimal(.random(in: 0...UInt64.max), digits: 16),
+      sink: InMemoryBackupSink(capacity: capacity.value))
+  }
+}
+
+/// The places that a cluster knows, in which the backups that its volume was made from are looked for.
+package struct KnownPlaces: Sendable {
+  package var places: [BackupPlace]
+  package init(_ places: [BackupPlace]) { self.places = places }
+
+  /// The place of an origin; `own` is that of the volume that names it.
+  package func place(at address: String, own: BackupPlace?) throws(BackupError) -> BackupPlace {
+    if address.isEmpty, let own { return own }
+    if let found = places.first(where: { $0.address == address }) { return found }
+    for known in places { if let found = known.sibling(address) { return found } }
+    throw BackupError(.notFound, "'\(address)' is no place that this cluster knows: name it in `Backup.sources`")
+  }
+}
+
+/// A moment in a cluster's past.
+///
+/// Each stands for the last commit at or before it.
+public enum PointInTime: Hashable, Sendable, Codable {
+  /// The last commit; of a cluster that runs, all that was acknowledged before the call.
+  case latest
+  /// By the wall clock of the writer, in nanoseconds since 1970.
+  case time(UInt64)
+  /// So long before now.
+  case ago(Duration)
+  /// By an LSN of the volume.
+  case lsn(UInt64)
+  /// By the name of a snapshot.
+  case snapshot(String)
+}
+
+/// A commit that can be restored.
+public struct RestorePoint: Hashable, Sendable, Codable, CustomStringConvertible {
+  /// Its LSN.
+  public let lsn: UInt64
+  /// When it was made, in nanoseconds since 1970.
+  public let time: UInt64
+  package init(lsn: LSN, time: UInt64) { (self.lsn, self.time) = (lsn.value, time) }
+  /// `2026-12-21 14:03:09.871 UTC, LSN 8123311`.
+  public var description: String { "\(utc(time)), LSN \(lsn)" }
+}
+
+/// A time in nanoseconds since 1970 as `2026-12-21 14:03:09.871 UTC`, rounded down.
+package func utc(_ time: UInt64) -> String {
+  var (seconds, t) = (time_t(time / 1_000_000_000), tm())
+  gmtime_r(&seconds, &t)
+  func padded(_ number: some BinaryInteger, _ digits: Int = 2) -> String { String("000\(number)".suffix(digits)) }
+  return "\(t.tm_year + 1900)-\(padded(t.tm_mon + 1))-\(padded(t.tm_mday)) \(padded(t.tm_hour)):\(padded(t.tm_min)):"
+    + "\(padded(t.tm_sec)).\(padded(time / 1_000_000 % 1000, 3)) UTC"
+}
+
+extension Duration {
+  /// Its nanoseconds; 0 where it is negative, and it saturates.
+  package var nanoseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000) }
+}

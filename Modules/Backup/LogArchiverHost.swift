@@ -1,0 +1,311 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisVolumeHost
+import BorealisWire
+
+/// What an archiver is told.
+package struct ArchiverSettings: Sendable {
+  package var place: BackupPlace
+  package var places: KnownPlaces
+  package var cluster: String
+  package var engine: String
+  package var window: Duration
+  /// Whether the log is archived; inherited pages are copied either way.
+  package var isOn = true
+  /// The longest that a durable record waits for its layer.
+  package var interval: Duration
+  /// The least time between two collections, and between two bases.
+  package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
+  /// Bytes of log for which no base is written, however small the volume is.
+  package var logBytesMin: UInt64 = 256 << 20
+
+  package init(
+    place: BackupPlace, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
+  ) {
+    (self.place, self.places, self.cluster, self.engine) = (place, places, cluster, engine)
+    (self.window, self.interval) = (window, interval)
+  }
+}
+
+/// Runs a `LogArchiver` beside one writer, and keeps the history in the sink: layers, bases, and what may be deleted.
+///
+/// Commits never wait for it. Whatever it writes is true for ever, so one whose writer was fenced does no harm.
+package actor LogArchiverHost {
+  /// A history, and where this host's run has got to in it.
+  struct Run: Sendable {
+    let history: BackupHistory
+    let lineage: VolumeLineage
+    let number: UInt32
+    /// The last position that is in the sink.
+    var archived: ArchivePosition
+  }
+  /// How long trouble lasts before it is told, and before whoever waits for the backup gives up, in nanoseconds.
+  private static let patience: UInt64 = 5_000_000_000
+
+  let volume: Volume
+  let settings: ArchiverSettings
+  let tell: @Sendable (BackupEvent) -> Void
+  nonisolated let shown: Guarded<BackupStatus>
+  private let inbox = Inbox()
+  private let peer: PeerID
+  private var tasks: [Task<Void, Never>] = []
+  var run: Run?
+  /// Whether the run's positions can be restored: a base lies before them, without a gap.
+  var isRestorable = false
+  /// Bytes of the newest base, and of the log since.
+  var (baseBytes, logBytes): (UInt64, UInt64) = (0, 0)
+  var baseUnderWay: String?
+  var isSinkFull = false
+  /// Somebody waits until the log is in the sink up to here.
+  private var wanted = LSN.zero
+  private var troubles: [String: (text: String, since: Instant)] = [:]
+  private var isTroubleTold = false
+  private var naps: [String: Task<Void, Never>] = [:]
+
+  /// Has the writer keep its records from now on; `start` begins to archive them.
+  package init(_ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void) {
+    (self.volume, self.settings, tell) = (volume, settings, onEvent)
+    shown = Guarded(
+      BackupStatus(
+        place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
+    )
+    peer = volume.access.newPeer()
+    guard settings.isOn else { return }
+    _ = volume.takeDurableBatches()
+    volume.holdLog(after: volume.vdl)
+  }
+  /// How the backup is; never waits.
+  package nonisolated var status: BackupStatus { shown.withLock { $0 } }
+
+  package func start() {
+    guard settings.isOn else { return }
+    volume.access.transport.register(peer, inbox)
+    tasks = [
+      Task { await persist("log") { () async throws(BackupError) in try await archiveLog() } },
+      Task { await persist("base") { () async throws(BackupError) in try await keepBases() } },
+      Task { await persist("upkeep") { () async throws(BackupError) in try await keepTidy() } },
+    ]
+  }
+  /// Begins to copy what the volume inherits, where that is wanted.
+  package func startCopying() {
+    tasks.append(Task { await persist("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
+  }
+  /// Ends all work; `isOrderly` archives what is durable first, as long as the sink takes it.
+  package func stop(isOrderly: Bool) async {
+    if isOrderly, settings.isOn {
+      let end = volume.vdl
+      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, isStopping: true) }
+      // A small volume's first base takes milliseconds.
+      for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
+    }
+    for task in tasks + naps.values { task.cancel() }
+    volume.access.transport.unregister(peer)
+    volume.holdLog(after: nil)
+    let ending = tasks
+    tasks = []
+    // Whoever stops a cluster may remove its directory next.
+    if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
+  }
+
+  /// Waits until all that is durable now can be restored; gives the history and its end.
+  ///
+  /// - Throws: what has kept the backup from going on for some seconds.
+  package func flush() async throws(BackupError) -> (history: BackupHistory, head: ArchivePosition) {
+    guard settings.isOn else { throw BackupError(.refused, "the backup of \(settings.cluster) is switched off") }
+    let (end, begin) = (volume.vdl, SystemClock.now)
+    while true {
+      try await waitForLog(upTo: end)
+      if let run, isRestorable { return (run.history, run.archived) }
+      try await pause(since: begin, for: "base")
+    }
+  }
+  func waitForLog(upTo lsn: LSN, isStopping: Bool = false) async throws(BackupError) {
+    let begin = SystemClock.now
+    // A run begins with a commit of its own.
+    while run.map({ $0.archived.lsn < lsn || $0.archived.run != $0.number }) ?? true {
+      wanted = max(wanted, lsn, volume.vdl)
+      wake("log")
+      if isStopping, troubles["log"] != nil { return }
+      try await pause(since: begin, for: "log")
+    }
+  }
+  private func pause(since begin: Instant, for job: String) async throws(BackupError) {
+    if let trouble = troubles[job], SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
+      throw BackupError(.sink, "the backup does not go on: \(trouble.text)")
+    }
+    guard !tasks.isEmpty, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
+      throw BackupError(.cluster, "the writer has ended before its log was in the backup; try again")
+    }
+  }
+
+  // MARK: The log
+
+  private func archiveLog() async throws(BackupError) {
+    var isAfterGap = false
+    while !Task.isCancelled {
+      var machine = try await beginRun(isAfterGap: isAfterGap)
+      try await follow(&machine)
+      guard machine.isLost else { return }
+      tell(.gap(afterLSN: machine.reached.value))
+      isAfterGap = true
+    }
+  }
+
+  /// Notes a new run in the volume, and finds the position in the sink from which it goes on.
+  private func beginRun(isAfterGap: Bool) async throws(BackupError) -> LogArchiver {
+    (run, isRestorable) = (nil, false)
+    var (start, time) = (ArchivePosition(volume.vdl, run: 0), UInt64(0))
+    volume.holdLog(after: start.lsn)
+    var lineage = try await readLineage()
+    var history = BackupHistory(lineage.history, in: settings.place)
+    let map = try await retrying("log") { () async throws(BackupError) in try await history.map() }
+    if let head = map.head {
+      // A copy of the volume has other runs, or has gone on in one of this volume's beyond where that ended here.
+      if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
+        lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
+        history = BackupHistory(lineage.history, in: settings.place)
+        tell(.newHistory(history.identifier))
+      } else if !isAfterGap {
+        (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
+        isRestorable = map.plan(to: head) != nil
+      }
+    }
+    let number = UInt32.random(in: 1...UInt32.max)
+    lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
+    try await write(lineage)
+    let card = HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize)
+    try await retrying("log") { [history] () async throws(BackupError) in try await history.introduce(card) }
+    run = Run(history: history, lineage: lineage, number: number, archived: start)
+    shown.withLock { $0.history = history.identifier }
+    if lineage.runs.count > 1 { measure(map) }
+    wake("base")
+    return LogArchiver(
+      after: start, time: time, run: number, truncation: volume.truncation,
+      envelope: MessageHeader(volume: volume.access.volume, sender: peer, volumeEpoch: volume.epoch))
+  }
+  private func readLineage() async throws(BackupError) -> VolumeLineage {
+    let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
+    guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
+    let page = try await onThread(throwing: { () throws(BackupError) -> [UInt8] in
+      let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
+      defer { buffer.deallocate() }
+      do throws(VolumeError) { try volume.read(VolumeLineage.page, at: nil, into: buffer) } catch {
+        throw BackupError(error)
+      }
+      return Array(buffer)
+    })
+    return (try? VolumeLineage(decoding: page)) ?? new
+  }
+  private func write(_ lineage: VolumeLineage) async throws(BackupError) {
+    try await onThread(throwing: { [volume] () throws(BackupError) in
+      do throws(VolumeError) {
+        try volume.waitUntilDurable(try volume.write { $0.write(VolumeLineage.page, at: 0, lineage.encoded) })
+      } catch { throw BackupError(error) }
+    })
+  }
+
+  /// Archives until the task is cancelled, or records are lost.
+  private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
+    var due = SystemClock.now
+    while !Task.isCancelled, !machine.isLost, let current = run {
+      let (seenAt, vdl, now) = (SystemClock.wallClock, volume.vdl, SystemClock.now)
+      for batch in volume.takeDurableBatches() { machine.add(batch) }
+      for answer in inbox.take() { machine.receive(answer, vdl: vdl) }
+      let isWanted = wanted > current.archived.lsn && machine.reached >= wanted
+      if let cut = machine.take(isDue: isWanted || now >= due) {
+        shown.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
+        try await store(cut, in: current.history)
+        due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
+        noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
+        continue
+      }
+      shown.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog) }
+      if current.archived.lsn >= vdl { noteArchived(upTo: seenAt) }
+      var out: [Outgoing] = []
+      machine.pull(upTo: vdl, from: machine.reached < vdl ? volume.configurations : [], now: now, into: &out)
+      // A node in this process may read its disk on the sender's thread.
+      if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
+      await nap("log", for: .milliseconds(out.isEmpty && wanted <= current.archived.lsn ? 50 : 1))
+    }
+  }
+  private func store(_ cut: LogArchiver.Cut, in history: BackupHistory) async throws(BackupError) {
+    let bytes = await onThread { [pageSize = volume.pageSize] in cut.encoded(pageSize: pageSize) }
+    try await retrying("log") { () async throws(BackupError) in try await history.write(cut.layer.name, bytes) }
+    run?.archived = cut.layer.through
+    logBytes += UInt64(bytes.count)
+    shown.withLock { $0.bytes += UInt64(bytes.count) }
+    volume.holdLog(after: cut.layer.through.lsn)
+  }
+  private func noteArchived(upTo time: UInt64) { if isRestorable { shown.withLock { $0.latest = time } } }
+
+  // MARK: Trouble and waiting
+
+  /// Runs a job until it ends by itself, and again after each failure.
+  private func persist(_ job: String, _ body: () async throws(BackupError) -> Void) async {
+    try? await retrying(job, body)
+  }
+  /// Runs `body` until it succeeds, with growing pauses; throws only where the task is cancelled or the writer has
+  /// ended.
+  func retrying<T>(_ job: String, _ body: () async throws(BackupError) -> T) async throws(BackupError) -> T {
+    var pause = Duration.milliseconds(100)
+    while true {
+      do throws(BackupError) {
+        let result = try await body()
+        note(nil, of: job)
+        return result
+      } catch {
+        if Task.isCancelled { throw error }
+        let hasEnded = error.code == .cluster && (volume.hasEnded || volume.isFenced)
+        note(error.description, of: job, isTold: !hasEnded)
+        if hasEnded { throw error }
+        if error.sinkError?.code == .full { makeRoom() }
+        // A base that fails has cost a read of the volume. Whoever waits for the log ends its pause early.
+        try? await Task.sleep(for: .milliseconds(100))
+        await nap(job, for: pause)
+        pause = min(pause * 2, .seconds(job == "base" ? 1800 : 10))
+      }
+    }
+  }
+  private func makeRoom() {
+    // On a full disk the nodes need their room more.
+    volume.holdLog(after: nil)
+    isSinkFull = true
+    wake("upkeep")
+  }
+  func note(_ trouble: String?, of job: String, isTold: Bool = true) {
+    troubles[job] = trouble.map { ($0, troubles[job]?.since ?? SystemClock.now) }
+    let oldest = troubles.values.min { $0.since < $1.since }
+    shown.withLock { $0.trouble = oldest?.text }
+    if let oldest, isTold, !isTroubleTold, SystemClock.now.nanoseconds(since: oldest.since) > Self.patience {
+      isTroubleTold = true
+      tell(.trouble(oldest.text))
+    } else if oldest == nil, isTroubleTold {
+      isTroubleTold = false
+      tell(.troubleEnded)
+    }
+  }
+  /// Sleeps until the time is over, or the job is woken or cancelled.
+  func nap(_ job: String, for time: Duration) async {
+    guard !Task.isCancelled else { return }
+    let nap = Task { _ = try? await Task.sleep(for: time) }
+    naps[job] = nap
+    await nap.value
+  }
+  func wake(_ job: String) { naps[job]?.cancel() }
+}
+
+/// Keeps the nodes' answers until the archiver looks.
+private final class Inbox: MessageReceiver {
+  private let messages = Guarded<[[UInt8]]>([])
+  func receive(_ bytes: [UInt8]) { messages.withLock { $0.append(bytes) } }
+  func take() -> [[UInt8]] {
+    messages.withLock { messages in
+      defer { messages = [] }
+      return messages
+    }
+  }
+}

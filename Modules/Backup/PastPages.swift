@@ -1,0 +1,184 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisWire
+
+/// The pages that the nodes had at one archived position.
+///
+/// Its calls block; whoever uses it has a hold there.
+///
+/// Invariant I13: a page is the base's image with all records since, and so what the volume had.
+final class PastPages: Sendable {
+  private struct Source: Sendable {
+    let name: String
+    let size: Int
+  }
+  private struct Layers: Sendable {
+    /// The newest first.
+    var log: [(source: Source, index: LayerIndex, upTo: LSN)] = []
+    var base: [(source: Source, last: PageID)] = []
+  }
+  private struct Chunk: Hashable, Sendable {
+    let name: String
+    let number: Int
+  }
+  private static let chunkBytes = 64 << 10
+  /// Chunks that are fetched together for whoever reads a layer in order.
+  private static let chunksAhead = 16
+  /// How long a sink that is away is waited for, in milliseconds.
+  private static let patience: UInt64 = 60_000
+
+  let history: BackupHistory
+  let position: ArchivePosition
+  let pageSize: Int
+  private let layers: Guarded<Layers>
+  private let chunks = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 512))
+  private let baseIndexes = Guarded(ClockCache<String, LayerIndex>(capacity: 256))
+
+  /// Reads the indexes of the log since the base; those of the base are read when they are needed.
+  init(_ history: BackupHistory, at position: ArchivePosition) async throws(BackupError) {
+    (self.history, self.position) = (history, position)
+    pageSize = try await history.card().pageSize
+    layers = Guarded(try await Self.plan(history, position))
+  }
+  private static func plan(_ history: BackupHistory, _ position: ArchivePosition, tries: Int = 4)
+    async throws(BackupError) -> Layers
+  {
+    // What a collector has announced is spared where it has seen the hold in time.
+    var plan = try await history.map().plan(to: position)
+    if plan == nil, try await history.isSettled() { plan = try await history.map().plan(to: position) }
+    guard let plan, let list: BaseList = try await history.document(plan.base.name) else {
+      throw BackupError(
+        .damaged, "\(history.place.address) no longer has LSN \(position.lsn) of backup \(history.identifier)")
+    }
+    var layers = Layers()
+    layers.base = list.parts.enumerated().map { (Source(name: plan.base.partName($0), size: $1.size), $1.last) }
+    do throws(BackupError) {
+      let indexes = try await sideBySide(plan.steps) { step async throws(BackupError) in
+        try await history.index(of: step.layer.name, size: step.layer.size)
+      }
+      layers.log = zip(plan.steps, indexes).map { (Source(name: $0.layer.name, size: $0.layer.size), $1, $0.upTo) }
+    } catch {
+      guard error.sinkError?.code == .notFound, tries > 1 else { throw error }
+      return try await self.plan(history, position, tries: tries - 1)
+    }
+    return layers
+  }
+
+  /// A whole page; nil where it is absent.
+  func page(_ page: PageID) throws(BackupError) -> [UInt8]? {
+    try patiently { layers throws(BackupError) in
+      var (found, name): ([PageChange], String) = ([], "")
+      // Gives whether an image, or a discard, ends the search.
+      func add(_ source: Source, _ entry: LayerIndex.Entry?, upTo: LSN) throws(BackupError) -> Bool {
+        guard let entry else { return false }
+        name = source.name
+        let bytes = try self.bytes(entry.range, of: source)
+        let changes = try history.decoding(name) { () throws(DecodeError) in try entry.changes(in: bytes) }
+        for change in changes.reversed() where change.lsn <= upTo {
+          found.append(change)
+          if change.kind != .delta { return true }
+        }
+        return false
+      }
+      var isWhole = false
+      for layer in layers.log where !isWhole {
+        isWhole = try add(layer.source, layer.index.entry(of: page), upTo: layer.upTo)
+      }
+      if !isWhole, let part = part(from: page, layers) {
+        _ = try add(part, try index(of: part).entry(of: page), upTo: .max)
+      }
+      return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
+    }
+  }
+  /// The first pages from `page` on that may hold something, of whatever object.
+  func span(from page: PageID) throws(BackupError) -> PageSpan? {
+    try patiently { layers throws(BackupError) in
+      let first = try part(from: page, layers).flatMap { part throws(BackupError) in
+        try index(of: part).span(from: page)
+      }
+      return ([first] + layers.log.map { $0.index.span(from: page) }).compactMap(\.self).min { $0.first < $1.first }
+    }
+  }
+
+  private func part(from page: PageID, _ layers: Layers) -> Source? {
+    let at = firstPlace(layers.base.count) { layers.base[$0].last >= page }
+    return at < layers.base.count ? layers.base[at].source : nil
+  }
+  private func index(of part: Source) throws(BackupError) -> LayerIndex {
+    if let known = baseIndexes.withLock({ $0.find(part.name) }) { return known }
+    let index = try blocking { [history] () async throws(BackupError) in
+      try await history.index(of: part.name, size: part.size)
+    }
+    baseIndexes.withLock { $0.insert(index, for: part.name, isReferenced: true) }
+    return index
+  }
+  private func bytes(_ range: Range<Int>, of source: Source) throws(BackupError) -> ArraySlice<UInt8> {
+    let size = Self.chunkBytes
+    let (first, last) = (range.lowerBound / size, (range.upperBound - 1) / size)
+    let (known, followsOne) = chunks.withLock { chunks in
+      let known = (first...last).compactMap { chunks.find(Chunk(name: source.name, number: $0)) }
+      return (known, chunks.find(Chunk(name: source.name, number: first - 1)) != nil || !known.isEmpty)
+    }
+    let wanted = (range.lowerBound - first * size)..<(range.upperBound - first * size)
+    if known.count == last - first + 1 { return (known.count == 1 ? known[0] : Array(known.joined()))[wanted] }
+    let end = min(source.size, (last + (followsOne ? Self.chunksAhead : 1)) * size)
+    let bytes = try blocking { [history] () async throws(BackupError) in
+      try await history.read(source.name, (first * size)..<end)
+    }
+    guard bytes.count == end - first * size else {
+      throw BackupError(.damaged, "\(history.place.address): backup object '\(source.name)' is shorter than it was")
+    }
+    chunks.withLock { chunks in
+      for start in stride(from: 0, to: min(bytes.count, (Self.chunksAhead + 2) * size), by: size) {
+        let chunk = Chunk(name: source.name, number: first + start / size)
+        chunks.insert(Array(bytes[start..<min(bytes.count, start + size)]), for: chunk, isReferenced: false)
+      }
+    }
+    return bytes[wanted]
+  }
+
+  /// Runs `body` again where the sink is away, and with a new plan where a layer has been joined into another.
+  private func patiently<T>(_ body: (Layers) throws(BackupError) -> T) throws(BackupError) -> T {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
+    var (plans, needsPlan, pause): (Int, Bool, UInt64) = (0, false, 10)
+    while true {
+      do throws(BackupError) {
+        if needsPlan {
+          let new = try blocking { [history, position] () async throws(BackupError) in
+            try await Self.plan(history, position)
+          }
+          layers.withLock { $0 = new }
+          (needsPlan, plans) = (false, plans + 1)
+        }
+        return try body(layers.withLock { $0 })
+      } catch {
+        if error.sinkError?.code == .notFound, !needsPlan, plans < 3 {
+          needsPlan = true
+          continue
+        }
+        guard error.isRetryable, SystemClock.now < deadline else { throw error }
+        ThreadSignal().wait(milliseconds: pause)
+        pause = min(2000, 2 * pause)
+      }
+    }
+  }
+}
+
+/// What `body` gives for each item, in their order; sixteen are under way at a time.
+func sideBySide<Item: Sendable, T: Sendable>(
+  _ items: [Item], _ body: @escaping @Sendable (Item) async throws(BackupError) -> T
+) async throws(BackupError) -> [T] {
+  var found: [T] = []
+  for start in stride(from: 0, to: items.count, by: 16) {
+    let tasks = items[start...].prefix(16).map { item in
+      Task { () async -> Result<T, BackupError> in
+        do throws(BackupError) { return .success(try await body(item)) } catch { return .failure(error) }
+      }
+    }
+    for task in tasks { found.append(try await task.value.get()) }
+  }
+  return found
+}

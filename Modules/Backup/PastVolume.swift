@@ -1,0 +1,113 @@
+import BorealisArchive
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
+
+/// A volume as its engines saw it at one archived position: its own pages, and those that it inherited then.
+///
+/// Its calls block.
+package final class PastVolume: InheritedPages {
+  private let own: PastPages
+  private let heritage: (inheritance: Inheritance, origin: VolumeOrigin, volume: PastVolume)?
+  /// The pages of maps that were needed lately.
+  private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
+
+  var pageSize: Int { own.pageSize }
+  /// Whether the volume inherited pages at that position.
+  var inherits: Bool { heritage != nil }
+
+  /// Opens a position, and what the volume inherited there, however far that goes back.
+  package init(_ history: BackupHistory, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError)
+  {
+    own = try await PastPages(history, at: position)
+    guard let (inheritance, origin) = try await own.origin() else {
+      heritage = nil
+      return
+    }
+    heritage = (inheritance, origin, try await PastVolume(history.other(origin, places), at: origin.position, places))
+  }
+
+  func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
+    guard let heritage else { return try own.page(page) }
+    let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
+    defer { scratch.deallocate() }
+    var failure: BackupError?
+    let isOwn = try? heritage.inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
+      do throws(BackupError) { buffer.copyBytes(from: try self.map(map)) } catch {
+        failure = error
+        throw VolumeError(error)
+      }
+      return .zero
+    }
+    if let failure { throw failure }
+    return isOwn == true ? try own.page(page) : try heritage.volume.read(page)
+  }
+  private func map(_ page: PageID) throws(BackupError) -> [UInt8] {
+    if let known = maps.withLock({ $0.find(page) }) { return known }
+    let bytes = try own.page(page) ?? [UInt8](repeating: 0, count: pageSize)
+    maps.withLock { $0.insert(bytes, for: page, isReferenced: true) }
+    return bytes
+  }
+  /// The first pages from `page` on that may hold something, of whatever object that engines see.
+  func span(from page: PageID) throws(BackupError) -> PageSpan? {
+    let spans = [try own.span(from: page), try heritage?.volume.span(from: page)]
+    return spans.compactMap(\.self).filter { $0.first.object < Inheritance.firstReserved }.min { $0.first < $1.first }
+  }
+
+  package func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
+    do { return try read(page) } catch { throw VolumeError(error) }
+  }
+  package func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+    do {
+      guard let span = try span(from: PageID(object: object, index: index)), span.first.object == object else {
+        return nil
+      }
+      return span.first.index..<span.end.index
+    } catch { throw VolumeError(error) }
+  }
+}
+
+extension PastPages {
+  /// What the volume inherited at this position; nil where nothing.
+  func origin() async throws(BackupError) -> (Inheritance, VolumeOrigin)? {
+    guard
+      let header = try await onThread(throwing: { [self] () throws(BackupError) in try page(Inheritance.headerPage) })
+    else { return nil }
+    let inheritance: Inheritance?
+    do { inheritance = try Inheritance(header: header) } catch { throw BackupError(.damaged, "\(error)") }
+    guard let inheritance else { return nil }
+    return (
+      inheritance,
+      try history.decoding("origin") { () throws(DecodeError) in try VolumeOrigin(decoding: inheritance.origin) }
+    )
+  }
+}
+
+extension BackupHistory {
+  /// The history that a volume of this one inherits from.
+  func other(_ origin: VolumeOrigin, _ places: KnownPlaces) throws(BackupError) -> BackupHistory {
+    BackupHistory(origin.history, in: try places.place(at: origin.address, own: place))
+  }
+}
+
+extension VolumeAccess {
+  /// Lets writers and readers open what their volume inherits; all of them share it, and its cache.
+  package mutating func findOrigins(in places: KnownPlaces, own: BackupPlace?) {
+    let last = Guarded<(origin: [UInt8], volume: PastVolume)?>(nil)
+    openInherited = { bytes throws(VolumeError) in
+      if let known = last.withLock({ $0 }), known.origin == bytes { return known.volume }
+      do throws(BackupError) {
+        guard let origin = try? VolumeOrigin(decoding: bytes) else {
+          throw BackupError(.damaged, "its address cannot be read; was it written by a later version?")
+        }
+        let history = BackupHistory(origin.history, in: try places.place(at: origin.address, own: own))
+        let volume = try blocking { () async throws(BackupError) in
+          try await PastVolume(history, at: origin.position, places)
+        }
+        last.withLock { $0 = (bytes, volume) }
+        return volume
+      } catch { throw VolumeError(error) }
+    }
+  }
+}

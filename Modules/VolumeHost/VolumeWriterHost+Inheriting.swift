@@ -1,0 +1,112 @@
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+
+// The writer of a volume that inherits pages. All of these block.
+extension VolumeWriterHost {
+  /// What the volume inherits now; nil where all pages are its own.
+  package var heir: Heir? { heirs.active() }
+  private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
+    try readRaw(page, at: nil, into: buffer)
+  }
+  /// Looks what the volume inherits; called once, when it is opened.
+  func findHeir() throws(VolumeError) {
+    guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
+    heirs.set(try Heir.find(on: access, readHead))
+  }
+
+  /// Makes the volume show `origin` from now on, whatever it has; durable on return.
+  ///
+  /// It is one mini-transaction: after a crash the volume shows all of the origin, or is as it was. Nobody else may use
+  /// the volume before this returns.
+  package func inherit(_ origin: [UInt8]) throws(VolumeError) {
+    let inheritance = Inheritance(generation: .random(in: 1...UInt64.max), origin: origin, pageSize: pageSize)
+    guard let open = access.openInherited, inheritance.header.count <= pageSize else {
+      throw VolumeError(.invalidArgument, operation: "inherit", detail: "the address of the backup is too long")
+    }
+    let pages = try open(origin)
+    var transaction = MiniTransaction(pageSize: pageSize)
+    transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
+    heirs.set(nil)
+    let lsn = try commit(transaction)
+    try waitUntilDurable(lsn)
+    heirs.set(Heir(inheritance, pages: pages, since: lsn))
+  }
+
+  /// `tryCommit` that makes the pages the volume's own.
+  ///
+  /// It waits for inherited pages that are changed in part.
+  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: Heir) throws(VolumeError) -> LSN {
+    try heir.turn.withLock { _ throws(VolumeError) in
+      guard heir.isActive(), let owning = try heir.owning(transaction, readHead) else {
+        return try tryCommitRaw(transaction, isAwaited: isAwaited)
+      }
+      return try tryCommitRaw(owning, isAwaited: isAwaited)
+    }
+  }
+  /// `discard` that leaves no inherited page to be seen.
+  func discard(_ object: ObjectID, as heir: Heir) throws(VolumeError) -> LSN? {
+    // The nodes' pages go first, or a crash would leave those of before a backtrack to be seen.
+    _ = try discardRaw(object)
+    let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
+      var maps = ChangedMaps(heir.inheritance)
+      try maps.ownAll(of: object, readHead)
+      _ = maps.write(into: &transaction)
+    }
+    // Pages may have been copied in between.
+    return try discardRaw(object) ?? lsn
+  }
+  private func commitInTurn(of heir: Heir, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
+    throws(VolumeError) -> LSN
+  {
+    while true {
+      do throws(VolumeError) {
+        return try heir.turn.withLock { _ throws(VolumeError) in
+          var transaction = MiniTransaction(pageSize: pageSize)
+          try fill(&transaction)
+          return try tryCommitRaw(transaction, isAwaited: true)
+        }
+      } catch {
+        guard error.code == .wouldBlock else { throw error }
+      }
+      try waitForRoom()
+    }
+  }
+
+  // MARK: Copying
+
+  /// The page with which copying goes on.
+  package func copyCursor(of heir: Heir) throws(VolumeError) -> PageID {
+    try Heir.whole(Inheritance.cursorPage, size: pageSize, readHead).bytes.withUnsafeBytes { raw in
+      let n = (0..<3).map { UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
+      let isCurrent = n[0] == heir.inheritance.generation
+      return PageID(object: ObjectID(isCurrent ? n[1] : 1), index: isCurrent ? n[2] : 0)
+    }
+  }
+  /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
+  ///
+  /// No bit is set: nobody sees a difference before `endInheriting`.
+  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as heir: Heir)
+    throws(VolumeError) -> LSN
+  {
+    try commitInTurn(of: heir) { transaction throws(VolumeError) in
+      var maps = ChangedMaps(heir.inheritance)
+      transaction.reserve(pages: pages.count + 1)
+      for (page, bytes) in pages where try !maps.isOwn(page, readHead) {
+        if let bytes { transaction.write(page, at: 0, bytes) } else { transaction.discard(page) }
+      }
+      var cursor: [UInt8] = []
+      for number in [heir.inheritance.generation, next.object.value, next.index] { cursor.appendInteger(number) }
+      transaction.write(Inheritance.cursorPage, at: 0, cursor)
+    }
+  }
+  /// Ends the inheritance, after every page that differs was copied; durable on return.
+  package func endInheriting(_ heir: Heir) throws(VolumeError) {
+    let lsn = try commitInTurn(of: heir) {
+      $0.write(Inheritance.headerPage, at: 0, [UInt8](repeating: 0, count: pageSize))
+    }
+    heir.end(at: lsn)
+    try waitUntilDurable(lsn)
+    for object in objects where object > Inheritance.firstReserved && object.value < .max { _ = try discardRaw(object) }
+  }
+}

@@ -1,0 +1,43 @@
+import Borealis
+import BorealisS3
+
+extension ClusterFile {
+  /// What `backupTo` says where there is to be no backup.
+  public static let noBackup = "none"
+
+  /// The backup that is described, of a cluster in `directory`.
+  public func backup(in directory: String) throws(ControlError) -> Backup {
+    var backup = backupTo == Self.noBackup ? Backup.off : Backup(window: .days(backupDays ?? 1))
+    if let backupTo, backup.isOn {
+      // A path that somebody has written into the file is meant from there.
+      let isWhole = backupTo.hasPrefix("/") || backupTo.contains("://")
+      backup.place = try BackupPlace(written: isWhole ? backupTo : "\(directory)/\(backupTo)")
+    }
+    backup.sources = [.ofAnyKind]
+    return backup
+  }
+}
+
+extension BackupPlace {
+  /// A place as people write it: `s3://bucket/prefix`, or a directory.
+  public init(written address: String) throws(ControlError) {
+    guard address.contains("://") else {
+      self = .directory(address)
+      return
+    }
+    guard address.hasPrefix("s3://") else {
+      throw ControlError("'\(address)' is no place for backups: give a directory, or s3://bucket/prefix")
+    }
+    #if S3
+      do throws(BackupSinkError) { self = try .s3(address) } catch { throw ControlError("\(address): \(error.detail)") }
+    #else
+      throw ControlError("this program was built without the trait S3, and cannot reach \(address)")
+    #endif
+  }
+  /// Holds nothing itself, and opens every address that people can write.
+  public static var ofAnyKind: BackupPlace {
+    BackupPlace("any", sink: InMemoryBackupSink(capacity: 0)) {
+      $0.hasPrefix("memory:") ? nil : try? BackupPlace(written: $0)
+    }
+  }
+}

@@ -1,0 +1,151 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisService
+import Foundation
+
+/// `borealis backups`.
+struct BackupsCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "backups", abstract: "Show what can be restored from a backup, and verify it.",
+    subcommands: [List.self, Verify.self, Release.self], defaultSubcommand: List.self)
+
+  /// `borealis backups list`.
+  struct List: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "list", abstract: "Show the moments that can be restored, the snapshots, and who holds the backup.")
+    @OptionGroup var source: SourceOptions
+    @Flag(help: "As one object of JSON.") var json = false
+
+    func run() throws {
+      let history = try source.open(isCompleted: false).history
+      let summary = try wait { try await history.summary() }
+      guard !json else {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys]
+        return print(String(decoding: try encoder.encode(summary), as: UTF8.self))
+      }
+      print(
+        "backup \(summary.history) of \(printable(summary.cluster)) (\(printable(summary.engine))) in \(history.place.address), \(ByteCount(summary.bytes))"
+      )
+      for window in summary.windows {
+        print("  restorable  \(utc(window.from.time)) to \(utc(window.to.time)), any commit")
+      }
+      if summary.windows.isEmpty { print("  nothing is restorable yet") }
+      for pin in summary.snapshots { print("  snapshot    \(pin.name)   \(pin.point)") }
+      for pin in summary.holds {
+        print(
+          "  hold        \(pin.name)   \(pin.point)   for \(printable(pin.owner))"
+            + (pin.expires.map { ", until \(utc($0))" } ?? ""))
+      }
+    }
+  }
+
+  /// `borealis backups verify`.
+  struct Verify: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "verify", abstract: "Read a whole backup: its log must be unbroken, and its checksums right.")
+    @OptionGroup var source: SourceOptions
+    @Flag(help: "Also start a cluster from its last commit, and run integrity_check or pg_amcheck.") var rehearse =
+      false
+
+    func run() throws {
+      let opened = try source.open(isCompleted: false)
+      let progress = Progress("checked")
+      var problems = try wait { try await opened.history.verify(sources: [.ofAnyKind]) { progress.show($0, of: $1) } }
+      progress.end()
+      if rehearse, problems.isEmpty {
+        let point = try opened.resolve(.latest)
+        tell("starting a cluster from \(point.described)")
+        problems += try PassingCluster.with(opened, at: point, readers: 0) { try $0.check() }
+      }
+      for problem in problems { print("PROBLEM \(printable(problem))") }
+      guard problems.isEmpty else { throw ExitCode.failure }
+      print("backup \(opened.history.identifier) is whole" + (rehearse ? ", and its engine finds nothing wrong" : ""))
+    }
+  }
+
+  /// `borealis backups release`.
+  struct Release: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "release",
+      abstract: "End the hold of a clone that is gone. A clone that is still there loses its data.")
+    @OptionGroup var source: SourceOptions
+    @Argument(help: "The hold, as `borealis backups` shows it.") var hold: String
+
+    func run() throws {
+      let (history, hold) = (try source.open(isCompleted: false).history, hold)
+      try wait { try await history.release(hold: hold, sources: [.ofAnyKind]) }
+      print("hold \(hold) has ended")
+    }
+  }
+}
+
+/// `borealis snapshot`.
+struct SnapshotCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "snapshot",
+    abstract: "Keep a commit under a name, also beyond the window; copy and delete such snapshots.",
+    subcommands: [Create.self, Copy.self, Delete.self], defaultSubcommand: Create.self)
+
+  /// `borealis snapshot create`.
+  struct Create: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "create", abstract: "Make a snapshot; nothing is copied.")
+    @OptionGroup var source: SourceOptions
+    @Argument(help: "The snapshot's name.") var name: String
+    @Option(help: ArgumentHelp("The moment: \(WrittenMoment.forms).", valueName: "when")) var at = "latest"
+
+    func run() throws {
+      let (moment, opened, name) = (try WrittenMoment.point(at), try source.open(), name)
+      let point = try opened.resolve(moment)
+      try wait { try await opened.history.makeSnapshot(name, at: point, opened.places) }
+      print("snapshot \(name): \(point.described)")
+      if let file = opened.file, file.backupTo == nil {
+        tell("note: it is lost with the cluster's directory; `borealis snapshot copy` keeps it elsewhere")
+      }
+    }
+  }
+  /// `borealis snapshot copy`.
+  struct Copy: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "copy", abstract: "Copy a snapshot to another place, where it needs nothing else.")
+    @OptionGroup var source: SourceOptions
+    @Argument(help: "The snapshot's name.") var name: String
+    @Option(help: ArgumentHelp("A directory, or s3://bucket/prefix.", valueName: "place")) var to: String
+
+    func run() throws {
+      let (target, history, name) = (try BackupPlace(written: to), try source.open(isCompleted: false).history, name)
+      let progress = Progress("copied")
+      let copy = try wait {
+        try await history.copySnapshot(name, to: target, sources: [.ofAnyKind]) { progress.show($0) }
+      }
+      progress.end()
+      print("snapshot \(name) is backup \(copy.identifier) in \(target.address)")
+    }
+  }
+  /// `borealis snapshot delete`.
+  struct Delete: ParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete a snapshot.")
+    @OptionGroup var source: SourceOptions
+    @Argument(help: "The snapshot's name.") var name: String
+
+    func run() throws {
+      let (history, name) = (try source.open(isCompleted: false).history, name)
+      try wait { try await history.deleteSnapshot(name, sources: [.ofAnyKind]) }
+      print("snapshot \(name) was deleted")
+    }
+  }
+}
+
+/// Shows on a terminal how far long work has come.
+private struct Progress {
+  private let verb: String
+  init(_ verb: String) { self.verb = verb }
+  func show(_ bytes: UInt64, of total: UInt64? = nil) {
+    guard isatty(STDERR_FILENO) == 1 else { return }
+    tell("\r\u{1B}[K\(verb) \(ByteCount(bytes))" + (total.map { " of \(ByteCount($0))" } ?? ""), terminator: "")
+  }
+  func end() { if isatty(STDERR_FILENO) == 1 { tell("\r\u{1B}[K", terminator: "") } }
+}

@@ -1,0 +1,79 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisPostgreSQL
+import BorealisSQLShell
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// A clone in a temporary directory that runs for one command: to look at the past, or to rehearse a restore.
+struct PassingCluster {
+  let directory: String
+
+  /// Calls `body` while the clone runs, and removes it afterwards.
+  static func with<T>(
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ body: (PassingCluster) throws -> T
+  ) throws -> T {
+    let directory = FileManager.default.temporaryDirectory.appending(
+      path: "borealis-past-\(UUID().uuidString.prefix(8))"
+    ).path
+    var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
+    (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
+    // Where this process is killed, its hold ends by itself.
+    let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
+    let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires)
+    defer {
+      Files.removeAll(directory)
+      source.release(origin)
+    }
+    var program = Program(
+      path: Machine.executable, arguments: ["up", directory],
+      environment: ProcessInfo.processInfo.environment.map { "\($0)=\($1)" })
+    program.signalAtDeath = SIGTERM
+    let said = Guarded<[String]>([])
+    let up = try ChildProcess(program, failing: SystemError.self) { line in
+      said.withLock { $0 = $0.suffix(19) + [line] }
+    }
+    defer {
+      up.signal(SIGTERM)
+      // Nothing is removed from under a mount.
+      while up.waitForEnd(milliseconds: 1000) == nil {}
+    }
+    while (try? ControlClient(directory: directory)) == nil {
+      guard up.waitForEnd(milliseconds: 10) == nil else {
+        throw ControlError(
+          "no cluster could be started from the backup:\n" + said.withLock { $0.joined(separator: "\n") })
+      }
+    }
+    return try body(PassingCluster(directory: directory))
+  }
+
+  /// What the engine's own check finds wrong.
+  func check() throws -> [String] {
+    guard let file = try ClusterFile.load(from: directory), let server = try ServerEngine(file, in: directory) else {
+      var found: [String] = []
+      _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("PRAGMA integrity_check") { part in
+        if case .row(let values) = part, case .text(let text)? = values.first, text != "ok" { found.append(text) }
+      }
+      return found
+    }
+    var address: [Substring] = []
+    try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+      if case .status(let status) = reply { address = status.instances.first?.address?.split(separator: ":") ?? [] }
+    }
+    let environment = [
+      "PGHOST=\(address.first ?? "")", "PGPORT=\(address.last ?? "")", "PGUSER=\(server.engine.options.superuser)",
+      "PGPASSWORD=\(try server.password())",
+    ]
+    let program = Program(
+      path: try PostgreSQLInstallation.find().directory + "/pg_amcheck",
+      arguments: ["--all", "--install-missing", "--heapallindexed"], environment: environment)
+    do throws(SystemError) {
+      _ = try ChildProcess.run(program, milliseconds: 8_640_000, failing: SystemError.self)
+    } catch {
+      return ["\(error)"]
+    }
+    return []
+  }
+}

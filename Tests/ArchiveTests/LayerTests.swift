@@ -1,0 +1,50 @@
+import BorealisArchive
+import BorealisCore
+import BorealisWire
+import Testing
+
+func page(_ object: UInt64, _ index: UInt64) -> PageID { PageID(object: ObjectID(object), index: index) }
+
+@Suite struct LayerTests {
+  private func layer(_ changes: [(PageID, UInt64, RecordKind, [UInt8])]) -> [UInt8] {
+    var writer = LayerWriter(pageSize: 512)
+    for (page, lsn, kind, payload) in changes {
+      payload.withUnsafeBytes { writer.add(page, lsn: LSN(lsn), kind: kind, payload: $0) }
+    }
+    return writer.finish(commits: changes.map { ArchivedCommit(lsn: LSN($0.1), time: $0.1 * 10) })
+  }
+  private let delta: [UInt8] = [1, 0, 0, 0, 1, 0, 0, 0, 9]
+
+  @Test func joinedLayersKeepTheOrderOfEachPage() throws {
+    let first = layer([(page(1, 0), 1, .image, [1, 2, 3]), (page(2, 5), 2, .image, [4])])
+    let second = layer([(page(1, 0), 3, .delta, delta), (page(1, 1), 4, .discard, [])])
+    let bytes = WholeLayer.join([try WholeLayer(first), try WholeLayer(second)])
+    let joined = try WholeLayer(bytes)
+    #expect(joined.commits.map(\.lsn.value) == [1, 2, 3, 4])
+    let entry = try #require(joined.index.entry(of: page(1, 0)))
+    let changes = try entry.changes(in: bytes[entry.range])
+    #expect(try PageChange.page(from: changes.reversed(), size: 512)?.prefix(4) == [1, 9, 3, 0])
+    #expect(joined.index.span(from: page(1, 0)) == PageSpan(first: page(1, 0), count: 2))
+    #expect(joined.index.span(from: page(1, 2)) == PageSpan(first: page(2, 5), count: 1))
+    #expect(joined.index.span(from: page(2, 6)) == nil)
+  }
+
+  @Test func everyChangedByteAndEveryCutIsNoticed() {
+    let bytes = layer([
+      (page(1, 0), 1, .image, [1, 2, 3]), (page(1, 0), 2, .delta, delta), (page(7, 7), 3, .discard, []),
+    ])
+    let pin = ArchivePin(ArchivePosition(LSN(5), run: 6), time: 7, owner: "somebody").encoded
+    #expect(throws: Never.self) { _ = (try WholeLayer(bytes), try ArchivePin(decoding: pin)) }
+    for at in bytes.indices {
+      var changed = bytes
+      changed[at] ^= 0x10
+      #expect(throws: DecodeError.self, "byte \(at)") { try WholeLayer(changed) }
+      #expect(throws: DecodeError.self, "\(at) bytes") { try WholeLayer(Array(bytes[..<at])) }
+    }
+    for at in pin.indices {
+      var changed = pin
+      changed[at] ^= 0x10
+      #expect(throws: DecodeError.self, "byte \(at)") { try ArchivePin(decoding: changed) }
+    }
+  }
+}
