@@ -1,4 +1,5 @@
 import Borealis
+import BorealisService
 import Foundation
 import Synchronization
 import Testing
