@@ -13,7 +13,9 @@ package final class Heir: Sendable {
   /// The LSN of the header, which inherited pages give as that of their last change.
   private let since: LSN
   /// The LSN from which nothing is inherited any more, once that is known.
-  private let endedAt = Atomic<UInt64>(.max)
+  ///
+  /// It is signed because `Atomic.min` of Swift 6.3 compares unsigned numbers as signed ones.
+  private let endedAt = Atomic<Int64>(.max)
   /// Held by whoever commits, so that no bit changes between the look at it and the commit.
   let turn = Guarded(())
 
@@ -45,7 +47,7 @@ package final class Heir: Sendable {
     let end = endedAt.load(ordering: .acquiring)
     return end == .max || readPoint.map { $0.value < end } ?? false
   }
-  func end(at lsn: LSN) { endedAt.min(lsn.value, ordering: .releasing) }
+  func end(at lsn: LSN) { endedAt.min(Int64(clamping: lsn.value), ordering: .releasing) }
 
   /// Reads a page, the volume's own or the inherited one.
   func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer, _ read: Inheritance.RawRead) throws(VolumeError)

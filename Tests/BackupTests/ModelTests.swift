@@ -7,6 +7,14 @@ import Testing
 @Suite struct ModelTests {
   private typealias Pages = [PageID: [UInt8]]
 
+  /// What a thread throws: an expectation that fails there belongs to no test.
+  private struct Difference: Error, CustomStringConvertible {
+    let description: String
+    init(_ what: String, after story: [String]) {
+      description = "\(what), after \(story.suffix(40).joined(separator: "; "))"
+    }
+  }
+
   private final class Trial: @unchecked Sendable {
     // @unchecked: one task uses it, and waits for each thread that it hands it to.
     static let pageSize = 512
@@ -21,6 +29,7 @@ import Testing
     var volume: Volume
     var archiver: LogArchiverHost
     var model = Pages()
+    var story: [String] = []
     /// The states of this volume that can be restored.
     var past: [(lsn: LSN, pages: Pages)] = []
 
@@ -63,6 +72,7 @@ import Testing
     func change() throws {
       guard !generator.chance(1, in: 15) else {
         let object = ObjectID(1 + generator.below(3))
+        story.append("discard \(object)")
         model = model.filter { $0.key.object != object }
         if let lsn = try volume.discard(object) { try volume.waitUntilDurable(lsn) }
         return
@@ -84,6 +94,7 @@ import Testing
       }
       let lsn = try volume.commit(transaction)
       try volume.waitUntilDurable(lsn)
+      story.append("commit \(lsn)")
       past.append((lsn, model))
     }
     func compare(_ what: String, with pages: Pages, _ read: (PageID) throws -> (bytes: [UInt8]?, inUse: Range<UInt64>?))
@@ -92,9 +103,10 @@ import Testing
       let zeros = [UInt8](repeating: 0, count: Self.pageSize)
       for page in Self.pages {
         let found = try read(page)
-        try #require(found.bytes ?? zeros == pages[page] ?? zeros, "\(what): \(page)")
-        try #require(
-          pages[page] ?? zeros == zeros || found.inUse?.lowerBound == page.index, "\(what): \(page) is in use")
+        guard found.bytes ?? zeros == pages[page] ?? zeros else { throw Difference("\(what): \(page)", after: story) }
+        guard pages[page] ?? zeros == zeros || found.inUse?.lowerBound == page.index else {
+          throw Difference("\(what): \(page) is not in use", after: story)
+        }
       }
     }
     func compare(_ what: String, _ space: some PageSpace, with pages: Pages) throws {
@@ -111,7 +123,9 @@ import Testing
       for _ in 0..<3 { try change() }
       try compare("writer", volume, with: model)
       try compare("read point", point, with: before)
-      try #require(reader.waitUntilApplied(volume.vdl, timeoutMilliseconds: 120_000))
+      guard reader.waitUntilApplied(volume.vdl, timeoutMilliseconds: 120_000) else {
+        throw Difference("the reader does not follow", after: story)
+      }
       try compare("reader", reader, with: model)
     }
 
@@ -123,6 +137,7 @@ import Testing
       let (lsn, pages) = past[generator.index(past.count)]
       let point = try await history.resolve(.lsn(lsn.value), head: head)
       try #require(point.commit.lsn == lsn)
+      story.append("choose \(lsn)")
       return (
         history, try await history.origin(at: point, for: "the model", isCopied: isCopied, settings.places), pages
       )
@@ -139,6 +154,7 @@ import Testing
     }
     /// The next writer; the last one's archiver ends without its last layer.
     func failOver(backtrackingTo target: VolumeOrigin? = nil) async throws {
+      story.append(target == nil ? "failover" : "backtrack")
       await archiver.stop(isOrderly: false)
       try await blocking { trial in
         trial.volume.close()
@@ -155,6 +171,7 @@ import Testing
     /// Goes on with a clone, whose parent ends.
     func branch() async throws {
       let (_, origin, pages) = try await choose(isCopied: generator.chance(1, in: 2))
+      story.append("branch")
       await end()
       (fleet, volume) = try await Self.create(settings)
       try await blocking { try $0.volume.inherit(origin.encoded) }
@@ -171,7 +188,7 @@ import Testing
     }
   }
 
-  private static let seeds = getenv("BOREALIS_BACKUP_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 12
+  private static let seeds = getenv("BOREALIS_BACKUP_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? 30
 
   @Test("I12, I13, I14, I21: every page of every state is the model's", arguments: 1...seeds)
   func everyState(seed: UInt64) async throws {
