@@ -14,8 +14,6 @@ extension LogArchiverHost {
     var last = SystemClock.now
     while !Task.isCancelled {
       let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
-      // Only a base lets older log go from a sink with a limit.
-      let isCrowded = settings.place.sink.capacity.map { logBytes > max($0 / 4, baseBytes) } ?? false
       if let run, !isRestorable || isCrowded || isLate && logBytes > max(settings.logBytesMin, baseBytes) {
         try await writeBase(in: run)
         last = SystemClock.now
@@ -26,9 +24,13 @@ extension LogArchiverHost {
       }
     }
   }
+  /// Whether a sink with a limit needs a base, since only that lets older log go.
+  var isCrowded: Bool { settings.place.sink.capacity.map { logBytes > max($0 / 4, baseBytes) } ?? false }
   private func writeBase(in run: Run) async throws(BackupError) {
     let (volume, logged) = (volume, logBytes)
     var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: 0)
+    // The parts of a second base that begins at the same LSN would have the names of the first one's.
+    guard base.partPrefix != newestBase else { return logBytes = 0 }
     baseUnderWay = base.partPrefix
     defer {
       baseUnderWay = nil
@@ -55,7 +57,11 @@ extension LogArchiverHost {
     try await waitForLog(upTo: base.end)
     // After a gap the log from the base's begin is not all there.
     guard self.run?.number == run.number else { return }
-    try await run.history.write(base.name, list.encoded)
+    // A write that fails may have been stored, so from here on the parts stay as they are.
+    try await retrying("base") { [base] () async throws(BackupError) in
+      try await run.history.write(base.name, list.encoded)
+    }
+    newestBase = base.partPrefix
     guard self.run?.number == run.number else { return }
     (isRestorable, baseBytes) = (true, list.parts.reduce(0) { $0 + UInt64($1.size) })
     logBytes -= min(logBytes, logged)

@@ -58,12 +58,15 @@ package actor LogArchiverHost {
   var isRestorable = false
   /// Bytes of the newest base, and of the log since.
   var (baseBytes, logBytes): (UInt64, UInt64) = (0, 0)
+  /// What the names of the parts begin with: of the base that is being written, and of the last complete one.
   var baseUnderWay: String?
+  var newestBase: String?
   var isSinkFull = false
   /// Somebody waits until the log is in the sink up to here.
   private var wanted = LSN.zero
   private var troubles: [String: (text: String, since: Instant)] = [:]
   private var isTroubleTold = false
+  private var isHandingOver = false
   private var naps: [String: Task<Void, Never>] = [:]
 
   /// Has the writer keep its records from now on; `start` begins to archive them.
@@ -81,14 +84,25 @@ package actor LogArchiverHost {
   /// How the backup is; never waits.
   package nonisolated var status: BackupStatus { shown.withLock { $0 } }
 
-  package func start() {
-    guard settings.isOn else { return }
+  /// Begins to archive, and ends the archiver of the writer before.
+  package func start(succeeding former: LogArchiverHost? = nil) async {
+    guard settings.isOn else { return await former?.stop(isOrderly: false) ?? () }
     volume.access.transport.register(peer, inbox)
     tasks = [
-      Task { await persist("log") { () async throws(BackupError) in try await archiveLog() } },
+      Task {
+        await former?.handOver()
+        await persist("log") { () async throws(BackupError) in try await archiveLog() }
+      },
       Task { await persist("base") { () async throws(BackupError) in try await keepBases() } },
       Task { await persist("upkeep") { () async throws(BackupError) in try await keepTidy() } },
     ]
+  }
+  /// Stores the records that it has in memory, and ends: the nodes may fold them once its writer is fenced.
+  private func handOver() async {
+    isHandingOver = true
+    wake("log")
+    if let log = tasks.first { _ = await withTimeLimit(milliseconds: 2000) { await log.value } }
+    await stop(isOrderly: false)
   }
   /// Begins to copy what the volume inherits, where that is wanted.
   package func startCopying() {
@@ -216,13 +230,14 @@ package actor LogArchiverHost {
       for batch in volume.takeDurableBatches() { machine.add(batch) }
       for answer in inbox.take() { machine.receive(answer, vdl: vdl) }
       let isWanted = wanted > current.archived.lsn && machine.reached >= wanted
-      if let cut = machine.take(isDue: isWanted || now >= due) {
+      if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due) {
         shown.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
         try await store(cut, in: current.history)
         due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
         noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
         continue
       }
+      guard !isHandingOver else { return }
       shown.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog) }
       if current.archived.lsn >= vdl { noteArchived(upTo: seenAt) }
       var out: [Outgoing] = []
@@ -239,6 +254,7 @@ package actor LogArchiverHost {
     logBytes += UInt64(bytes.count)
     shown.withLock { $0.bytes += UInt64(bytes.count) }
     volume.holdLog(after: cut.layer.through.lsn)
+    if isCrowded { wake("base") }
   }
   private func noteArchived(upTo time: UInt64) { if isRestorable { shown.withLock { $0.latest = time } } }
 

@@ -71,9 +71,7 @@ package final class LocalInstanceHost: InstanceHost {
       defer { (state.writer, state.archiver) = (new, archiver) }
       return state.archiver
     }
-    // What that one has not archived, the new one pulls from the nodes.
-    await former?.stop(isOrderly: false)
-    await archiver.start()
+    await archiver.start(succeeding: former)
     var taken = TakenVolume(epoch: new.epoch)
     if case .backtrack(let origin) = taking { taken.left = try await backtrack(new, to: origin, archiver) }
     await archiver.startCopying()

@@ -168,8 +168,17 @@ import Testing
     for _ in 0..<60 {
       try await cluster.writer.execute("REPLACE INTO t VALUES (0, randomblob(500000))")
       moments.append(try await cluster.archive().time)
+      // Nothing here depends on how fast a full copy is.
+      try await eventually("room is made") { try await cluster.backups().summary().bytes < 13 << 20 }
     }
-    #expect(await #expect(throws: BackupError.self) { try await cluster.at(.time(moments[5])) }?.code == .notRestorable)
+    var refused = 0
+    for moment in moments {
+      do throws(BackupError) { _ = try await cluster.backups().resolve(.time(moment)) } catch {
+        #expect(error.code == .notRestorable)
+        refused += 1
+      }
+    }
+    #expect((1..<moments.count).contains(refused))
     #expect(try await clone.writer.number("SELECT count(*) FROM t WHERE length(v) = 1000") == 200)
     let view = try await cluster.at(.snapshot("hundred"))
     #expect(try await view.endpoint.number(count) == 100)
