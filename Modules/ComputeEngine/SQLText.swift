@@ -31,6 +31,10 @@ public struct SQLText: ExpressibleByStringInterpolation, Sendable, Hashable {
       parameters.append(value.sqlValue)
       sql += "$\(parameters.count)"
     }
+    /// Adds a value as a parameter; nil is NULL.
+    public mutating func appendInterpolation(_ value: (some SQLConvertible)?) {
+      appendInterpolation(value?.sqlValue ?? .null)
+    }
     /// Adds the name of a table or a column, in quotes.
     public mutating func appendInterpolation(identifier name: String) {
       sql += "\"" + name.split(separator: "\"", omittingEmptySubsequences: false).joined(separator: "\"\"") + "\""

@@ -82,7 +82,6 @@ struct PageTable: Sendable {
   var isReleasing: Bool { releaseCursor > 0 }
 
   var slotCount: Int { slots.count }
-  var freeCount: Int { freeSlots.count }
 
   // MARK: Look-ups
 

@@ -54,10 +54,10 @@ final class TestServers: Sendable {
   private static let template = Task { () throws -> String in
     let directory = "/tmp/bpg-template-\(getpid())"
     atexit { try? FileManager.default.removeItem(atPath: "/tmp/bpg-template-\(getpid())") }
-    try await blocking {
+    try await onThread(throwing: { () throws in
       try PostgreSQLServer.initialize(
         at: directory + "/data", password: TestServers.password, workDirectory: directory + "/work")
-    }
+    })
     return directory + "/data"
   }
   func configuration(_ name: InstanceIdentifier = "writer", data: String = "data") -> ServerConfiguration {

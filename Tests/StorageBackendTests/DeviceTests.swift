@@ -102,9 +102,14 @@ struct DeviceTests {
       #expect(try backend.bytes(.pages, at: 1 << 16, count: 1) == [2], "the page cache has kept it")
       backend.close()
       let again = try FileStorageBackend(directory: directory)
-      #expect(try again.bytes(.pages, at: 1 << 16, count: 1) == [0])
-      #expect(try again.bytes(.pages, at: 0, count: 1) == [1])
-      again.close()
+      defer { again.close() }
+      do {
+        let (lost, kept) = (try again.bytes(.pages, at: 1 << 16, count: 1), try again.bytes(.pages, at: 0, count: 1))
+        #expect(lost == [0] && kept == [1])
+      } catch let error as StorageBackendError {
+        // Some kernels refuse to read the block of a failed write, which hides the lost byte as well.
+        #expect(error.code == .inputOutput)
+      }
     }
   }
 }
