@@ -51,8 +51,8 @@ setup-s3: setup-server
 	{ echo "the tests of S3 need MinIO: put 'minio' on the PATH, or install micromamba, then make again" >&2; exit 1; }; \
 	rm -rf .build-s3; "$$conda" create -q -y -p "$(CURDIR)/.build-s3" --override-channels -c conda-forge minio-server
 
-# Builds everything, runs every test, then the simulator twice for $(SIM_MINUTES) minutes, with pages and as a database, then the
-# examples and, each for a moment, the benchmarks; and holds the build against what was released.
+# Builds everything, runs every test, then the simulator for $(SIM_MINUTES) minutes each with pages, as a database and with a
+# backup, then the examples and, each for a moment, the benchmarks; and holds the build against what was released.
 test: setup-server setup-s3
 	BOREALIS_TEST_BUILD=1 $(SWIFT) build $(TEST_BUILD) --build-tests
 	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug

@@ -157,8 +157,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume",
-        "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode",
+        "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",

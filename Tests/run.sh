@@ -22,14 +22,16 @@ part() { # part NAME COMMAND...
   fi
 }
 tests=("$build/borealisPackageTests.xctest" --testing-library swift-testing)
-examples() { for name in Examples/*; do echo "== $name"; "$build/${name#*/}" || return; done; }
+examples() { for one in Examples/*; do echo "== $one"; "$build/${one#*/}" || return; done; }
+rounds() { Tests/Time/rounds.py "$build/borealis" sqlite 15 && Tests/Time/rounds.py "$build/borealis" postgresql 5; }
 benchmarks() { for kind in volume sqlite postgresql time; do "$build/borealis" bench $kind --trial || return; done; }
 
 # Swift has one thread for each processor, and clusters are tasks. Tests of machines never suspend, and clients of mounts and
-# of the router block. So each of these groups has a process of its own.
+# of the router block; sinks have time limits. So each of these groups has a process of its own.
 machines='^(Core|Wire|ReplicationPolicy|StorageNode|Volume|Simulation|Archive|Tidy)Tests\.'
 mounts='^MountTests\.'
 router='^RouterTests\.'
+sinks='^BackupSinkTests\.'
 clusters='^(Cluster|ClusterSeam|Control|Observability|PostgreSQL|Backup)Tests\.'
 
 computing() {
@@ -37,13 +39,16 @@ computing() {
   part client nice -n 19 Tests/Released/client.sh build
   part pages nice -n 19 "$build/borealis" sim --minutes "${SIM_MINUTES:-0.75}"
   part sql nice -n 19 "$build/borealis" sim --workload sql --minutes "${SIM_MINUTES:-0.75}"
+  part backup nice -n 19 "$build/borealis" sim --backup --minutes "${SIM_MINUTES:-0.75}"
 }
 waiting() {
-  part threads "${tests[@]}" --skip "$machines|$mounts|$router|$clusters"
+  part threads "${tests[@]}" --skip "$machines|$mounts|$router|$sinks|$clusters"
   part mounts "${tests[@]}" --filter "$mounts"
   part router "${tests[@]}" --no-parallel --filter "$router"
+  part sinks "${tests[@]}" --filter "$sinks"
   # Four at a time: sixty clusters at once look like lost instances to each other.
   part clusters env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4 "${tests[@]}" --filter "$clusters"
+  part rounds rounds
   part examples examples
   part benchmarks benchmarks
   part released Tests/Released/run.sh "$build/borealis"

@@ -28,6 +28,7 @@ package struct ArchiveMap: Sendable {
   private var runs: [UInt32: [LogLayer]] = [:]
   private var bases: [UInt32: [ArchiveBase]] = [:]
   private var layers: [LogLayer] = []
+  package var plantedBug: PlantedBug?
 
   package init(_ sizes: [String: Int]) {
     self.sizes = sizes
@@ -76,7 +77,11 @@ package struct ArchiveMap: Sendable {
     for step in self.steps(backFrom: position) {
       steps.append(step)
       // A base counts for the run that made it, and only where the way stays with that run until the base's end.
-      base = base ?? bases[step.layer.through.run]?.last { $0.end <= step.upTo }
+      base =
+        base
+        ?? bases[step.layer.through.run]?.last {
+          (plantedBug == .baseGoodFromItsBegin ? $0.begin : $0.end) <= step.upTo
+        }
       if let base, step.layer.after.lsn <= base.begin { return Plan(base: base, steps: steps) }
     }
     return nil
@@ -121,7 +126,8 @@ extension ArchiveMap {
       var steps = stretch.steps[...]
       for base in stretch.bases.reversed() {
         // The layer with the base's end tells its time, and so is needed also where the base has no record to wait for.
-        let first = firstPlace(steps.count) { steps[$0].upTo > base.begin || steps[$0].upTo >= base.end }
+        let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
+        let first = firstPlace(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
         bytes += self.bytes(of: more)
         if isRestorable, bytes > budget { return needed }

@@ -228,6 +228,11 @@ package struct WholeLayer: Sendable {
     index = try foot.index(Array(bytes[foot.indexRange]))
     for i in 0..<index.count { _ = try index[i].changes(in: bytes[index[i].range]) }
   }
+  /// The changes of a page, the oldest first.
+  package func changes(of page: PageID) -> [PageChange] {
+    // All of them have been read once.
+    index.entry(of: page).flatMap { try? $0.changes(in: bytes[$0.range]) } ?? []
+  }
   /// One layer with all that `layers` have, which follow each other in the log.
   package static func join(_ layers: [WholeLayer]) -> [UInt8] {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }

@@ -61,6 +61,7 @@ package struct LogArchiver: Sendable {
   private var isPulling = false
   private var rounds = 0
   private var refusals = 0
+  package var plantedBug: PlantedBug?
 
   /// Goes on after `position`, under the name `envelope.sender`.
   ///
@@ -97,7 +98,7 @@ package struct LogArchiver: Sendable {
     // A node that was away may still have void records below VDL.
     var (kept, last): ([UInt8], LSN) = ([], .zero)
     try? batch.forEach { record, bytes in
-      guard record.lsn <= vdl, !truncation.isVoid(record.lsn) else { return }
+      guard record.lsn <= vdl || plantedBug == .archiveAboveVDL, !truncation.isVoid(record.lsn) else { return }
       kept.append(contentsOf: bytes)
       last = record.lsn
     }
@@ -121,8 +122,8 @@ package struct LogArchiver: Sendable {
       var header = envelope
       header.group = group.group
       let member = group.members[(rounds - 1) % group.members.count].node
-      out.append(
-        Outgoing(to: .node(member), bytes: Message.pull(after: reached, through: vdl, limit: 4 << 20).encoded(header)))
+      let pull = Message.pull(after: reached, through: plantedBug == .archiveAboveVDL ? .max : vdl, limit: 4 << 20)
+      out.append(Outgoing(to: .node(member), bytes: pull.encoded(header)))
     }
   }
 
@@ -146,7 +147,7 @@ package struct LogArchiver: Sendable {
   }
   private mutating func add(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer) {
     // The catalog's first commit has no time.
-    if record.isConsistencyPoint, record.timestamp > 0 {
+    if record.isConsistencyPoint && record.timestamp > 0 || plantedBug == .cutTakenForCommit {
       let isSetBack = record.timestamp + Self.clockJitter < cut.layer.lastTime
       if isSetBack, !cut.commits.isEmpty { return isClockSetBack = true }
       // Threads read the clock before they take their turn.
@@ -157,6 +158,7 @@ package struct LogArchiver: Sendable {
     cut.layer.through.lsn = record.lsn
     // Where a page lies is each volume's own matter.
     guard record.page.object != .catalog else { return }
+    if plantedBug == .archiveLosesRecord, record.kind == .discard { return }
     let start = cut.payloads.count
     cut.payloads.append(contentsOf: payload)
     cut.records.append(

@@ -38,4 +38,10 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case countUnhydratedMember
   case skipTruncation
   case epochWithoutOpening
+  // Backup
+  case archiveAboveVDL
+  case archiveLosesRecord
+  case cutTakenForCommit
+  case baseGoodFromItsBegin
+  case collectLogOfBase
 }

@@ -112,6 +112,11 @@ package final class Oracle {
     replay(index) { $0.lsn <= point && !$0.isRemoved }
     return equal(bytes)
   }
+  /// What page `index` holds at `point`.
+  func contents(_ index: Int, at point: LSN) -> [UInt8] {
+    replay(index) { $0.lsn <= point && !$0.isRemoved }
+    return scratch
+  }
   /// Whether page `index` holds `bytes` at the head of the writer of `epoch`, which opened the volume at `base`.
   func matchesHead(_ index: Int, base: LSN, epoch: VolumeEpoch, _ bytes: UnsafeRawBufferPointer) -> Bool {
     replay(index) { $0.epoch == epoch || ($0.lsn <= base && !$0.isRemoved) }

@@ -69,6 +69,9 @@ public enum PlantedBugCampaign {
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]
     // Two writers of one epoch give the same LSNs out.
     case .epochWithoutOpening: [.i17, .i16, .i3]
+    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit: [.i23]
+    case .baseGoodFromItsBegin: [.i13]
+    case .collectLogOfBase: [.i20]
     }
   }
 
@@ -104,6 +107,8 @@ public enum PlantedBugCampaign {
       options.faults.formUnion([.metadataAmnesia, .writerCrash, .twoWriters, .partition, .delay])
     case .readerAppliesAboveVDL, .partialMiniTransactionVisible, .dropPendingMissRecords, .forgetFormerCatalog:
       options.readers = max(2, options.readers)
+    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .baseGoodFromItsBegin, .collectLogOfBase:
+      options.isBackedUp = true
     default: break
     }
     return options

@@ -52,6 +52,7 @@ final class SimulatedWriter {
   var creation: CreationProcess?
   var recovery: RecoveryProcess?
   var writer: WriterProcess?
+  var archiver: SimulatedArchiver?
   var effects = VolumeEffects()
   /// VDL and first LSN at the opening.
   var base = LSN.zero

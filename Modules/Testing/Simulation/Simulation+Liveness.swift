@@ -7,7 +7,7 @@ import BorealisWire
 struct LivenessProgress {
   /// What is waited for, in this order.
   enum Stage: Int {
-    case opening, repairing, committing, waiting, agreeing, probing, reading, done
+    case opening, repairing, committing, waiting, agreeing, probing, reading, archiving, done
   }
   var stage = Stage.opening
   /// Whether only the fewest nodes that suffice are up, as yet.
@@ -115,7 +115,8 @@ extension Simulation {
         enter(.probing)
       }
     case .probing: if probesDone() { enter(.reading) }
-    case .reading: if readsDone() { enter(.done) }
+    case .reading: if readsDone() { enter(options.isBackedUp ? .archiving : .done) }
+    case .archiving: if isArchived() { enter(.done) }
     case .done:
       for node in nodes {
         guard let process = node.process else { continue }

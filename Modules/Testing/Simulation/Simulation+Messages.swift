@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisCore
 import BorealisStorageNode
 import BorealisVolume
@@ -50,6 +51,8 @@ extension Simulation {
       probeAnswered(bytes, from: from)
     } else if let writer = writers.first(where: { $0.peer == to }) {
       deliver(bytes, toWriter: writer)
+    } else if let writer = writers.first(where: { $0.archiver?.peer == to }) {
+      writer.archiver?.machine.receive(bytes, vdl: writer.vdl)
     } else if let reader = readers.first(where: { $0.peer == to }) {
       stepReader(reader) { machine, effects, now in machine.receive(bytes, now: now, into: &effects) }
     }

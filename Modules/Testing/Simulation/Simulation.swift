@@ -29,9 +29,11 @@ public final class Simulation {
   var faultChance: DeterministicGenerator
   /// What the metadata service forgets, and the numbers of openings.
   var metadataChance: DeterministicGenerator
+  var archiveChance: DeterministicGenerator
 
   var network: SimulatedNetwork
   var metadata = MetadataService()
+  var sink = SimulatedSink()
   var nodes: [SimulatedNode] = []
   var writers: [SimulatedWriter] = []
   /// The machine of one that has ended in a process that goes on, with its cache.
@@ -62,6 +64,7 @@ public final class Simulation {
   let controlPlane = ControlPlaneChecker()
   var maintenance = MaintenanceChecker()
   let prefix = PrefixChecker()
+  let archives = ArchiveChecker()
 
   // Load.
   /// With `SimulationOptions.Workload.sql`.
@@ -91,6 +94,7 @@ public final class Simulation {
     diskChance = root.fork()
     clientChance = root.fork()
     faultChance = root.fork()
+    archiveChance = root.fork()
     metadataChance = DeterministicGenerator(seed: options.seed ^ 0x0F0D_5EED_0DD5_EED5)
     network = SimulatedNetwork(quality: options.network.limited(to: options.faults))
     oracle = Oracle(
@@ -120,6 +124,7 @@ public final class Simulation {
     if !options.faults.isEmpty {
       queue.push(.fault, at: now.advanced(byNanoseconds: clientPause(options.faultInterval)))
     }
+    if options.isBackedUp { queue.push(.archive, at: now) }
     queue.push(.liveness, at: now.advanced(byMilliseconds: 20))
   }
 
@@ -150,6 +155,7 @@ public final class Simulation {
     case .databaseTask(let id): finish(id)
     case .databaseRead(let id, let page): readAgain(page, for: id)
     case .databaseSnapshot(let id): lookAgain(id)
+    case .archive: tickArchive()
     case .fault: beginFault()
     case .heal(let healing): heal(healing)
     case .liveness: lookAtProgress()

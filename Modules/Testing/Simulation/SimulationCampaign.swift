@@ -31,6 +31,8 @@ public enum SimulationCampaign {
       counts.reads += c.reads
       counts.readsFailed += c.readsFailed
       counts.snapshots += c.snapshots
+      counts.restores += c.restores
+      counts.backupGaps += c.backupGaps
       counts.nodeCrashes += c.nodeCrashes
       counts.writerCrashes += c.writerCrashes
       counts.recoveriesBegun += c.recoveriesBegun
@@ -46,6 +48,7 @@ public enum SimulationCampaign {
     public var description: String {
       "\(runs) runs, \(failures.count) failed; \(counts.transactions) commits (\(counts.acknowledged) acknowledged),"
         + (counts.snapshots > 0 ? " \(counts.snapshots) snapshots judged," : "")
+        + (counts.restores > 0 ? " \(counts.restores) restores compared, \(counts.backupGaps) gaps," : "")
         + " \(counts.discards) extents discarded, \(counts.reads) reads compared, \(counts.faults) faults,"
         + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) recoveries of \(counts.recoveriesBegun) begun,"
         + " \(counts.membershipChanges) membership changes, \(counts.messages) messages (\(counts.messagesLost) lost),"

@@ -32,6 +32,8 @@ enum SimulationEvent {
   case databaseRead(task: Int, page: Int)
   /// A client of the database reads a snapshot again that it has held.
   case databaseSnapshot(Int)
+  /// The sink and the archivers do their periodic work.
+  case archive
   /// Another fault begins.
   case fault
   /// A fault ends.

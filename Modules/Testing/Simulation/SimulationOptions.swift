@@ -55,6 +55,8 @@ public struct SimulationOptions: Sendable {
   public var commitsLater: Bool
   /// What clients do.
   public var workload = Workload.pages
+  /// Whether writers archive their log and commits are restored from it; no seed draws this.
+  public var isBackedUp = false
   /// What trouble there is.
   public var faults: FaultClass
   /// How many of the first nodes have a full disk from the moment on at which they were formatted, for a while.
@@ -154,7 +156,7 @@ public struct SimulationOptions: Sendable {
       + " cache \(cachePages), LAL \(allocationLimit), readers \(readers), clients \(clients), faults \(faults.names)"
       + (holdsForWoken ? ", holding for woken clients" : "") + (commitsLater ? ", sending late" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
-      + (disksVanish ? ", disks vanish" : "")
+      + (disksVanish ? ", disks vanish" : "") + (isBackedUp ? ", backed up" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)")
   }
 }

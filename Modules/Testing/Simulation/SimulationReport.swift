@@ -14,6 +14,10 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var reads = 0
     /// Snapshots of a whole database that were judged.
     public var snapshots = 0
+    /// Commits that were restored from the backup and compared with the oracle.
+    public var restores = 0
+    /// Times that records were lost to the backup, which said so.
+    public var backupGaps = 0
     /// Page reads that ended with an error that may be retried.
     public var readsFailed = 0
     /// Crashes of nodes.

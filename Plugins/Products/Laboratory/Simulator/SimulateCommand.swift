@@ -26,6 +26,7 @@ struct SimulateCommand: ParsableCommand {
   var faults: String?
   @Option(help: "What clients do: \(SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
+  @Flag(help: "Writers archive their log, and commits are restored from it.") var backup = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
   @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false
@@ -108,6 +109,7 @@ struct SimulateCommand: ParsableCommand {
           if let policy { options.policy = policy }
           if let faults { options.faults = faults }
           options.workload = workload
+          options.isBackedUp = backup
           options.isVerbose = isVerbose
           var report = Simulation.run(options)
           if report.passed, count > 1 { report.story = [] }

@@ -1,0 +1,158 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+import BorealisWire
+
+// Each writer archives into one sink, which is late and sometimes away. The archiver, the layers and the map are those
+// of production; this file does for them what `LogArchiverHost` does.
+extension Simulation {
+  private static let archiveTickInterval: UInt64 = 10_000_000
+  /// The window of the backup, in nanoseconds.
+  private static let window: UInt64 = 300_000_000
+
+  /// Goes on from where the sink ends, or begins at VDL where it is empty or after a gap.
+  func beginRun(on writer: SimulatedWriter, isAfterGap: Bool = false) {
+    guard options.isBackedUp, let process = writer.writer else { return }
+    _ = process.machine.takeDurableBatches()
+    process.machine.holdLog(after: writer.vdl)
+    let map = sink.map
+    var (start, time) = (ArchivePosition(writer.vdl, run: 0), UInt64(0))
+    if let head = map.head {
+      verdicts.require(!ledger.isVoid(head.lsn), .i23, "the backup ends at \(head.lsn), which is void")
+      // A writer that opens after its successor is fenced before it can note a run.
+      guard head.lsn <= writer.vdl else { return writer.archiver = nil }
+      if !isAfterGap { (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0) }
+    }
+    let (run, peer) = (nextInstance, PeerID.instance(nextInstance))
+    nextInstance += 1
+    var machine = LogArchiver(
+      after: start, time: time, run: run, truncation: ledger.void,
+      envelope: MessageHeader(volume: volume, sender: peer, volumeEpoch: writer.epoch))
+    machine.plantedBug = options.plantedBug
+    writer.archiver = SimulatedArchiver(
+      peer: peer, run: run, machine: machine, archived: start, isRestorable: map.plan(to: start) != nil)
+    story.note(now, "\(peer) archives for \(writer.peer) after \(start.lsn)")
+  }
+
+  /// Lands what is due in the sink, steps each archiver, and now and then restores a commit.
+  func tickArchive() {
+    for put in sink.underWay where put.due <= now { store(put.name, put.bytes) }
+    sink.underWay.removeAll { $0.due <= now }
+    for writer in writers {
+      guard let archiver = writer.archiver, let process = writer.writer else { continue }
+      follow(archiver, of: writer, process)
+      continueBase(archiver, of: writer)
+      if archiveChance.chance(1, in: 20) { tidy(archiver) }
+      guard archiver.machine.isLost else { continue }
+      counts.backupGaps += 1
+      verdicts.require(
+        !options.faults.isEmpty || counts.recoveries > 0, .i23,
+        "there is a gap after \(archiver.machine.reached), and no fault")
+      beginRun(on: writer, isAfterGap: true)
+    }
+    if archiveChance.chance(1, in: 10) { restoreAny() }
+    queue.push(.archive, at: now.advanced(byNanoseconds: Self.archiveTickInterval))
+  }
+
+  /// Whether the backup can restore all that is durable; it then restores that.
+  func isArchived() -> Bool {
+    guard let writer = newestWriter, let archiver = writer.archiver else { return false }
+    liveness.waitingFor =
+      "the backup is at \(archiver.archived.lsn) of \(writer.vdl)\(archiver.isRestorable ? "" : ", without a base")"
+    if archiver.archived.lsn == writer.vdl, archiver.archived.run != archiver.run, writer.waiters.isEmpty {
+      // In production a run begins with a commit of its own, which gives it a layer.
+      _ = database == nil ? commit([drawWrite(0, bytes: 16)], on: writer) : commitDatabase([0], on: writer)
+    }
+    guard archiver.archived.lsn == writer.vdl, archiver.isRestorable else { return false }
+    restore(archiver.archived, in: plantedMap)
+    return true
+  }
+
+  private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
+    // The writer keeps only so many batches.
+    for batch in process.machine.takeDurableBatches() where !archiveChance.chance(1, in: 30) {
+      archiver.machine.add(batch)
+    }
+    if let layer = archiver.storing {
+      guard sink.has(layer.name) else { return }
+      (archiver.archived, archiver.storing) = (layer.through, nil)
+      process.machine.holdLog(after: layer.through.lsn)
+    }
+    guard let cut = archiver.machine.take(isDue: now >= archiver.nextLayer) else {
+      archiver.machine.pull(upTo: writer.vdl, from: process.machine.configurations, now: now, into: &outgoing)
+      return route(&outgoing, from: archiver.peer)
+    }
+    let bytes = cut.encoded(pageSize: options.pageSize)
+    if let layer = try? WholeLayer(bytes) {
+      archives.cut(cut.layer, layer, durable: durability.highest, ledger: ledger, &verdicts)
+    }
+    let isAway = phase == .safety && !options.faults.isEmpty && archiveChance.chance(1, in: 40)
+    let delay = archiveChance.within(1_000_000...(isAway ? 1_500_000_000 : 30_000_000))
+    sink.underWay.append(.init(due: now.advanced(byNanoseconds: delay), name: cut.layer.name, bytes: bytes))
+    archiver.storing = cut.layer
+    archiver.nextLayer = now.advanced(byNanoseconds: archiveChance.within(0...40_000_000))
+    digest.event(now.nanoseconds, 120, archiver.peer.value, cut.layer.through.lsn.value)
+  }
+
+  /// Reads a few pages of a base as they are now; that reads are right is the matter of other checkers.
+  private func continueBase(_ archiver: SimulatedArchiver, of writer: SimulatedWriter) {
+    // A base counts for a run that has a layer.
+    guard archiver.archived.run == archiver.run else { return }
+    if archiver.base == nil, !archiver.isRestorable || phase == .safety && archiveChance.chance(1, in: 20) {
+      archiver.base = .init(
+        base: ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0),
+        images: LayerWriter(pageSize: options.pageSize))
+    }
+    guard var copy = archiver.base else { return }
+    for index in copy.nextPage..<min(oracle.pageCount, copy.nextPage + 3) {
+      oracle.contents(index, at: writer.vdl).withUnsafeBytes {
+        copy.images.add(oracle.page(index), lsn: .zero, kind: .image, payload: $0)
+      }
+      copy.nextPage += 1
+      (copy.base.end, copy.base.time) = (writer.vdl, wallClock)
+    }
+    archiver.base = copy
+    guard copy.nextPage == oracle.pageCount, archiver.archived.lsn >= copy.base.end else { return }
+    store(copy.base.partName(0), copy.images.finish(commits: []))
+    store(copy.base.name, [])
+    (archiver.base, archiver.isRestorable) = (nil, true)
+  }
+
+  /// Deletes what the window does not need, and joins small layers.
+  private func tidy(_ archiver: SimulatedArchiver) {
+    guard archiver.archived.run != 0 else { return }
+    let (map, head, start) = (plantedMap, archiver.archived, wallClock - Self.window)
+    let before = archives.offers(in: sink, map, upTo: map.head)
+    var needed = map.needed(upTo: head, since: start, budget: .max)
+    needed.formUnion(map.names.filter { map.isBeyond(head, $0) })
+    for name in map.objects(of: Set(1..<nextInstance)) where !needed.contains(name) { sink.delete(name) }
+    let left = sink.map
+    archives.collected(before: before, after: archives.offers(in: sink, left, upTo: left.head), since: start, &verdicts)
+    let small = left.joinable(in: archiver.run)
+    guard let first = small.first, let last = small.last else { return }
+    let joined = LogLayer(
+      after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
+    store(joined.name, WholeLayer.join(small.compactMap { sink.layer($0.name) }))
+  }
+
+  private func restoreAny() {
+    let map = plantedMap
+    let offers = archives.offers(in: sink, map, upTo: map.head)
+    if !offers.isEmpty { restore(offers[archiveChance.index(offers.count)].position, in: map) }
+  }
+  private func restore(_ position: ArchivePosition, in map: ArchiveMap) {
+    counts.restores += 1
+    archives.restored(position, from: sink, map, oracle: oracle, &verdicts)
+  }
+  private var plantedMap: ArchiveMap {
+    var map = sink.map
+    map.plantedBug = options.plantedBug
+    return map
+  }
+  private func store(_ name: String, _ bytes: [UInt8]) {
+    story.detail(now, "the sink stores \(name)")
+    do throws(DecodeError) { try sink.store(name, bytes) } catch {
+      verdicts.report(.machine, "\(name) cannot be read: \(error)")
+    }
+  }
+}
