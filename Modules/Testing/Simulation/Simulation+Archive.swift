@@ -99,9 +99,10 @@ extension Simulation {
     // A base counts for a run that has a layer.
     guard archiver.archived.run == archiver.run else { return }
     if archiver.base == nil, !archiver.isRestorable || phase == .safety && archiveChance.chance(1, in: 20) {
-      archiver.base = .init(
-        base: ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0),
-        images: LayerWriter(pageSize: options.pageSize))
+      let base = ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0)
+      // The parts of a second base that begins at the same LSN would have the names of the first one's.
+      guard !sink.has(base.partName(0)) else { return }
+      archiver.base = .init(base: base, images: LayerWriter(pageSize: options.pageSize))
     }
     guard var copy = archiver.base else { return }
     for index in copy.nextPage..<min(oracle.pageCount, copy.nextPage + 3) {
