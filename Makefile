@@ -6,7 +6,7 @@ BUILD := -c release --traits Router,S3 --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
 TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
 SEEDS ?= 3000
-SIM_MINUTES ?= 0.75
+SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
@@ -51,7 +51,7 @@ setup-s3: setup-server
 	{ echo "the tests of S3 need MinIO: put 'minio' on the PATH, or install micromamba, then make again" >&2; exit 1; }; \
 	rm -rf .build-s3; "$$conda" create -q -y -p "$(CURDIR)/.build-s3" --override-channels -c conda-forge minio-server
 
-# Builds everything, runs every test, then the simulator for $(SIM_MINUTES) minutes each with pages, as a database and with a
+# Builds everything, runs every test, then the simulator (with SIM_MINUTES for so long) with pages, as a database and with a
 # backup, then the examples and, each for a moment, the benchmarks; and holds the build against what was released.
 test: setup-server setup-s3
 	BOREALIS_TEST_BUILD=1 $(SWIFT) build $(TEST_BUILD) --build-tests
@@ -123,7 +123,7 @@ bench-postgresql: setup-server
 # Plants each known bug and writes down which checker finds it.
 planted-bugs: setup-server
 	$(SWIFT) build $(BUILD) --product borealis
-	.build/release/borealis sim --planted-bugs --output Documentation/PlantedBugs.md
+	.build/release/borealis sim --planted-bugs --hunt 4000 --output Documentation/PlantedBugs.md
 
 # fio and stress-ng on a mount of a volume; some minutes.
 mount-stress: tool

@@ -3,7 +3,7 @@
 #
 # Two lanes run side by side. The first only computes, and takes the processor time that the second leaves. The second waits
 # for disks, servers and time limits, and is sensitive to a crowded machine. Each part prints one line; a part that fails
-# prints its output, too. SIM_MINUTES: how long each campaign of the simulator runs.
+# prints its output, too. SIM_MINUTES: how long each campaign of the simulator runs; without it every machine runs the same seeds.
 set -uo pipefail
 build=$(realpath "${1:?usage: run.sh BUILD}")
 cd "$(dirname "$0")/.."
@@ -34,12 +34,13 @@ router='^RouterTests\.'
 sinks='^BackupSinkTests\.'
 clusters='^(Cluster|ClusterSeam|Control|Observability|PostgreSQL|Backup)Tests\.'
 
+campaign() { if [ -n "${SIM_MINUTES:-}" ]; then echo "--minutes $SIM_MINUTES"; else echo "--seeds $1"; fi; }
 computing() {
   part machines nice -n 19 "${tests[@]}" --filter "$machines"
   part client nice -n 19 Tests/Released/client.sh build
-  part pages nice -n 19 "$build/borealis" sim --minutes "${SIM_MINUTES:-0.75}"
-  part sql nice -n 19 "$build/borealis" sim --workload sql --minutes "${SIM_MINUTES:-0.75}"
-  part backup nice -n 19 "$build/borealis" sim --backup --minutes "${SIM_MINUTES:-0.75}"
+  part pages nice -n 19 "$build/borealis" sim $(campaign 1400)
+  part sql nice -n 19 "$build/borealis" sim --workload sql $(campaign 480)
+  part backup nice -n 19 "$build/borealis" sim --backup $(campaign 1000)
 }
 waiting() {
   part threads "${tests[@]}" --skip "$machines|$mounts|$router|$sinks|$clusters"
