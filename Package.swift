@@ -157,8 +157,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode",
-        "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisReplicationPolicy", "BorealisStorageBackend",
+        "BorealisStorageNode", "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
@@ -291,8 +291,8 @@ let package = Package(
     .target(
       name: "BorealisLaboratory",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter",
-        "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench",
+        "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMount", "BorealisPostgreSQL",
+        "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench",
         "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/Laboratory", exclude: ["C"]),
@@ -352,7 +352,7 @@ let package = Package(
     .testTarget(
       name: "FileSystemTests",
       dependencies: ["Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume"],
-      path: "Tests/FileSystemTests"),
+      path: "Tests/FileSystemTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/FoundationTests"),
     .testTarget(
@@ -394,8 +394,8 @@ let package = Package(
     .testTarget(
       name: "SQLiteTests",
       dependencies: [
-        "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSQLite", "BorealisSystem", "BorealisVolume",
-        "CBorealisSQLite",
+        "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisMetadataStore", "BorealisSQLite", "BorealisSystem",
+        "BorealisVolume", "CBorealisSQLite",
       ], path: "Tests/SQLiteTests"),
     .testTarget(
       name: "ShellTests",
@@ -406,8 +406,10 @@ let package = Package(
       ], path: "Tests/ShellTests"),
     .testTarget(
       name: "SimulationTests",
-      dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend"],
-      path: "Tests/SimulationTests"),
+      dependencies: [
+        "BorealisCore", "BorealisFileSystem", "BorealisReplicationPolicy", "BorealisSimulation",
+        "BorealisStorageBackend",
+      ], path: "Tests/SimulationTests"),
     .testTarget(
       name: "StorageBackendTests",
       dependencies: [

@@ -40,6 +40,7 @@ computing() {
   part client nice -n 19 Tests/Released/client.sh build
   part pages nice -n 19 "$build/borealis" sim $(campaign 1400)
   part sql nice -n 19 "$build/borealis" sim --workload sql $(campaign 480)
+  part large nice -n 19 "$build/borealis" sim --large-commits $(campaign 1000)
   part backup nice -n 19 "$build/borealis" sim --backup $(campaign 1000)
 }
 waiting() {

@@ -117,6 +117,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var underWay: [String]?
   /// The backup; nil before the first writer.
   public var backup: BackupStatus?
+  /// Bytes of the databases that the writer has open; nil where its engine does not tell.
+  public var dataBytes: UInt64?
+  /// Bytes of `dataBytes` that are free pages. Once they are many, the nodes no longer store them.
+  public var freeDataBytes: UInt64?
 }
 
 extension Cluster {
@@ -131,12 +135,14 @@ extension Cluster {
     let volume = volume
     let (vdl, groups) = (volume?.vdl ?? .zero, volume?.groups ?? [])
     let sorted = members.filter { $0.role == .writer } + members.filter { $0.role == .reader }
+    let writer = members.first { $0.role == .writer }.map { report(of: $0).statistics }
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
       instances: sorted.map { describe($0, vdl) }, nodes: describeNodes(groups),
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
-      failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup)
+      failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
+      dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes)
   }
   private func zoneName(_ zone: ZoneID) -> String {
     configuration.zones.indices.contains(Int(zone.value)) ? configuration.zones[Int(zone.value)] : "\(zone)"

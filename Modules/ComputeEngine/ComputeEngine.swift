@@ -208,6 +208,10 @@ public struct EngineStatistics: Hashable, Sendable {
   public var connectionsOpened: UInt64 = 0
   /// When the last statement ended, in nanoseconds of monotonic time; 0 where there was none.
   public var lastUse: UInt64 = 0
+  /// Bytes of a writer's databases; nil where the engine does not tell.
+  public var dataBytes: UInt64?
+  /// Bytes of `dataBytes` that are free, to be used again.
+  public var freeDataBytes: UInt64?
   /// All zero.
   public init() {}
 }

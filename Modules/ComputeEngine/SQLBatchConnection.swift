@@ -5,4 +5,6 @@ package protocol SQLBatchConnection: SQLConnection {
   ///
   /// Returns, when they are durable, how many have succeeded, and why the next one has not.
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?)
+  /// Takes the sentence that the running statement has last said of its progress; nil where there is no new one.
+  func takeProgress() -> String?
 }

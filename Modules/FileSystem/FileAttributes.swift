@@ -28,6 +28,10 @@ public struct FileAttributes: Hashable, Sendable {
   public var parent: InodeNumber
   /// The volume's object with the data; 0 where nothing was ever written.
   var object: UInt64
+  /// Pages of the file that are not at home in `object`.
+  var shadow: ShadowPages?
+  /// Pages of `object` beyond the file's end and below this one may hold garbage; 0 where none does.
+  var staleEnd: UInt64 = 0
 }
 
 extension FileAttributes {

@@ -33,6 +33,10 @@ struct FileSystemCore: Sendable {
   var retimed: [InodeNumber] = []
   /// Objects may be waiting to be given back.
   var hasDoomed = true
+  /// Doomed objects that are not to be given back yet. A crash frees them all.
+  var held: [UInt64: ObjectHold] = [:]
+  /// Objects that the operation dooms and that readers of the state before still need, and those that it spares.
+  private var (replaced, spared): ([UInt64], [UInt64]) = ([], [])
 
   init(_ tree: TreeStore, target: (any WritablePageSpace)?, options: FileSystemOptions) {
     self.tree = tree
@@ -95,10 +99,21 @@ struct FileSystemCore: Sendable {
     try tree.insert(TreeKey.doomed(object), [])
     hasDoomed = true
   }
+  /// `doom`, for an object that stays until those have ended who read the state before this operation.
+  mutating func doomAfterReaders(_ object: UInt64) throws(FileSystemError) {
+    try doom(object)
+    if object != 0, options.plantedBug != .reclaimedUnderReader { replaced.append(object) }
+  }
+  /// Takes an object that is held off the list of doomed ones.
+  mutating func spare(_ object: UInt64) throws(FileSystemError) {
+    if options.plantedBug != .garbageKept { try tree.remove(TreeKey.doomed(object)) }
+    spared.append(object)
+  }
   /// Removes an inode that has no name and is not open.
   mutating func erase(_ attributes: FileAttributes) throws(FileSystemError) {
     try tree.remove(TreeKey.attributes(attributes.inode))
     try doom(attributes.object)
+    try doom(attributes.shadow?.object ?? 0)
     erased.append(attributes.inode)
   }
   /// Takes a name away from an inode; where it was the last, the inode goes, or waits for its last close.
@@ -166,6 +181,7 @@ struct FileSystemCore: Sendable {
     staged.removeAll(keepingCapacity: true)
     erased.removeAll(keepingCapacity: true)
     retimed.removeAll(keepingCapacity: true)
+    (replaced, spared) = ([], [])
   }
   /// Commits what the operation has changed, and notes it at the inodes and directories concerned.
   @discardableResult
@@ -193,6 +209,9 @@ struct FileSystemCore: Sendable {
     for inode in erased { forget(inode) }
     erased.removeAll(keepingCapacity: true)
     retimed.removeAll(keepingCapacity: true)
+    for object in spared { held[object] = nil }
+    for object in replaced { held[object] = .beingRead(ReaderGrace(after: lsn, at: time)) }
+    (replaced, spared) = ([], [])
     let now = directories.isEmpty ? 0 : time
     for directory in directories { ensureLive(directory).touched(now, at: lsn) }
     return lsn

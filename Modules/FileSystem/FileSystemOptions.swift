@@ -24,6 +24,8 @@ public struct FileSystemOptions: Sendable {
   public var clock: @Sendable () -> Int64 = { Int64(bitPattern: SystemClock.wallClock) }
   /// The hash of names, which a test may replace; a volume must always be mounted with the same.
   package var nameHash: @Sendable ([UInt8]) -> UInt64 = { FileName.hash($0) }
+  /// A fault to plant.
+  package var plantedBug: LargeCommitBug?
 
   /// The defaults.
   public init() {}

@@ -45,6 +45,12 @@ public final class InMemoryPageSpace: WritablePageSpace {
     }
     return copy
   }
+  /// A space with all mini-transactions so far, on its own from here on.
+  package func copy() -> InMemoryPageSpace {
+    let (copy, now) = (InMemoryPageSpace(pageSize: pageSize), state.withLock { $0 })
+    copy.state.withLock { $0 = now }
+    return copy
+  }
   /// Applies the mini-transactions of `other` up to `lsn` that this space has not.
   ///
   /// This space must hold a prefix of them and nothing else.

@@ -4,12 +4,14 @@ import BorealisCore
 enum InodeRecord {
   static let version: UInt8 = 1
   static let size = 80
+  /// Those of a file that is not settled.
+  static let (unsettledVersion, unsettledSize) = (UInt8(2), 120)
   static let entrySize = 9
 
   static func encode(_ a: FileAttributes) -> [UInt8] {
     var b: [UInt8] = []
     b.reserveCapacity(size)
-    b.append(version)
+    b.append(a.isUnsettled ? unsettledVersion : version)
     b.append(a.type.rawValue)
     b.appendInteger(a.mode)
     b.appendInteger(a.links)
@@ -22,31 +24,48 @@ enum InodeRecord {
     b.appendInteger(a.changed)
     b.appendInteger(a.accessed)
     b.appendInteger(a.created)
-    b.appendInteger(UInt64(0))
+    b.appendInteger(a.staleEnd)
+    guard a.isUnsettled else { return b }
+    let shadow = a.shadow ?? ShadowPages(object: 0, runs: 0, pageCount: 0, live: 0..<0)
+    for number in [shadow.object, shadow.runs, shadow.pageCount, shadow.live.lowerBound, shadow.live.upperBound] {
+      b.appendInteger(number)
+    }
     return b
   }
   static func decode(_ value: ArraySlice<UInt8>, _ inode: InodeNumber) throws(DecodeError) -> FileAttributes {
     let name: StaticString = "inode"
-    guard value.count == size else { throw DecodeError(.truncated, name) }
+    let isUnsettled = value.first == unsettledVersion
+    guard value.count == (isUnsettled ? unsettledSize : size) else { throw DecodeError(.truncated, name) }
     let result: Result<FileAttributes, DecodeError> = value.withUnsafeBytes { raw in
       Result { () throws(DecodeError) in
         var r = ByteReader(raw, structure: name)
-        guard try r.u8() == version else { throw DecodeError(.unsupportedVersion, name) }
+        guard try r.u8() == version || isUnsettled else { throw DecodeError(.unsupportedVersion, name) }
         guard let type = FileType(rawValue: try r.u8()) else { throw DecodeError(.invalidField, name, offset: 1) }
         let (mode, links, uid, gid) = (try r.u16(), try r.u32(), try r.u32(), try r.u32())
         let (size, object, parent) = (try r.u64(), try r.u64(), try r.u64())
         let times = (try r.u64(), try r.u64(), try r.u64(), try r.u64())
-        guard try r.u64() == 0, mode <= 0o7777, size <= VolumeFileSystem.fileSizeMax, object != 1,
+        let staleEnd = try r.u64()
+        let shadow = isUnsettled ? try decodeShadow(&r) : nil
+        guard isUnsettled == (staleEnd != 0 || shadow != nil), !isUnsettled || (type == .file && object != 0),
+          staleEnd <= VolumeFileSystem.fileSizeMax, mode <= 0o7777, size <= VolumeFileSystem.fileSizeMax, object != 1,
           (type == .directory) == (parent != 0), type != .directory || (size == 0 && object == 0)
         else { throw DecodeError(.invalidField, name, offset: 2) }
         return FileAttributes(
           inode: inode, type: type, mode: mode, links: links, uid: uid, gid: gid, size: size,
           modified: Int64(bitPattern: times.0), changed: Int64(bitPattern: times.1),
           accessed: Int64(bitPattern: times.2), created: Int64(bitPattern: times.3), parent: InodeNumber(parent),
-          object: object)
+          object: object, shadow: shadow, staleEnd: staleEnd)
       }
     }
     return try result.get()
+  }
+  private static func decodeShadow(_ r: inout ByteReader) throws(DecodeError) -> ShadowPages? {
+    let (object, runs, count, first, end) = (try r.u64(), try r.u64(), try r.u64(), try r.u64(), try r.u64())
+    if object | runs | count | first | end == 0 { return nil }
+    guard object > 1, runs > 0, runs < count, first <= end, max(count, end) <= VolumeFileSystem.fileSizeMax else {
+      throw DecodeError(.invalidField, "inode.shadow", offset: size)
+    }
+    return ShadowPages(object: object, runs: runs, pageCount: count, live: first..<end)
   }
 
   static func encodeEntry(_ inode: InodeNumber, _ type: FileType) -> [UInt8] {

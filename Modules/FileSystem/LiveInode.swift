@@ -18,6 +18,8 @@ final class LiveInode: Sendable {
     var last = LSN.zero
     /// Odd while pages that readers may be reading are taken away; counts up.
     var cuts: UInt64 = 0
+    /// Changes by bytes that were begun: those of anybody but an engine.
+    var byteChanges: UInt64 = 0
   }
   let inode: InodeNumber
   /// Held by whoever changes the file; its mini-transaction is used again and again.
@@ -33,6 +35,7 @@ final class LiveInode: Sendable {
     state = Mutex(State(attributes: attributes, last: last))
   }
   var attributes: FileAttributes { state.withLock { $0.attributes } }
+  var isUnsettled: Bool { state.withLock { $0.attributes.isUnsettled } }
 
   /// Sets the times of a change of the data: they may be before those that somebody has set by hand, or that a clock
   /// has given before it was put back.

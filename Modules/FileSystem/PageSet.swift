@@ -1,6 +1,6 @@
 /// A set of page numbers of one object: bits in chunks, so that neighbours cost a bit each and the next one is found
 /// without looking at all.
-struct PageSet: Sendable {
+package struct PageSet: Sendable {
   private struct Chunk: Sendable {
     var number: UInt64
     /// As many words as the highest page needs.
@@ -13,9 +13,11 @@ struct PageSet: Sendable {
   /// In order of their numbers; none is empty.
   private var chunks: [Chunk] = []
   /// How many pages are in it.
-  private(set) var count = 0
+  package private(set) var count = 0
 
-  var isEmpty: Bool { count == 0 }
+  package init() {}
+
+  package var isEmpty: Bool { count == 0 }
   /// About what it takes in memory.
   var byteCount: Int { chunks.reduce(0) { $0 + 48 + 8 * $1.words.count } }
 
@@ -33,13 +35,13 @@ struct PageSet: Sendable {
     return (index / chunkPages, inside / 64, 1 << UInt64(inside % 64))
   }
 
-  func contains(_ index: UInt64) -> Bool {
+  package func contains(_ index: UInt64) -> Bool {
     let (number, word, bit) = PageSet.parts(index)
     let at = place(of: number)
     guard at < chunks.count, chunks[at].number == number, word < chunks[at].words.count else { return false }
     return chunks[at].words[word] & bit != 0
   }
-  mutating func insert(_ index: UInt64) {
+  package mutating func insert(_ index: UInt64) {
     let (number, word, bit) = PageSet.parts(index)
     let at = place(of: number)
     if at == chunks.count || chunks[at].number != number { chunks.insert(Chunk(number: number), at: at) }
@@ -61,7 +63,7 @@ struct PageSet: Sendable {
     if chunks[at].count == 0 { chunks.remove(at: at) }
   }
   /// Removes this page and all after it.
-  mutating func removeAll(from index: UInt64) {
+  package mutating func removeAll(from index: UInt64) {
     while let page = next(from: index) { remove(page) }
   }
   /// The first page at or after `index`.
@@ -91,5 +93,17 @@ struct PageSet: Sendable {
     var end = first + 1
     while contains(end) { end += 1 }
     return first..<end
+  }
+  /// The pages of a range that are in it, in order, those side by side as one run of at most `most`.
+  func runs(in range: Range<UInt64>, ofAtMost most: UInt64) -> some Sequence<Range<UInt64>> {
+    AnySequence { () -> AnyIterator<Range<UInt64>> in
+      var at = range.lowerBound
+      return AnyIterator {
+        guard let first = next(from: at), first < range.upperBound else { return nil }
+        at = first + 1
+        while at < range.upperBound, at - first < most, contains(at) { at += 1 }
+        return first..<at
+      }
+    }
   }
 }

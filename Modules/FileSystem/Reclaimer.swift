@@ -3,6 +3,14 @@ import BorealisSystem
 import BorealisVolume
 import Synchronization
 
+/// Why a doomed object is not given back yet.
+enum ObjectHold: Sendable {
+  /// A large commit writes it, and will spare it.
+  case beingWritten
+  /// A commit has replaced it, and readers of the state before may need it.
+  case beingRead(ReaderGrace)
+}
+
 /// Gives back the objects of deleted files, on a thread of its own where it was started.
 final class Reclaimer: Sendable {
   /// Objects taken from the list at once.
@@ -27,10 +35,12 @@ final class Reclaimer: Sendable {
   }
 
   private static func run(_ signal: ThreadSignal, _ files: () -> VolumeFileSystem?) {
+    var waitsForReaders = false
     while true {
-      signal.wait()
+      if waitsForReaders { signal.wait(milliseconds: 100) } else { signal.wait() }
       guard let files = files(), !files.reclaimer.isStopped.load(ordering: .acquiring) else { return }
       // A volume that fails now is tried again at the next deletion, or at the next mount.
+      waitsForReaders = files.endGraces()
       try? files.reclaim()
     }
   }
@@ -42,6 +52,7 @@ extension VolumeFileSystem {
   /// Each object in its own mini-transactions; a crash in between leaves the rest to the next mount.
   public func reclaim() throws(FileSystemError) {
     guard let target else { throw FileSystemError(.readOnly, operation: "reclaim") }
+    _ = endGraces()
     try reclaimer.turn.withLock { _ throws(FileSystemError) in
       while !reclaimer.isStopped.load(ordering: .acquiring) {
         let doomed = try core.withLock { core throws(FileSystemError) -> [UInt64] in
@@ -57,6 +68,21 @@ extension VolumeFileSystem {
           try core.finish()
         }
       }
+    }
+  }
+  /// Lets the objects go that no reader needs any more; whether others still wait for readers.
+  fileprivate func endGraces() -> Bool {
+    core.withLock { core in
+      var isWaiting = false
+      for case (let object, .beingRead(let grace)) in core.held {
+        guard isOver(grace) else {
+          isWaiting = true
+          continue
+        }
+        core.held[object] = nil
+        core.hasDoomed = true
+      }
+      return isWaiting
     }
   }
   /// Deletes what had no name left when the file system was last used.
@@ -82,7 +108,7 @@ extension VolumeFileSystem {
 extension FileSystemCore {
   /// Objects to be given back; notes where there are none.
   mutating func doomed(most: Int) throws(FileSystemError) -> [UInt64] {
-    let found = hasDoomed ? try numbers(of: .doomed, most: most) : []
+    let found = hasDoomed ? try numbers(of: .doomed, most: most + held.count).filter { held[$0] == nil } : []
     if found.isEmpty { hasDoomed = false }
     return found
   }

@@ -181,6 +181,7 @@ struct FileSystemCheck {
         problem("inode \(inode) has \(attributes.links) links, orphan: \(found.isOrphan)")
       }
       if attributes.object != 0 { use(attributes.object, "inode \(inode)") }
+      if let shadow = attributes.shadow { use(shadow.object, "the shadow of inode \(inode)") }
     }
     if inodes[.root] == nil { problem("there is no root") }
   }
@@ -202,12 +203,22 @@ struct FileSystemCheck {
   private mutating func checkData(_ attributes: FileAttributes, _ pageSize: Int) throws(FileSystemError) {
     guard attributes.object != 0 else { return }
     let object = ObjectID(attributes.object)
+    var locator = PageLocator(pageSize: pageSize)
+    let read: PageLocator.Read = { [space = tree.space] page, buffer throws(VolumeError) in
+      _ = try space.read(page, into: buffer)
+    }
     do throws(VolumeError) {
+      var next: UInt64 = 0
+      while let shadow = attributes.shadow, let run = try locator.run(from: next, in: shadow, read) {
+        if run.pages.lowerBound < next { problem("inode \(attributes.inode): its map is out of order") }
+        next = max(next + 1, run.pages.upperBound)
+      }
       let whole = (attributes.size + UInt64(pageSize) - 1) / UInt64(pageSize)
       var from = attributes.size / UInt64(pageSize)
       while let range = try tree.space.pagesInUse(of: object, from: from) {
-        for index in range {
-          let bytes = try TreeStore.read(tree.space, PageID(object: object, index: index)).0
+        for index in range where index < whole || index >= attributes.staleEnd {
+          let page = try locator.locate(index, in: attributes.layout, read) ?? PageID(object: object, index: index)
+          let bytes = try TreeStore.read(tree.space, page).0
           let end = index < whole ? Int(attributes.size - index * UInt64(pageSize)) : 0
           if bytes[end...].contains(where: { $0 != 0 }) {
             problem("inode \(attributes.inode): data beyond its end, in page \(index)")

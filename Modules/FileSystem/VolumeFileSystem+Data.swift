@@ -38,10 +38,13 @@ extension VolumeFileSystem {
         continue
       }
       let count = VolumeFileSystem.available(attributes.size, at: offset, buffer.count)
-      try readPages(
-        of: attributes.object, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]),
-        inode: live.inode)
-      if live.state.withLock({ $0.cuts }) == cuts { return count }
+      let outcome = Result { () throws(FileSystemError) in
+        try readPages(of: attributes, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
+      }
+      // A map that was given back meanwhile is no damage.
+      guard live.state.withLock({ $0.cuts }) == cuts else { continue }
+      try outcome.get()
+      return count
     }
   }
   /// Reads up to `count` bytes from `offset` on.
@@ -68,28 +71,37 @@ extension VolumeFileSystem {
     while true {
       guard before.type != .directory else { throw FileSystemError(.isDirectory, operation: "read", inode: inode) }
       let count = VolumeFileSystem.available(before.size, at: offset, buffer.count)
-      try readPages(
-        of: before.object, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]), inode: inode)
+      let outcome = Result { () throws(FileSystemError) in
+        try readPages(of: before, at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]))
+      }
+      if case .failure(let error) = outcome, before.shadow == nil { throw error }
       let after = try attributes(of: inode)
-      if after.object == before.object, after.size >= before.size { return count }
+      if after.object == before.object, after.shadow?.object == before.shadow?.object, after.size >= before.size {
+        try outcome.get()
+        return count
+      }
       before = after
     }
   }
-  /// Reads pages of an object.
+  /// Reads pages of a file, wherever they are.
   func readPages(
-    of object: UInt64, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, inode: InodeNumber
+    of file: FileAttributes, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(FileSystemError) {
-    guard object != 0 else {
-      buffer.initializeMemory(as: UInt8.self, repeating: 0)
-      return
-    }
+    let layout = file.layout
+    var locator = PageLocator(pageSize: pageSize)
     var done = 0
     do throws(VolumeError) {
       while done < buffer.count {
         let at = offset + UInt64(done)
         let inPage = Int(at % UInt64(pageSize))
         let count = min(pageSize - inPage, buffer.count - done)
-        let page = PageID(object: ObjectID(object), index: at / UInt64(pageSize))
+        guard
+          let page = try locator.locate(
+            at / UInt64(pageSize), in: layout, { p, b throws(VolumeError) in try readPage(p, b) })
+        else {
+          buffer.initializeMemory(as: UInt8.self, repeating: 0)
+          return
+        }
         if count == pageSize {
           _ = try space.read(page, into: UnsafeMutableRawBufferPointer(rebasing: buffer[done..<(done + count)]))
         } else {
@@ -101,7 +113,7 @@ extension VolumeFileSystem {
         }
         done += count
       }
-    } catch { throw FileSystemError(error, operation: "read", inode: inode) }
+    } catch { throw FileSystemError(error, operation: "read", inode: file.inode) }
   }
 
   // MARK: Writing
@@ -125,6 +137,7 @@ extension VolumeFileSystem {
     guard live.attributes.type == .file else {
       throw FileSystemError(.isDirectory, operation: "write", inode: file.inode)
     }
+    try settle(live)
     var lsn: LSN?
     var done = 0
     while done < bytes.count {
@@ -224,6 +237,7 @@ extension VolumeFileSystem {
     guard largest <= VolumeFileSystem.fileSizeMax else {
       throw FileSystemError(.tooLarge, operation: "writeAtomically", inode: file.inode)
     }
+    try settle(live)
     return try change("writeAtomically") { core throws(FileSystemError) in
       try live.order.withLock { _ throws(FileSystemError) in
         var attributes = live.attributes

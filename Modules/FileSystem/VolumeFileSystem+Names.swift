@@ -65,7 +65,7 @@ extension VolumeFileSystem {
     var target = [UInt8](repeating: 0, count: Int(attributes.size))
     let failure = target.withUnsafeMutableBytes { buffer -> FileSystemError? in
       do throws(FileSystemError) {
-        try readPages(of: attributes.object, at: 0, into: buffer, inode: inode)
+        try readPages(of: attributes, at: 0, into: buffer)
         return nil
       } catch { return error }
     }

@@ -23,6 +23,7 @@ extension VolumeFileSystem {
     guard live.attributes.type == .file else {
       throw FileSystemError(.isDirectory, operation: operation, inode: file.inode)
     }
+    try settle(live)
     return live
   }
   /// One step towards another size; whether it was the last.
@@ -52,6 +53,7 @@ extension VolumeFileSystem {
     guard live.attributes.type == .file else {
       throw FileSystemError(.isDirectory, operation: "punchHole", inode: file.inode)
     }
+    try settle(live)
     var at = offset
     let (sum, overflow) = offset.addingReportingOverflow(count)
     let end = overflow ? .max : sum
@@ -106,6 +108,8 @@ extension VolumeFileSystem {
   }
   private func pagesInUse(_ attributes: FileAttributes, from index: UInt64) throws(FileSystemError) -> Range<UInt64>? {
     guard attributes.object != 0 else { return nil }
+    // Pages of a shadow may lie over holes.
+    if attributes.shadow != nil { return index..<max(index + 1, pages(in: attributes.size)) }
     do throws(VolumeError) { return try space.pagesInUse(of: ObjectID(attributes.object), from: index) } catch {
       throw FileSystemError(error, operation: "seek", inode: attributes.inode)
     }

@@ -30,6 +30,10 @@ public final class VolumeFileSystem: Sendable {
   let core: Mutex<FileSystemCore>
   /// The highest LSN of a write that did not need `core`.
   let lastDirect = Atomic<UInt64>(0)
+  /// The LSN of the last commit of an engine, by which a large one sees that others are at work.
+  let lastEngineCommit = Atomic<UInt64>(0)
+  /// What `LargeCommitBug.mapReadTooEarly` keeps back.
+  let lateSlices = Mutex<MiniTransaction?>(nil)
   let reclaimer: Reclaimer
 
   private init(

@@ -206,6 +206,10 @@ public final class StorageFleet: Sendable {
   public var access: VolumeAccess {
     var access = plainAccess
     access.whyDown = { [self] in startFailure(of: $0)?.detail }
+    access.freeBytes = { [self] in
+      let free = topology.compactMap { host($0.node)?.freeBytes }.sorted()
+      return free.isEmpty ? nil : free[(free.count - 1) / 2]
+    }
     return access
   }
 }

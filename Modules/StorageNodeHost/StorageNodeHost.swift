@@ -219,6 +219,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Where the node's segment of `group` stands; nil where it holds none, or does not answer.
   public func status(of group: ProtectionGroupID) -> SegmentStatus? { ask { $0.status(of: group) } ?? nil }
 
+  /// Bytes that are free on the node's disk; nil where its backend does not know.
+  package var freeBytes: UInt64? { backend.freeBytes?.value }
+
   /// The node's counters, as it told them last.
   public var statistics: StorageNodeStatistics {
     guard let now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }

@@ -7,7 +7,11 @@ struct ReadPoints: Sendable {
     var count: Int
   }
   private var points: [Point] = []
+  /// Those that were given up and are still in use: their users read pages that have not changed since.
+  private var lapsed: [Point] = []
 
+  /// The lowest one that was given up and is still in use.
+  var lowestLapsed: LSN? { lapsed.lazy.map(\.lsn).min() }
   /// The lowest one in use.
   var lowest: LSN? { points.first?.lsn }
   /// The highest one in use.
@@ -39,10 +43,15 @@ struct ReadPoints: Sendable {
       points.insert(Point(lsn: lsn, count: 1), at: at)
     }
   }
-  /// Gives one use back; false where there was none.
+  /// Gives one use back; false where there was none, or it had lapsed.
   @discardableResult mutating func close(_ lsn: LSN) -> Bool {
     let at = position(of: lsn)
-    guard at < points.count, points[at].lsn == lsn else { return false }
+    guard at < points.count, points[at].lsn == lsn else {
+      guard let i = lapsed.firstIndex(where: { $0.lsn == lsn }) else { return false }
+      lapsed[i].count -= 1
+      if lapsed[i].count == 0 { lapsed.remove(at: i) }
+      return false
+    }
     points[at].count -= 1
     if points[at].count == 0 { points.remove(at: at) }
     return true
@@ -51,6 +60,7 @@ struct ReadPoints: Sendable {
   /// Gives up those below an LSN, however often they are in use; whether there were any.
   mutating func removeAll(below lsn: LSN) -> Bool {
     let count = position(of: lsn)
+    lapsed += points[..<count]
     points.removeFirst(count)
     return count > 0
   }

@@ -92,6 +92,8 @@ public struct VolumeReaderConfiguration: Sendable {
   public var holeTimeout: UInt64 = 500_000_000
   /// How often the lowest read point is reported.
   public var reportInterval: UInt64 = 100_000_000
+  /// Whether the writer is also told of read points that it has given up and that are still in use.
+  package var reportsLapsedReadPoints = false
   /// An attach that has not been answered is sent again after this.
   public var attachRetryAfter: UInt64 = 200_000_000
   /// A page read is given up as `.unavailable` when no node has answered for this long; "busy" is an answer.

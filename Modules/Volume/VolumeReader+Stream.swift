@@ -309,6 +309,9 @@ extension VolumeReader {
       } else if now.nanoseconds(since: reportedAt) >= configuration.reportInterval {
         reportedAt = now
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
+        if configuration.reportsLapsedReadPoints, let lapsed = pages.readPoints.lowestLapsed {
+          send(.readPoint(lowest: lapsed, applied: .zero), into: &e)
+        }
       }
     }
     for read in pages.tick(groups: groups, now: now, into: &e) { complete(.page(read), now: now, into: &e) }

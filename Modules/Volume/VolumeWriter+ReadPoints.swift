@@ -27,6 +27,13 @@ extension VolumeWriter {
     pages.readPoints.close(lsn)
     updateMinReadPoint()
   }
+  /// The oldest read point that somebody uses on any instance, also where it was given up; VDL where there is none.
+  ///
+  /// It holds nothing back. Who can choose when to overwrite or discard pages waits for it, so that long reads go on.
+  package var oldestReadPoint: LSN {
+    let own = min(pages.readPoints.lowest ?? vdl, pages.readPoints.lowestLapsed ?? vdl)
+    return (readers + lapsedReaders).reduce(own) { min($0, $1.lowest) }
+  }
   mutating func updateMinReadPoint() {
     var lowest = vdl
     if let own = pages.readPoints.lowest { lowest = min(lowest, own) }

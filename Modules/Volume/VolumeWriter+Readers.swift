@@ -8,6 +8,11 @@ extension VolumeWriter {
   mutating func receive(_ message: Message, fromReader peer: PeerID, now: Instant, into e: inout VolumeEffects) {
     switch message {
     case .attach: attach(peer, now: now, into: &e)
+    case .readPoint(let lapsed, .zero) where lapsed > .zero:
+      let deadline = now.advanced(byNanoseconds: configuration.readerDeadline)
+      lapsedReaders.removeAll { $0.peer == peer }
+      guard lapsedReaders.count < VolumeWriter.readersMax else { return }
+      lapsedReaders.append(ReaderRegistration(peer: peer, lowest: lapsed, applied: .zero, deadline: deadline))
     case .readPoint(let lowest, let applied):
       for i in readers.indices where readers[i].peer == peer {
         // Reports may overtake each other.
@@ -22,6 +27,7 @@ extension VolumeWriter {
       send(.detached, to: peer, into: &e)
     case .detached:
       readers.removeAll { $0.peer == peer }
+      lapsedReaders.removeAll { $0.peer == peer }
       updateMinReadPoint()
     default: counters.messagesDropped += 1
     }
@@ -77,6 +83,7 @@ extension VolumeWriter {
   }
   /// A dead reader must not hold back garbage collection for ever.
   mutating func tickReaders(now: Instant, into e: inout VolumeEffects) {
+    lapsedReaders.removeAll { $0.deadline <= now }
     var at = 0
     while at < readers.count {
       guard readers[at].deadline <= now else {
@@ -88,7 +95,10 @@ extension VolumeWriter {
   }
   /// Nothing is held back for a reader any more; it is told, and attaches anew.
   mutating func endRegistration(_ index: Int, into e: inout VolumeEffects) {
-    let peer = readers.remove(at: index).peer
+    let ended = readers.remove(at: index)
+    let peer = ended.peer
+    // The reader says so itself once it knows.
+    if !lapsedReaders.contains(where: { $0.peer == peer }) { lapsedReaders.append(ended) }
     send(.detached, to: peer, into: &e)
     e.events.append(.readerExpired(peer))
   }

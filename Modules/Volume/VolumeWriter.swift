@@ -94,6 +94,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
 
   // Readers
   var readers: [ReaderRegistration] = []
+  /// Read points of readers that were given up and may still be in use.
+  var lapsedReaders: [ReaderRegistration] = []
   /// VDL that readers were told last.
   var streamedVDL: LSN
   var tap = ArchiveTap()

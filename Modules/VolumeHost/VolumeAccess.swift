@@ -36,6 +36,8 @@ public struct VolumeAccess: Sendable {
   ///
   /// Never waits.
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
+  /// Bytes that are free on the disks of most nodes, each; nil where that is not known.
+  package var freeBytes: @Sendable () -> UInt64? = { nil }
   /// Opens the pages that a volume's header says it inherits, and blocks while it does.
   ///
   /// It is nil where no backup can be reached.

@@ -63,6 +63,7 @@ public final class VolumeReaderHost: MessageReceiver {
     writer = .instance(epoch.value)
     var configuration = VolumeReaderConfiguration()
     configuration.pageSize = pageSize
+    configuration.reportsLapsedReadPoints = true
     configuration.cacheBytes = Int(clamping: cacheBytes.value)
     configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize
     let pointBytes = configuration.cacheBytes / VolumeReaderHost.pointShare

@@ -181,7 +181,8 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Gives back all pages of an object: they read as zeros, and their room is used again once no read point needs it.
   ///
-  /// One mini-transaction for each extent, so a crash may leave some of them; blocks while there is no room.
+  /// One mini-transaction for each extent, so a crash may leave some of them; blocks until all but the last
+  /// are durable.
   /// - Returns: the LSN of the last consistency point; nil where the object has no pages.
   /// - Throws: as `commit`.
   @discardableResult
@@ -206,6 +207,8 @@ public final class VolumeWriterHost: MessageReceiver {
       }
       perform(effects)
       guard let lsn else { return last }
+      // Commits of others wait for all that is before them in the log: that must not be a whole object's discards.
+      if let last { try waitUntilDurable(last) }
       last = lsn
     }
   }
@@ -331,6 +334,8 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   /// Holds the VDL now open as a read point, until `closeReadPoint` is called once with it.
   public func openReadPoint() -> LSN { writer.withLock { $0.openReadPoint() } }
+  /// The oldest read point that somebody uses on any instance, also where it has expired; the VDL where there is none.
+  package var oldestReadPoint: LSN { writer.withLock { $0.oldestReadPoint } }
   /// Gives back a read point of `openReadPoint`.
   public func closeReadPoint(_ point: LSN) { writer.withLock { $0.closeReadPoint(point) } }
 

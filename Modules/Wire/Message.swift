@@ -279,7 +279,8 @@ public enum Message: Hashable, Sendable {
   case stream(vdl: LSN, RecordBatch)
   /// Writer to reader: VDL has advanced.
   case vdlAdvanced(vdl: LSN)
-  /// Reader to writer: my lowest outstanding read point, and how far I have applied.
+  /// Reader to writer: my lowest outstanding read point, and how far I have applied. With `applied` 0 it is a
+  /// read point that has expired and is still in use; that holds nothing back.
   case readPoint(lowest: LSN, applied: LSN)
   /// Writer to reader: your registration expired or your stream is gone; attach again. Reader to writer: I end, hold
   /// nothing back for me.

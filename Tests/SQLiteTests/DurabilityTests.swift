@@ -165,11 +165,13 @@ struct DurabilityTests {
     #expect(try instance.files.check().problems == [])
   }
 
-  @Test("a transaction of 64 MiB is one mini-transaction; readers see it whole")
+  @Test("with memory for it, a transaction of 64 MiB is one mini-transaction; readers see it whole")
   func large() throws {
     let one = try Instance(cache: .mebibytes(8))
     defer { one.fleet.stop() }
-    let session = try one.session()
+    var options = SQLiteVFSOptions()
+    options.memoryBytesMax = 128 << 20
+    let session = try SQLiteSession(try SQLiteVFS(writer: one.files, options: options), "/test.db")
     try session.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
     let instance = try VolumeReaderHost(of: one.volume)
     let reader = try SQLiteSession(SQLiteVFS(reader: instance), "/test.db")

@@ -35,6 +35,7 @@ final class ConnectionScope: @unchecked Sendable {
   var hasSubmitted = false
   /// Why the last call failed.
   var lastError: (any Error)?
+  var progress = StatementProgress()
   private(set) var handles: [DatabaseHandle] = []
   private(set) var snapshot: Snapshot?
   private var sharers = 0
@@ -67,11 +68,22 @@ final class ConnectionScope: @unchecked Sendable {
     }
     return new
   }
+  /// Takes a later moment where that changes nothing: a long commit would else outlast its own read point.
+  func renewSnapshot() {
+    _ = enter()
+    leave()
+  }
   func leave() {
     sharers -= 1
     guard sharers == 0, let last = snapshot else { return }
     snapshot = nil
     if shared == nil { registry.close(last) }
+  }
+
+  /// Has the file with the most staged pages in memory spill them, where all together have `bytes` or more.
+  func makeRoom(within bytes: Int) throws(VolumeError) {
+    guard handles.reduce(0, { $0 + $1.staging.bytes }) >= bytes else { return }
+    try handles.max { $0.staging.bytes < $1.staging.bytes }?.staging.spill()
   }
 
   // MARK: Commits of several files

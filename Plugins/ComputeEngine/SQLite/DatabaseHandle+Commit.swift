@@ -51,18 +51,35 @@ extension DatabaseHandle {
     completePostponed()
   }
 
+  /// Writes the pages of a large transaction to where nobody sees them yet; nil for a small one.
+  func prepareLarge(in files: VolumeFileSystem) throws(FileSystemError) -> PreparedPages? {
+    guard staging.isLarge, let file else { return nil }
+    var change = LargeChange(size: size, changed: staging.changed(oldSize: view.size, newSize: size)) {
+      [self] page, buffer throws(VolumeError) in try readPart(page, 0, buffer)
+    }
+    change.progress = { [scope] done, total in
+      scope.renewSnapshot()
+      scope.progress.committing(done, of: total)
+    }
+    change.stepped = { [self] lsn throws(FileSystemError) in
+      try vfs.enterStep(of: file, at: lsn)
+      view = file.head.view
+    }
+    return try files.prepare(file.file, change)
+  }
   /// What this file contributes to the mini-transaction.
-  func engineWrite() -> EngineWrite? {
+  func engineWrite(_ prepared: PreparedPages?) -> EngineWrite? {
     guard let file else { return nil }
     let (staging, old, new) = (staging, view.size, size)
+    if let prepared { return EngineWrite(file.file, size: new, prepared: prepared) }
     return EngineWrite(file.file, size: new) { object, transaction in
       staging.write(to: object, oldSize: old, newSize: new, into: &transaction)
     }
   }
   /// The mini-transaction was applied: what was staged is the file now.
-  func committed(at lsn: LSN, object: ObjectID?, lowest: LSN) {
+  func committed(at lsn: LSN, _ attributes: FileAttributes, lowest: LSN) {
     guard let file else { return }
-    var stamp = file.head.stamp
+    var (stamp, databasePageSize): (DatabaseFile.Stamp?, Int?) = (file.head.stamp, nil)
     if let first = staging.find(0) {
       let offset = DatabaseFile.Stamp.offset
       stamp = DatabaseFile.Stamp(
@@ -70,9 +87,20 @@ extension DatabaseHandle {
           first.loadUnaligned(fromByteOffset: offset, as: UInt64.self),
           first.loadUnaligned(fromByteOffset: offset + 8, as: UInt64.self)
         ))
+      databasePageSize = first[17] == 1 ? 65536 : Int(first[16]) << 8
+    } else if staging.contains(0) {
+      // It is in the temporary file: readers find it in the volume.
+      stamp = nil
     }
-    view = FileView(object: object, size: size)
+    let (isLarge, isShorter) = (staging.isLarge, attributes.size < view.size)
+    view = attributes.layout
     staging.removeAll()
-    file.committed(DatabaseFile.Version(lsn: lsn, view: view, stamp: stamp), lowest: lowest)
+    file.committed(DatabaseFile.Version(lsn: lsn, changed: lsn, view: view, stamp: stamp), lowest: lowest)
+    let isSweepDue = stamp.map {
+      file.upkeep.isSweepDue(free: $0.freePages, pageSize: databasePageSize, keeping: vfs.options.freeBytesKept)
+    }
+    if isLarge || isSweepDue == true || attributes.isUnsettled && isShorter {
+      file.upkeep.request(for: file, after: lsn, vfs)
+    }
   }
 }

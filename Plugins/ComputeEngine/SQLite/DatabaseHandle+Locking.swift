@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisFileSystem
 import BorealisVolume
 import BorealisVolumeHost
 import CBorealisSQLite
@@ -37,7 +38,8 @@ extension DatabaseHandle {
       guard file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) else { return SQLITE_BUSY }
       // Another file of this transaction was read at an earlier moment: what was moved between the two would be seen
       // twice.
-      if scope.handles.contains(where: { $0 !== self && $0.level > Level.none && $0.moment ?? .max < file.head.lsn }) {
+      if scope.handles.contains(where: { $0 !== self && $0.level > Level.none && $0.moment ?? .max < file.head.changed }
+      ) {
         file.release(number)
         return SQLITE_BUSY | 2 << 8
       }
@@ -47,7 +49,7 @@ extension DatabaseHandle {
       let head = file.head
       view = head.view
       stamp = nil
-      scope.owed = max(scope.owed, head.lsn)
+      scope.owed = max(scope.owed, head.changed)
     } else {
       // What this transaction writes it sees at its head, perhaps above VDL: all else must not be older.
       if scope.owed > .zero, scope.handles.contains(where: \.holdsWriteLock) { try vfs.waitUntilDurable(scope.owed) }
@@ -60,7 +62,7 @@ extension DatabaseHandle {
           view = version.view
           stamp = version.stamp
         } else {
-          view = try now.file(at: path) ?? FileView(object: nil, size: 0)
+          view = try now.file(at: path) ?? .empty
         }
       } catch {
         snapshot = nil
@@ -79,15 +81,17 @@ extension DatabaseHandle {
     } else {
       guard file.tryAcquire(number) else { return SQLITE_BUSY }
     }
-    let head = file.head.lsn
-    guard let moment, head <= moment else {
+    let head = file.head
+    guard let moment, head.changed <= moment else {
       file.release(number)
       // A snapshot that shows the head can be had once that is durable, which it never is where the volume was taken.
-      try vfs.waitUntilDurable(head)
+      try vfs.waitUntilDurable(head.changed)
       // SQLITE_BUSY_SNAPSHOT: SQLite makes SQLITE_BUSY of it where nothing was read yet, and begins anew.
       return SQLITE_BUSY | 2 << 8
     }
     self.moment = nil
+    // Upkeep may have moved pages since the snapshot.
+    view = head.view
     stamp = nil
     writing = .staging
     return SQLITE_OK

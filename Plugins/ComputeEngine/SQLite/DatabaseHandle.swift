@@ -58,6 +58,15 @@ final class DatabaseHandle: @unchecked Sendable {
     /// The second phase of the commit has come, and waits for nobody.
     case final
   }
+  /// Where SQLite keeps the file's rollback journal.
+  enum Journal {
+    /// In its own memory, however large it grows.
+    case inMemory
+    /// The pragma that changes that is running, and is let through.
+    case changing
+    /// In a `JournalFile`.
+    case bounded
+  }
   /// Tells this handle from all others, as the holder of a write lock.
   let number = DatabaseHandle.numbers.wrappingAdd(1, ordering: .relaxed).newValue
   let vfs: SQLiteVFS
@@ -74,9 +83,11 @@ final class DatabaseHandle: @unchecked Sendable {
   var snapshot: Snapshot?
   /// What is seen of the file: up to this LSN; nil: the head, with the write lock held.
   var moment: LSN?
-  var view = FileView(object: nil, size: 0)
+  var view = FileLayout.empty
   var stamp: DatabaseFile.Stamp?
   let staging: Staging
+  private var locator: PageLocator
+  var journal = Journal.inMemory
 
   var writing = Writing.no
   /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
@@ -84,6 +95,7 @@ final class DatabaseHandle: @unchecked Sendable {
   /// SQLite believes a commit done that was not: its cache is wrong, so that nothing may be done any more.
   var isBroken = false
 
+  var needsBoundedJournal: Bool { journal == .inMemory && file != nil }
   var holdsWriteLock: Bool { writing != .no }
   /// Whether the second phase of a commit has come.
   var isFinal: Bool { writing != .no && writing != .staging }
@@ -95,6 +107,7 @@ final class DatabaseHandle: @unchecked Sendable {
     pageSize = vfs.pageSize
     scope = vfs.makeScope()
     staging = Staging(pageSize: vfs.pageSize)
+    locator = PageLocator(pageSize: vfs.pageSize)
     scope.add(self)
   }
   /// SQLite has said whose file this is.
@@ -121,20 +134,21 @@ final class DatabaseHandle: @unchecked Sendable {
   /// The size that the connection sees.
   var size: UInt64 { staging.size ?? view.size }
 
-  /// What is seen without a lock: the header, when SQLite opens the file.
-  private func lookWithoutLock() throws {
-    guard level == Level.none else { return }
-    if let file {
-      view = file.head.view
-    } else {
-      let now = scope.enter()
-      defer { scope.leave() }
-      view = try now.file(at: path) ?? FileView(object: nil, size: 0)
+  /// Runs `body` with a `view`, also without a lock: SQLite reads the header so when it opens the file.
+  private func withView<T>(_ body: () throws -> T) throws -> T {
+    guard level == Level.none else { return try body() }
+    let now = scope.enter()
+    (snapshot, moment) = (now, now.lsn)
+    defer {
+      snapshot = nil
+      scope.leave()
     }
+    view = try file?.version(at: now).view ?? now.file(at: path) ?? .empty
+    return try body()
   }
   func fileSize() throws -> UInt64 {
-    try lookWithoutLock()
-    return size
+    if level == Level.none, let file { return file.head.view.size }
+    return try withView { size }
   }
   /// Fills `buffer` from `offset` on; how many bytes the file had.
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws -> Int {
@@ -145,7 +159,9 @@ final class DatabaseHandle: @unchecked Sendable {
       buffer.storeBytes(of: stamp.bytes.1, toByteOffset: 8, as: UInt64.self)
       return buffer.count
     }
-    try lookWithoutLock()
+    return try withView { try readInView(at: offset, into: buffer) }
+  }
+  private func readInView(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Int {
     let size = size
     let count = offset >= size ? 0 : Int(min(UInt64(buffer.count), size - offset))
     var done = 0
@@ -156,20 +172,21 @@ final class DatabaseHandle: @unchecked Sendable {
       try readPart(
         at / UInt64(pageSize), inPage, UnsafeMutableRawBufferPointer(rebasing: buffer[done..<(done + part)]))
       done += part
+      scope.progress.count(isWrite: false, bytes: part, of: size)
     }
     if count < buffer.count {
       UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(as: UInt8.self, repeating: 0)
     }
     return count
   }
-  private func readPart(_ page: UInt64, _ offset: Int, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+  func readPart(_ page: UInt64, _ offset: Int, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     if let staged = staging.find(page) {
       buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: staged[offset..<(offset + buffer.count)]))
     } else if buffer.count == pageSize {
-      try readBase(page, into: buffer)
+      if try !staging.readSpilled(page, into: buffer) { try readBase(page, into: buffer) }
     } else {
       try withPage { (whole: UnsafeMutableRawBufferPointer) throws(VolumeError) in
-        try readBase(page, into: whole)
+        try readPart(page, 0, whole)
         buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: whole[offset..<(offset + buffer.count)]))
       }
     }
@@ -180,25 +197,23 @@ final class DatabaseHandle: @unchecked Sendable {
     try body(whole)
   }
   /// A page as it is without what this transaction has staged.
-  func readBase(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+  private func readBase(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     let (start, end) = (page * UInt64(pageSize), (page + 1) * UInt64(pageSize))
     let end0 = min(view.size, staging.kept)
-    guard let object = view.object, start < end0 else {
+    guard start < end0,
+      let id = try locator.locate(page, in: view, { id, buffer throws(VolumeError) in try read(id, buffer) })
+    else {
       buffer.initializeMemory(as: UInt8.self, repeating: 0)
       return
     }
-    let id = PageID(object: object, index: page)
-    if let snapshot {
-      try snapshot.read(id, at: moment, into: buffer)
-    } else if case .writer(let volume) = vfs.origin {
-      // The header, when SQLite opens the file: any version will do, and none that is not durable yet is waited for.
-      try volume.withReadPoint { point throws(VolumeError) in _ = try volume.read(id, atOrAfter: point, into: buffer) }
-    } else {
-      _ = try vfs.origin.space.read(id, into: buffer)
-    }
+    try read(id, buffer)
     guard end0 < end else { return }
     UnsafeMutableRawBufferPointer(rebasing: buffer[Int(end0 - start)...])
       .initializeMemory(as: UInt8.self, repeating: 0)
+  }
+  private func read(_ id: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+    guard let snapshot else { throw VolumeError(.invalidArgument, operation: "read", detail: "SQLite holds no lock") }
+    try snapshot.read(id, at: moment, into: buffer)
   }
 
   // MARK: Writing
@@ -218,6 +233,7 @@ final class DatabaseHandle: @unchecked Sendable {
       UnsafeMutableRawBufferPointer(rebasing: target[inPage..<(inPage + part)]).copyMemory(from: source)
       if at == 0 { DatabaseHandle.leaveWAL(target) }
       done += part
+      scope.progress.count(isWrite: true, bytes: part, of: size)
     }
     let end = offset + UInt64(bytes.count)
     if end > size { staging.size = end }
@@ -235,18 +251,15 @@ final class DatabaseHandle: @unchecked Sendable {
     header.storeBytes(of: counter.bigEndian, toByteOffset: 92, as: UInt32.self)
   }
   private func addStaged(_ page: UInt64, isWhole: Bool) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
-    guard staging.bytes + pageSize <= vfs.options.transactionBytesMax else {
+    guard staging.count < vfs.options.transactionBytesMax / pageSize || staging.contains(page) else {
       throw VolumeError(
         .tooLarge, operation: "write", isFull: true,
         detail: "a transaction may change \(vfs.options.transactionBytesMax >> 20) MiB of pages at most: split it")
     }
-    var failure: VolumeError?
-    let target = staging.add(page) { target in
-      if isWhole { return }
-      do throws(VolumeError) { try readBase(page, into: target) } catch { failure = error }
+    if staging.isAtEndOfSlab { try scope.makeRoom(within: vfs.options.memoryBytesMax) }
+    return try staging.add(page) { target throws(VolumeError) in
+      if !isWhole { try readPart(page, 0, target) }
     }
-    if let failure { throw failure }
-    return target
   }
   /// SQLite is about to write the whole file anew, as VACUUM does: one that does not fit is refused before it is
   /// copied.

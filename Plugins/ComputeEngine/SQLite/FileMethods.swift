@@ -48,8 +48,10 @@ enum FileMethods {
     return table
   }()
 
-  private static func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> DatabaseHandle? {
-    file?.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
+  /// What a file stands for; nil where it is no database of a volume.
+  static func handle(_ file: UnsafeMutablePointer<sqlite3_file>?) -> DatabaseHandle? {
+    guard file?.pointee.pMethods == UnsafePointer(table) else { return nil }
+    return file?.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
       file.pointee.object.map { Unmanaged<DatabaseHandle>.fromOpaque($0).takeUnretainedValue() }
     }
   }
@@ -149,10 +151,10 @@ enum FileMethods {
   }
   /// Pragmas that are ours.
   ///
-  /// `journal_mode`: the journal is in memory, and a WAL there cannot be. `locking_mode`: whoever has a database for
-  /// itself counts its changes once, and others, who read all the same, would take what they have for what there is.
-  /// `busy_timeout`: a declared writer waits in line here; SQLite's own way would have it wait as long again at each of
-  /// its tries.
+  /// `journal_mode`: the journal is private and does not outlast a crash, and a WAL there cannot be. `locking_mode`:
+  /// whoever has a database for itself counts its changes once, and others, who read all the same, would take what they
+  /// have for what there is. `busy_timeout`: a declared writer waits in line here; SQLite's own way would have it wait
+  /// as long again at each of its tries.
   private static func pragma(
     _ handle: DatabaseHandle, _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>
   ) -> Int32 {
@@ -166,7 +168,7 @@ enum FileMethods {
       arguments[0] = borealis_sqlite_text("\(handle.scope.lockTimeoutMilliseconds)")
       return SQLITE_OK
     }
-    guard strcasecmp(name, "journal_mode") == 0 else { return SQLITE_NOTFOUND }
+    guard strcasecmp(name, "journal_mode") == 0, handle.journal != .changing else { return SQLITE_NOTFOUND }
     // As SQLite does for a mode that a database cannot have: it answers with the one that it keeps.
     arguments[0] = borealis_sqlite_text("memory")
     return SQLITE_OK

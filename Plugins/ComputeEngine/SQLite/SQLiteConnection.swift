@@ -17,11 +17,18 @@ public final class SQLiteConnection: Sendable {
   private let running = RunningStatement()
 
   /// Opens a database; the writer makes it where there is none.
-  public init(
+  public convenience init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64 = 5000
+  ) async throws(SQLiteError) {
+    try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, progress: nil)
+  }
+  /// The same, with somebody who hears how far long statements are.
+  init(
+    _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, progress: (@Sendable (String) -> Void)?
   ) async throws(SQLiteError) {
     try await queue.start { [running] () throws(SQLiteError) in
       let session = try SQLiteSession(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds)
+      session.onProgress(progress)
       running.begin(on: session.handle)
       return session
     } end: { [running] session in

@@ -219,13 +219,24 @@ public final class SQLiteSession {
     if isRolledBack, refusal == nil { isBegun = false }
     // An error can tell of what others have written, too.
     if isAutocommit || !isInBody { try settle(statement.sql) }
+    if refusal == nil { boundNewJournals() }
     if let refusal { throw refusal }
   }
+  /// Does for databases that were attached what `ConnectionSetup` does for the main one.
+  private func boundNewJournals() {
+    guard let scope, scope.handles.contains(where: \.needsBoundedJournal), isAutocommit else { return }
+    scope.intent = .read
+    ConnectionSetup.boundJournals(handle)
+  }
+  /// Has `report` told once a second how far a long statement is, on the thread that runs it; it must not use the
+  /// session.
+  package func onProgress(_ report: ((String) -> Void)?) { scope?.progress.report = report }
   /// Tells the VFS what is coming.
   private func declare(_ statement: SQLiteStatement) {
     guard let scope else { return }
     scope.lastError = nil
     scope.hasSubmitted = false
+    scope.progress.begin()
     isWriting = !statement.isReadOnly && !isReading || isWriting && !isAutocommit
     scope.intent = isWriting ? .write : .read
     scope.isOwedWaitedFor = statement.mayCommit
@@ -246,6 +257,8 @@ public final class SQLiteSession {
         sql: sql, isOutcomeUnknown: isCommitted, volumeError: error)
     }
   }
+  /// What the volume has said when a call by `handle` failed last.
+  package var lastCause: String? { error(SQLITE_FULL, "").cause }
   private func error(_ code: Int32, _ sql: String) -> SQLiteError {
     let cause = SQLiteError.volumeError(in: scope?.lastError)
     // Waiting for somebody else's commit may end so, too.

@@ -8,11 +8,19 @@ import Synchronization
 
 /// Limits of SQLite on a volume.
 public struct SQLiteVFSOptions: Sendable {
-  /// Bytes of pages that one transaction may change; beyond it SQLite says `SQLITE_FULL`.
+  /// Bytes of pages that one transaction may change in one database; beyond it SQLite says `SQLITE_FULL`.
   ///
-  /// They are kept in memory until the commit. With their headers they must fit in one mini-transaction of the volume
-  /// (512 MiB, and half of the log of a node).
-  public var transactionBytesMax = 480 << 20
+  /// By default the disks are the only limit.
+  public var transactionBytesMax = Int.max
+  /// Bytes of changed pages that a connection keeps in memory, 1 MiB to 256 MiB.
+  ///
+  /// A transaction up to this size is one mini-transaction, and takes three times as much memory while it commits. A
+  /// larger one waits in a temporary file and is committed in slices.
+  public var memoryBytesMax = 16 << 20 {
+    didSet { memoryBytesMax = min(max(memoryBytesMax, 1 << 20), 256 << 20) }
+  }
+  /// Bytes by which a database's free pages may grow before they are given back to the volume; `.max` keeps them all.
+  public var freeBytesKept = 16 << 20
   /// The defaults.
   public init() {}
 }
@@ -20,7 +28,7 @@ public struct SQLiteVFSOptions: Sendable {
 /// SQLite's files on a volume: one VFS for each instance, the writer or a reader.
 ///
 /// Registered with the SQLite library under `name` for as long as this object lives; any program that opens a database
-/// with it (`sqlite3_open_v2`, `?vfs=` in a URI, GRDB) works on the volume. A transaction is one mini-transaction; the
+/// with it (`sqlite3_open_v2`, `?vfs=` in a URI, GRDB) works on the volume. A transaction is whole or not there; the
 /// volume never holds a journal; readers have snapshots and never wait. How: Documentation/SQLite.md.
 ///
 ///     let vfs = try SQLiteVFS(writer: try VolumeFileSystem.format(on: volume))
@@ -41,8 +49,10 @@ public final class SQLiteVFS: Sendable {
   public let options: SQLiteVFSOptions
   let origin: PageOrigin
   let pageSize: Int
-  private let fileSystem: VolumeFileSystem?
+  let fileSystem: VolumeFileSystem?
   private let files = Mutex<[InodeNumber: DatabaseFile]>([:])
+  /// What is known of the free pages of large databases, so that they are not looked through at each opening.
+  private let upkeeps = Mutex<[InodeNumber: Upkeep]>([:])
   private let scopes = Mutex<[UInt: ScopeEntry]>([:])
   private let registry = SnapshotRegistry()
   private let shared: SharedSnapshot?
@@ -141,23 +151,28 @@ public final class SQLiteVFS: Sendable {
     while true {
       // What snapshots show from now on: the name, and whatever was written to the file before. Not what others write
       // elsewhere, which may wait for a write quorum.
-      if files.withLock({ $0[open.inode] == nil }) { try fileSystem.sync(open, .data) }
+      if files.withLock({ $0[open.inode]?.isOutdated ?? true }) { try fileSystem.sync(open, .data) }
       if let file = try databaseFile(open, fileSystem) { return DatabaseHandle(self, path: path, file: file) }
     }
   }
   /// The file as all its connections share it; nil where nobody has it open, and its last change is not durable yet.
   private func databaseFile(_ open: OpenFile, _ fileSystem: VolumeFileSystem) throws(FileSystemError) -> DatabaseFile? {
     try files.withLock { files throws(FileSystemError) -> DatabaseFile? in
-      if let file = files[open.inode] {
-        file.opened()
+      if let file = files[open.inode], !file.isOutdated {
+        file.opened(by: .handle)
         return file
       }
       guard try fileSystem.lastChange(of: open) <= origin.current else { return nil }
       let attributes = try fileSystem.attributes(of: open)
-      let file = DatabaseFile(
-        open, view: FileView(object: attributes.dataObject, size: attributes.size), lsn: .zero)
+      let known = files[open.inode] == nil ? upkeeps.withLock { $0[open.inode] } : nil
+      let file = DatabaseFile(open, view: attributes.layout, lsn: .zero, upkeep: known ?? Upkeep())
       files[open.inode] = file
-      file.opened()
+      file.opened(by: .handle)
+      // An earlier writer may have left work.
+      if attributes.isUnsettled || known == nil && attributes.size >= UInt64(clamping: options.freeBytesKept) {
+        upkeeps.withLock { $0[open.inode] = file.upkeep }
+        file.upkeep.request(for: file, after: origin.current, self)
+      }
       return file
     }
   }
@@ -168,10 +183,15 @@ public final class SQLiteVFS: Sendable {
         if scopes[handle.connection]?.handles == 0 { scopes[handle.connection] = nil }
       }
     }
-    guard let file = handle.file else { return }
+    if let file = handle.file { release(file, by: .handle) }
+  }
+  /// Ends one use of a file.
+  func release(_ file: DatabaseFile, by user: DatabaseFile.User) {
     // Durability is not waited for: this may be a thread of Swift's pool, and who opens the file anew waits.
     // The file itself is let go of behind the lock, since that may write its times.
-    let last = files.withLock { files in file.closed() == 0 ? files.removeValue(forKey: file.file.inode) : nil }
+    let last = files.withLock { files in
+      file.closed(by: user) && files[file.file.inode] === file ? files.removeValue(forKey: file.file.inode) : nil
+    }
     withExtendedLifetime(last) {}
   }
   func remove(_ path: String) throws {
@@ -189,6 +209,12 @@ public final class SQLiteVFS: Sendable {
     return true
   }
 
+  /// Bytes of the databases that are open, and those of them that are free pages; nil on a reader.
+  var space: (bytes: UInt64, free: UInt64)? {
+    guard !isReadOnly else { return nil }
+    return files.withLock { $0.values.map(\.space) }.reduce((0, 0)) { ($0.0 + $1.bytes, $0.1 + $1.free) }
+  }
+
   // MARK: Commits
 
   /// Transactions submitted so far.
@@ -202,17 +228,31 @@ public final class SQLiteVFS: Sendable {
   /// Has `hook` called after each submission, before anybody is told that it is durable.
   func onSubmit(_ hook: @escaping @Sendable () -> Void) { submitHook.withLock { $0 = hook } }
 
-  /// Submits what these files of one connection have staged, as one mini-transaction.
+  /// Submits what these files of one connection have staged: one mini-transaction makes all of it visible.
   func commit(_ parts: [DatabaseHandle]) throws -> LSN {
     guard let fileSystem, case .writer(let volume) = origin else {
       throw FileSystemError(.readOnly, operation: "commit")
     }
     let start = SystemClock.now
     defer { addCommitTime(since: start) }
-    let floor = volume.vdl
-    for part in parts { part.file?.beginCommit(above: floor, at: start) }
+    var prepared: [PreparedPages] = []
+    defer {
+      for pages in prepared { fileSystem.abandon(pages) }
+      // What is still staged was not committed, and may have left pages beyond the end of its file.
+      for part in parts where part.staging.isLarge {
+        if let file = part.file { file.upkeep.request(for: file, after: .zero, self) }
+      }
+    }
+    let writes = try parts.compactMap { part in
+      let pages = try part.prepareLarge(in: fileSystem)
+      if let pages { prepared.append(pages) }
+      return part.engineWrite(pages)
+    }
+    let (floor, submitted) = (volume.vdl, prepared.isEmpty ? start : SystemClock.now)
+    for part in parts { part.file?.beginCommit(above: floor, at: submitted) }
     defer { for part in parts { part.file?.endCommit() } }
-    let lsn = try fileSystem.commit(parts.compactMap { $0.engineWrite() })
+    let lsn = try fileSystem.commit(writes)
+    prepared = []
     submissions.wrappingAdd(1, ordering: .relaxed)
     defer {
       if let hook = submitHook.withLock({ $0 }) {
@@ -224,8 +264,25 @@ public final class SQLiteVFS: Sendable {
     let lowest = min(registry.lowest ?? .max, floor)
     for part in parts {
       guard let file = part.file else { continue }
-      part.committed(at: lsn, object: try fileSystem.attributes(of: file.file).dataObject, lowest: lowest)
+      part.committed(at: lsn, try fileSystem.attributes(of: file.file), lowest: lowest)
     }
     return lsn
+  }
+  /// Takes a step towards settling a file, whose write lock the caller holds; nil where it is settled.
+  func settleStep(_ file: DatabaseFile) throws(FileSystemError) -> LSN? {
+    guard let lsn = try fileSystem?.settleStep(file.lease) else { return nil }
+    try enterStep(of: file, at: lsn)
+    return lsn
+  }
+  /// Tells a file where its pages are after a step of settling.
+  ///
+  /// No snapshot has to wait for that: the layout before the step stays right until the next commit.
+  func enterStep(of file: DatabaseFile, at lsn: LSN) throws(FileSystemError) {
+    guard let fileSystem else { return }
+    var version = file.head
+    (version.lsn, version.view) = (lsn, try fileSystem.attributes(of: file.file).layout)
+    // In this order: a snapshot that the registry does not have yet is not below `floor`.
+    let floor = origin.current
+    file.committed(version, lowest: min(registry.lowest ?? .max, floor))
   }
 }

@@ -48,7 +48,7 @@ final class Snapshot: Sendable {
   let lsn: LSN
   private let origin: PageOrigin
   /// What files were found to be, for an instance that does not write itself.
-  private let files = Mutex<[String: FileView]>([:])
+  private let files = Mutex<[String: FileLayout]>([:])
 
   init(_ origin: PageOrigin) {
     self.origin = origin
@@ -103,15 +103,15 @@ final class Snapshot: Sendable {
   }
 
   /// What the file at a path was at this moment; nil where there was none.
-  func file(at path: String) throws(FileSystemError) -> FileView? {
+  func file(at path: String) throws(FileSystemError) -> FileLayout? {
     if let known = files.withLock({ $0[path] }) { return known }
-    let found: FileView
+    let found: FileLayout
     do throws(FileSystemError) {
       let attributes = try fileSystem().attributes(at: path)
       guard attributes.type == .file else {
         throw FileSystemError(.isDirectory, operation: "open", path: path)
       }
-      found = FileView(object: attributes.dataObject, size: attributes.size)
+      found = attributes.layout
     } catch {
       guard error.code == .notFound || error.code == .notDirectory else { throw error }
       return nil
@@ -120,9 +120,9 @@ final class Snapshot: Sendable {
     return found
   }
   /// What a file that was there at this moment was then.
-  func file(_ inode: InodeNumber) throws(FileSystemError) -> FileView {
+  func file(_ inode: InodeNumber) throws(FileSystemError) -> FileLayout {
     let attributes = try fileSystem().attributes(of: inode)
-    return FileView(object: attributes.dataObject, size: attributes.size)
+    return attributes.layout
   }
   private func fileSystem() throws(FileSystemError) -> VolumeFileSystem {
     try VolumeFileSystem.readOnly(on: SnapshotSpace(self, origin.space.pageSize))
@@ -142,13 +142,6 @@ private final class SnapshotSpace: PageSpace {
     return snapshot.lsn
   }
   func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? { nil }
-}
-
-/// Where the bytes of a database file are, and how many.
-struct FileView: Sendable, Equatable {
-  /// nil: nothing was ever written.
-  var object: ObjectID?
-  var size: UInt64
 }
 
 /// The snapshots that a writer's connections hold: which versions of a file somebody may still want.

@@ -1,7 +1,8 @@
 import BorealisCore
+import BorealisFileSystem
 import BorealisVolume
 
-/// The pages that a transaction has written, in private memory until it commits.
+/// The pages that a transaction has written, private until it commits: in memory, or in a temporary file.
 ///
 /// Pages of the volume, whatever the page size of the database is. Used by one connection at a time.
 final class Staging {
@@ -14,6 +15,12 @@ final class Staging {
   private var places: [UInt64: Int] = [:]
   /// The page in each place; nil where it was cut off.
   private var pages: [UInt64?] = []
+  /// Where pages go that memory has no room for, each at its place in the database file.
+  private var file: TemporaryFile?
+  /// The pages in `file`; of one that is in memory too, that version is newer.
+  private var spilled = PageSet()
+  /// Pages that are staged, in memory or not.
+  private(set) var count = 0
   /// The file's size as the transaction sees it; nil: as it was.
   var size: UInt64?
   /// Bytes of the file below which what is not staged is as it was: beyond, it was cut off, and reads as zeros.
@@ -27,7 +34,8 @@ final class Staging {
 
   /// Forgets everything; the memory of a small transaction is kept for the next one.
   func removeAll() {
-    guard !pages.isEmpty || size != nil else { return }
+    guard !pages.isEmpty || size != nil || isLarge else { return }
+    (file, spilled, count) = (nil, PageSet(), 0)
     while slabs.count > 1 { slabs.removeLast().deallocate() }
     places.removeAll(keepingCapacity: pages.count <= pagesPerSlab)
     pages.removeAll(keepingCapacity: pages.count <= pagesPerSlab)
@@ -35,26 +43,70 @@ final class Staging {
     kept = .max
   }
   /// Whether the transaction has changed nothing.
-  var isEmpty: Bool { places.isEmpty && size == nil }
-  /// Bytes of pages that are staged.
+  var isEmpty: Bool { count == 0 && size == nil }
+  /// Whether it has outgrown memory, and so one mini-transaction.
+  var isLarge: Bool { file != nil }
+  /// Whether the next page takes more memory.
+  var isAtEndOfSlab: Bool { pages.count % pagesPerSlab == 0 }
+  /// Bytes of pages in memory.
   var bytes: Int { pages.count * pageSize }
 
   private func pointer(_ place: Int) -> UnsafeMutableRawBufferPointer {
     UnsafeMutableRawBufferPointer(
       start: slabs[place / pagesPerSlab] + place % pagesPerSlab * pageSize, count: pageSize)
   }
-  /// A page that was staged.
+  func contains(_ page: UInt64) -> Bool { places[page] != nil || spilled.contains(page) }
+  /// Reads a page that is staged and not in memory; false where it is not staged.
+  func readSpilled(_ page: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Bool {
+    guard let file, spilled.contains(page) else { return false }
+    try file.read(at: page * UInt64(pageSize), into: buffer)
+    return true
+  }
+  /// Moves all pages from memory to the temporary file; where that fails, they stay.
+  func spill() throws(VolumeError) {
+    if file == nil { file = try TemporaryFile() }
+    var place = 0
+    while place < pages.count {
+      var end = place + 1
+      defer { place = end }
+      guard let page = pages[place] else { continue }
+      while end < pages.count, end % pagesPerSlab != 0, pages[end] == page + UInt64(end - place) { end += 1 }
+      let run = UnsafeRawBufferPointer(start: pointer(place).baseAddress, count: (end - place) * pageSize)
+      try file?.write(at: page * UInt64(pageSize), run)
+    }
+    for case let page? in pages { spilled.insert(page) }
+    while slabs.count > 1 { slabs.removeLast().deallocate() }
+    places.removeAll(keepingCapacity: true)
+    pages.removeAll(keepingCapacity: true)
+  }
+  /// The pages that differ from a file of `oldSize` bytes: those staged, and those that were cut off and are zeros now.
+  func changed(oldSize: UInt64, newSize: UInt64) -> PageSet {
+    var all = spilled
+    for case let page? in pages { all.insert(page) }
+    for page in emptied(oldSize: oldSize, newSize: newSize) { all.insert(page) }
+    return all
+  }
+  /// The pages where the file was cut off and has grown again.
+  private func emptied(oldSize: UInt64, newSize: UInt64) -> Range<UInt64> {
+    guard kept < min(oldSize, newSize) else { return 0..<0 }
+    let size = UInt64(pageSize)
+    return ((kept + size - 1) / size)..<((min(oldSize, newSize) + size - 1) / size)
+  }
+  /// A page that was staged and is in memory.
   func find(_ page: UInt64) -> UnsafeMutableRawBufferPointer? { places[page].map { pointer($0) } }
-  /// Stages a page that is not, with the bytes that `fill` gives it.
+  /// Stages a page that is not in memory, with the bytes that `fill` gives it.
   ///
-  /// While `fill` runs the page still counts as not staged.
-  func add(_ page: UInt64, fill: (UnsafeMutableRawBufferPointer) -> Void) -> UnsafeMutableRawBufferPointer {
+  /// While `fill` runs, and where it throws, the page is what it was.
+  func add(
+    _ page: UInt64, fill: (UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void
+  ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
     let place = pages.count
     if place == slabs.count * pagesPerSlab {
       slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 4096))
     }
     let target = pointer(place)
-    fill(target)
+    try fill(target)
+    if !spilled.contains(page) { count += 1 }
     pages.append(page)
     places[page] = place
     return target
@@ -69,6 +121,8 @@ final class Staging {
       pages[place] = nil
       places[page] = nil
     }
+    spilled.removeAll(from: end)
+    count = spilled.count + places.keys.count { !spilled.contains($0) }
   }
   /// Adds the staged pages to a mini-transaction, and zeros where the file was cut off and has grown again.
   func write(to object: ObjectID, oldSize: UInt64, newSize: UInt64, into transaction: inout MiniTransaction) {
@@ -77,10 +131,10 @@ final class Staging {
       guard let page = pages[place] else { continue }
       transaction.write(PageID(object: object, index: page), at: 0, UnsafeRawBufferPointer(pointer(place)))
     }
-    guard kept < min(oldSize, newSize) else { return }
-    let size = UInt64(pageSize)
+    let emptied = emptied(oldSize: oldSize, newSize: newSize)
+    guard !emptied.isEmpty else { return }
     let zeros = [UInt8](repeating: 0, count: pageSize)
-    for page in ((kept + size - 1) / size)..<((min(oldSize, newSize) + size - 1) / size) where places[page] == nil {
+    for page in emptied where places[page] == nil {
       transaction.write(PageID(object: object, index: page), at: 0, zeros)
     }
   }

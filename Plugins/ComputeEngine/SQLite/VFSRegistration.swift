@@ -17,7 +17,7 @@ final class VFSRegistration: @unchecked Sendable {
     // Programs that know nothing of us name the VFS in a URI. Too late where SQLite is in use: `readsURIs` tells.
     _ = borealis_sqlite_enable_uris()
     sqlite3_initialize()
-    _ = VFSRegistration.keepsFreedPages
+    _ = VFSRegistration.setsUpConnections
     guard let base = sqlite3_vfs_find(nil) else { preconditionFailure("SQLite has no VFS of its own") }
     vfs.pointee.iVersion = 2
     vfs.pointee.szOsFile = max(Int32(MemoryLayout<borealis_sqlite_file>.size), base.pointee.szOsFile)
@@ -41,21 +41,12 @@ final class VFSRegistration: @unchecked Sendable {
     let code = sqlite3_vfs_register(vfs, 0)
     precondition(code == SQLITE_OK, "SQLite cannot register a VFS: \(code)")
   }
-  /// Whether new connections to volumes leave what they free as it is, unless their program asks for `secure_delete`;
-  /// set up once.
+  /// Whether new connections get their `ConnectionSetup`; arranged once.
   ///
-  /// Debian's library overwrites each page that becomes free with zeros, so that DROP TABLE would write as much as the
-  /// table has. On a log that protects nothing: the records before are there still.
-  private static let keepsFreedPages: Bool = {
-    guard sqlite3_compileoption_used("SECURE_DELETE") != 0 else { return true }
-    // Also for connections that are not made here, such as GRDB's. Attached databases follow the main one.
-    return borealis_sqlite_on_open { connection, _, _ in
-      var file: UnsafeMutablePointer<sqlite3_file>?
-      if sqlite3_file_control(connection, "main", SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK,
-        file?.pointee.pMethods == UnsafePointer(FileMethods.table)
-      {
-        sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
-      }
+  /// That goes also for connections that are not made here, such as GRDB's.
+  private static let setsUpConnections: Bool = {
+    borealis_sqlite_on_open { connection, _, _ in
+      if let connection { ConnectionSetup.opened(connection) }
       return SQLITE_OK
     } == SQLITE_OK
   }()
@@ -66,7 +57,10 @@ final class VFSRegistration: @unchecked Sendable {
     vfs?.pointee.pAppData.map { Unmanaged<SQLiteVFS>.fromOpaque($0).takeUnretainedValue() }
   }
   /// Whether SQLite means a journal of its own, which the volume never holds.
-  private static func isJournal(_ path: String) -> Bool { path.hasSuffix("-journal") || path.hasSuffix("-wal") }
+  private static func isJournal(_ name: UnsafePointer<CChar>) -> Bool {
+    let path = UnsafeBufferPointer(start: name, count: strlen(name))
+    return ends(path, "-journal") || ends(path, "-wal")
+  }
 
   private static func open(
     _ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?,
@@ -77,10 +71,16 @@ final class VFSRegistration: @unchecked Sendable {
     // By it SQLite commits several local files together. It is not on the volume, and after a crash nobody would look
     // for it elsewhere.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
+    if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 {
+      let database = flags & SQLITE_OPEN_MAIN_JOURNAL != 0 ? name.flatMap { sqlite3_database_file_object($0) } : nil
+      JournalFile(scope: FileMethods.handle(database)?.scope, expecting: 4 * owner.pageSize).open(as: file)
+      out?.pointee = flags
+      return SQLITE_OK
+    }
     guard flags & SQLITE_OPEN_MAIN_DB != 0, let name else {
-      // Journals and temporary files are private: in a local file that has no name.
+      // Temporary files are private: in a local file that has no name.
       guard let base = sqlite3_vfs_find(nil) else { return SQLITE_ERROR }
-      let kinds = SQLITE_OPEN_TEMP_DB | SQLITE_OPEN_TRANSIENT_DB | SQLITE_OPEN_TEMP_JOURNAL | SQLITE_OPEN_SUBJOURNAL
+      let kinds = SQLITE_OPEN_TEMP_DB | SQLITE_OPEN_TRANSIENT_DB | SQLITE_OPEN_TEMP_JOURNAL
       let kind = flags & kinds != 0 ? flags & kinds : SQLITE_OPEN_TEMP_JOURNAL
       let all = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_EXCLUSIVE | SQLITE_OPEN_DELETEONCLOSE | kind
       var given: Int32 = 0
@@ -90,7 +90,7 @@ final class VFSRegistration: @unchecked Sendable {
     }
     do {
       let handle = try owner.open(String(cString: name), flags: flags)
-      // "In memory" makes SQLite keep the rollback journal in memory, also of attached databases.
+      // "In memory" makes SQLite commit several databases without a journal that names them all.
       var given = flags | SQLITE_OPEN_MEMORY
       if owner.isReadOnly { given = given & ~(SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) | SQLITE_OPEN_READONLY }
       out?.pointee = given
@@ -107,9 +107,8 @@ final class VFSRegistration: @unchecked Sendable {
   }
   private static func delete(_ vfs: UnsafeMutablePointer<sqlite3_vfs>?, _ name: UnsafePointer<CChar>?) -> Int32 {
     guard let owner = owner(vfs), let name else { return SQLITE_MISUSE }
-    let path = String(cString: name)
-    if isJournal(path) { return SQLITE_OK }
-    do { try owner.remove(path) } catch { return SQLiteErrorCode.code(for: error, .write) }
+    if isJournal(name) { return SQLITE_OK }
+    do { try owner.remove(String(cString: name)) } catch { return SQLiteErrorCode.code(for: error, .write) }
     return SQLITE_OK
   }
   private static func access(
@@ -118,8 +117,7 @@ final class VFSRegistration: @unchecked Sendable {
     guard let owner = owner(vfs), let name else { return SQLITE_MISUSE }
     result?.pointee = 0
     // Called for each transaction: is there a hot journal, a WAL? Never.
-    let path = UnsafeBufferPointer(start: name, count: strlen(name))
-    if ends(path, "-journal") || ends(path, "-wal") { return SQLITE_OK }
+    if isJournal(name) { return SQLITE_OK }
     do { result?.pointee = try owner.exists(String(cString: name)) ? 1 : 0 } catch {
       return SQLiteErrorCode.code(for: error, .read)
     }

@@ -26,6 +26,7 @@ public final class ControlExecutor: SQLExecutor {
   private var isInterrupted = false
   /// The statement that was run last.
   private var last = ""
+  private var progress: ((String) -> Void)?
 
   /// Connects to an endpoint of the cluster in a directory: `cluster`, `reader`, a custom endpoint or an instance.
   public init(directory: String, endpoint: String) throws(ControlError) {
@@ -34,6 +35,9 @@ public final class ControlExecutor: SQLExecutor {
     client = try ControlClient(directory: directory)
     instance = try client.ask(ControlRequest("connect", ["endpoint": endpoint]))
   }
+
+  /// Has `report` told how far a long statement is.
+  public func onProgress(_ report: ((String) -> Void)?) { progress = report }
 
   /// Bytes of a statement, at most: both sides hold it several times.
   private static let statementMax = 256 << 20
@@ -84,6 +88,7 @@ public final class ControlExecutor: SQLExecutor {
     do throws(ControlError) {
       try client.ask(ControlRequest("sql", ["sql": sql])) { reply in
         switch reply {
+        case .event(_, _, let text): progress?(text)
         case .columns(let names): pass(.columns(names))
         case .rows(let rows): for row in rows { pass(.row(row.map(\.sqlValue))) }
         case .statement(let changes, let isOpen):
@@ -153,6 +158,7 @@ public final class ControlExecutor: SQLExecutor {
     let whole = URL(fileURLWithPath: path).path
     do throws(ControlError) {
       try client.ask(ControlRequest("import", ["path": whole, "replace": replacing ? "yes" : "no"])) { reply in
+        if case .event(_, _, let text) = reply { progress?(text) }
         if case .imported(let tables, let rows, let bytes) = reply {
           report = SQLImportReport(tables: tables, rows: rows, bytes: bytes)
         }

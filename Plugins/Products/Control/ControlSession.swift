@@ -117,6 +117,7 @@ final class ControlSession {
     }
     let session = try SQLiteSession(vfs, instance.databasePath)
     defer { session.close() }
+    session.onProgress { [socket] in socket.write(progress: $0) }
     let report = try SessionExecutor(session).importDatabase(path, replacing: isReplacing)
     try socket.write(ControlReply.imported(tables: report.tables, rows: report.rows, bytes: report.bytes))
   }

@@ -1,5 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisComputeEngine
+import BorealisSystem
 import Dispatch
 import Foundation
 import Synchronization
@@ -18,6 +20,10 @@ extension LineSocket {
       }
     }
   }
+  /// Tells how far a statement is; a client that has gone is found out otherwise.
+  func write(progress text: String) {
+    try? write(ControlReply.event(time: SystemClock.wallClock, level: "info", text: text))
+  }
   private func write(event: ClusterEvent) throws(ControlError) {
     try write(ControlReply.event(time: event.time, level: event.level.rawValue, text: event.description))
   }
@@ -28,6 +34,7 @@ extension LineSocket {
   ) throws -> T {
     let work = Work(body)
     while !work.isOver(within: .milliseconds(200)) {
+      if let text = (connection as? any SQLBatchConnection)?.takeProgress() { write(progress: text) }
       guard isAbandoned else { continue }
       // Again and again: a statement that has not begun yet takes no notice.
       work.cancel()

@@ -23,6 +23,8 @@ public protocol SQLExecutor: AnyObject {
   /// - Throws: `SQLiteError`: `SQLITE_CANTOPEN`, `SQLITE_NOTADB`; `SQLITE_MISUSE` where the open database holds
   ///   something that may not go, or a transaction is under way.
   func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport
+  /// Has `report` called about once a second, within `run` and `importDatabase`, with a sentence on how far they are.
+  func onProgress(_ report: ((String) -> Void)?)
 }
 
 /// A part of a statement's result.
@@ -63,6 +65,8 @@ public struct SQLImportReport: Sendable, Equatable {
 }
 
 extension SQLExecutor {
+  /// Tells nothing.
+  public func onProgress(_ report: ((String) -> Void)?) {}
   /// Runs each by itself.
   public func run(batch: [String]) -> (done: Int, failure: (any Error)?) {
     for (done, sql) in batch.enumerated() {

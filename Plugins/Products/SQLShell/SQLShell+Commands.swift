@@ -47,7 +47,12 @@ extension SQLShell {
       guard let path = try argument() else { throw ShellError(".read takes a file") }
       try read(path)
     case ".dump":
-      let dump = SQLDump(executor) { self.output($0) }
+      var bytes = 0
+      let dump = SQLDump(executor) { text in
+        self.output(text)
+        bytes += text.utf8.count
+        self.tell(progress: "\(bytes >> 20) MiB of SQL are written")
+      }
       try dump.run(matching: try argument())
     case ".import": try runImport(arguments)
     case ".help", "\\?", "\\h": output(SQLShell.help)

@@ -85,14 +85,11 @@ extension SQLShell {
       width = names.count
     }
     var (rows, odd, text) = (0, 0, "")
-    var told = ContinuousClock.now
     func flush() throws {
       guard !text.isEmpty else { return }
       try executor.execute("INSERT INTO \(target) VALUES \(text)")
       text = ""
-      guard ContinuousClock.now - told > progressInterval else { return }
-      told = .now
-      note("\(100 * parts.done / max(1, parts.size)) % of \(path) is read, \(rows) rows")
+      tell(progress: "\(100 * parts.done / max(1, parts.size)) % of \(path) is read, \(rows) rows")
     }
     while let record = try reader.next() {
       if record.fields.count != width {

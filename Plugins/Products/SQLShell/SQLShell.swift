@@ -25,7 +25,7 @@ public final class SQLShell {
   public var otherShell = "psql"
   /// Writes another engine's database, or a table of it, as SQL to standard output, with its rows or without.
   public var dump: ((_ table: String?, _ hasData: Bool) throws -> Void)?
-  /// How often a long import tells how far it is.
+  /// How often a long statement, import or dump tells how far it is.
   public var progressInterval = Duration.seconds(10)
   /// What stands for NULL in tables and lists.
   public var nullText = "[null]"
@@ -40,6 +40,8 @@ public final class SQLShell {
   var isEnding = false
   /// Files that are read within each other.
   var depth = 0
+  /// When progress was told last, or the statement or command has begun.
+  private var toldAt = ContinuousClock.now
   private let files: (String) throws -> any ShellInput
 
   /// Makes a shell.
@@ -64,6 +66,7 @@ public final class SQLShell {
     self.files = files
     self.output = output
     self.errors = errors
+    executor.onProgress { [weak self] in self?.tell(progress: $0) }
   }
 
   /// Runs what `input` has, to its end, to `.quit`, or, where nobody types, to the first error.
@@ -104,6 +107,7 @@ public final class SQLShell {
         if !reader.isInside, let command = SQLShell.command(line) {
           reader.skipLine()
           guard run(&batch, file: file) || goesOn else { return false }
+          toldAt = .now
           do { try run(command: command) } catch {
             report(error, line: lineNumber, file: file, text: command)
             if !goesOn { return false }
@@ -175,6 +179,7 @@ public final class SQLShell {
   /// Runs a statement and shows its result.
   func show(_ sql: String) throws {
     if isEchoing { output(sql + "\n") }
+    toldAt = .now
     var writer: ResultWriter?
     let summary = try executor.run(dialect == .sqlite ? try localized(sql) : sql) { part in
       switch part {
@@ -211,6 +216,12 @@ public final class SQLShell {
 
   /// Tells something that ends nothing.
   func note(_ text: String) { errors("note: \(text)\n") }
+  /// Tells how far something is, where nothing was told for `progressInterval`.
+  func tell(progress text: @autoclosure () -> String) {
+    guard ContinuousClock.now - toldAt > progressInterval else { return }
+    toldAt = .now
+    note(text())
+  }
   private func report(_ error: any Error, line: Int, file: String?, text: String) {
     var message = "error"
     if !isInteractive || file != nil { message += " in \(file.map { "\($0), " } ?? "")line \(line)" }

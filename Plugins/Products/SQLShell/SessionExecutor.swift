@@ -13,6 +13,8 @@ public final class SessionExecutor: SQLExecutor {
   public var isInTransaction: Bool { !session.isAutocommit }
   /// Ends the statement that runs.
   public func interrupt() { sqlite3_interrupt(session.handle) }
+  /// Has `report` told how far a long statement is.
+  public func onProgress(_ report: ((String) -> Void)?) { session.onProgress(report) }
 
   /// Runs one statement; rows of one that writes come when it is durable.
   public func run(_ sql: String, _ sink: (SQLResultPart) throws -> Void) throws -> SQLSummary {
@@ -136,7 +138,7 @@ public final class SessionExecutor: SQLExecutor {
   }
   private func failure(_ code: Int32) -> SQLiteError {
     var message = String(cString: sqlite3_errstr(code))
-    if code == SQLITE_FULL { message += ": an import is one transaction; `borealis fs put` copies larger files" }
+    if code == SQLITE_FULL, let cause = session.lastCause { message += ": \(cause)" }
     // Submitted, and not known to be durable: it may be there.
     return SQLiteError(code: code, message: message, isOutcomeUnknown: code == SQLITE_IOERR | 4 << 8)
   }

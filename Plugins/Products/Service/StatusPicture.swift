@@ -31,6 +31,10 @@ extension ClusterStatus {
           "\(ByteCount(node.usedBytes))", node.lagRecords == 0 ? "" : "\(node.lagRecords) records",
         ]
       })
+    if let dataBytes, let free = freeDataBytes.map({ min($0, dataBytes) }) {
+      let rest = free > 0 ? ", and \(ByteCount(free)) of free pages" : ""
+      lines.append("  the data take \(ByteCount(dataBytes - free))\(rest); each node has a copy, and its log")
+    }
     // A sentence is no column.
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
     lines.append("")

@@ -31,6 +31,15 @@ static inline int borealis_sqlite_on_open(borealis_sqlite_opened function) {
 #endif
 }
 
+// The name of a connection's database by its number; NULL behind the last. Libraries before 3.39 tell only the first.
+static inline const char *borealis_sqlite_database_name(sqlite3 *connection, int number) {
+#if SQLITE_VERSION_NUMBER >= 3039000
+  return sqlite3_db_name(connection, number);
+#else
+  return number == 0 ? "main" : 0;
+#endif
+}
+
 static inline int borealis_sqlite_bind_text(sqlite3_stmt *s, int i, const char *text, int count) {
   return sqlite3_bind_text(s, i, text, count, SQLITE_TRANSIENT);
 }

@@ -2,6 +2,7 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisVolume
 import CBorealisSQLite
+import Synchronization
 
 /// A connection to an instance of SQLite; `InstanceConnection` keeps its books.
 final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
@@ -10,6 +11,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
   static let keepsClosedThread = true
 
   private let owner: SQLiteEngineInstance
+  private let progress = Mutex<String?>(nil)
   let state = ConnectionState<SQLiteConnection>()
   var instanceState: InstanceState<SQLiteEngineInstance.Attachment, Void> { owner.state }
 
@@ -20,9 +22,11 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
   func makeThread(on attachment: SQLiteEngineInstance.Attachment) async throws(SQLError) -> SQLiteConnection {
     do throws(SQLiteError) {
       return try await SQLiteConnection(
-        attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds)
+        attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds
+      ) { [weak self] text in self?.progress.withLock { $0 = text } }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
   }
+  func takeProgress() -> String? { progress.withLock { $0.take() } }
   /// Nobody waits for the statement of a closed connection, and it may hold the lock for those who write.
   func interrupt(_ thread: SQLiteConnection) { thread.interrupt() }
   func end(_ thread: SQLiteConnection) { thread.close() }

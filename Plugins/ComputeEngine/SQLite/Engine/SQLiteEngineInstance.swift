@@ -43,6 +43,8 @@ public final class SQLiteEngineInstance: EngineInstance {
       var all = state.statistics
       all.commits += state.attachment?.vfs.commits ?? 0
       all.commitNanoseconds += state.attachment?.vfs.commitNanoseconds ?? 0
+      let space = state.attachment?.vfs.space
+      (all.dataBytes, all.freeDataBytes) = (space?.bytes, space?.free)
       return all
     }
   }

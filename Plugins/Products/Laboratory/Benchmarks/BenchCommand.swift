@@ -38,13 +38,20 @@ struct BenchSQLiteCommand: ParsableCommand {
   @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
   @Option(
     help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only: String?
-  @Flag(help: "Leave out what takes minutes: scan-1g, reader-add.") var quick = false
+  @Flag(help: "Leave out what takes minutes: scan-1g, reader-add, and those of 4 GiB.") var quick = false
+  @Option(help: "MiB of the table of load-4g, update-4g, index-4g and vacuum-4g; the disk needs 17 times as much.")
+  var largeSize = 4096
   @OptionGroup var trial: TrialOption
 
   func run() throws {
-    let slow = ["scan-1g", "reader-add"]
+    guard (24...1 << 20).contains(largeSize) else { throw ValidationError("--large-size takes 24 to 1048576 MiB") }
+    let names = ["load-4g", "update-4g", "index-4g", "vacuum-4g", "beside-4g"]
+    let large = Benchmark(names: names) { [largeSize] in
+      try SQLiteBenchmarks.large(in: $0 + "/large", mebibytes: largeSize, $1)
+    }
+    let slow = ["scan-1g", "reader-add"] + names
     try Benchmark.run(
-      Benchmark.sqlite, only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
+      Benchmark.sqlite + [large], only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
   }
 }
 

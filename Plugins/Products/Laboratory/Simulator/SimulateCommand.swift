@@ -27,6 +27,8 @@ struct SimulateCommand: ParsableCommand {
   @Option(help: "What clients do: \(SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
   @Flag(help: "Writers archive their log, and commits are restored from it.") var backup = false
+  @Flag(help: "Run large commits of the file system instead, with a crash after each of their steps.")
+  var largeCommits = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
   @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false
@@ -36,6 +38,7 @@ struct SimulateCommand: ParsableCommand {
   @Option(help: "Write the table of planted bugs here.") var output: String?
 
   func run() throws {
+    if largeCommits { return try simulateLargeCommits() }
     if plantedBugs { return try huntBugs() }
     var chosen: (any ReplicationPolicy)?
     if let policy {

@@ -1,0 +1,85 @@
+import BorealisCore
+import BorealisVolume
+import Synchronization
+
+/// Sends the pages of a large commit in mini-transactions that commits of others can pass between.
+///
+/// A commit is durable only with all that is before it in the log. So while others commit, one small slice is under way
+/// at a time; else several large ones are.
+struct SliceWriter {
+  private static let (bytesAlone, slicesAlone) = (1 << 20, 4)
+  private static let bytesShared = 128 << 10
+  /// Small slices that follow a commit of somebody else.
+  private static let slicesShared = 256
+  /// Bytes that have to stay free on the disks at most, so that nodes can fold their logs and take discards.
+  private static let reserveMax: UInt64 = 256 << 20
+  /// Bytes between two looks at the disks.
+  private static let lookBytes: UInt64 = 2 << 20
+
+  private let files: VolumeFileSystem
+  private let target: any WritablePageSpace
+  private let total: UInt64
+  private let progress: (_ done: UInt64, _ total: UInt64) -> Void
+  /// The slice that is gathering.
+  private(set) var unsent: MiniTransaction
+  private var underWay: [LSN] = []
+  private var (done, lookedAt) = (UInt64(0), UInt64(0))
+  private var othersLast: UInt64
+  private var sharedLeft = 0
+
+  /// - Parameter total: bytes of all pages that will come.
+  /// - Throws: `.noSpace` where not even one copy of them fits.
+  init(
+    _ files: VolumeFileSystem, _ target: any WritablePageSpace, total: UInt64,
+    progress: @escaping (UInt64, UInt64) -> Void
+  ) throws(VolumeError) {
+    (self.files, self.target, self.total, self.progress) = (files, target, total, progress)
+    unsent = MiniTransaction(pageSize: files.pageSize)
+    othersLast = files.lastEngineCommit.load(ordering: .relaxed)
+    // Nobody knows yet whether others are at work.
+    sharedLeft = 16
+    try checkRoom(for: total)
+  }
+
+  mutating func write(_ page: PageID, _ bytes: UnsafeRawBufferPointer) throws(VolumeError) {
+    unsent.write(page, at: 0, bytes)
+    try sendIfFull()
+  }
+  mutating func discard(_ page: PageID) throws(VolumeError) {
+    unsent.discard(page)
+    try sendIfFull()
+  }
+  private mutating func sendIfFull() throws(VolumeError) {
+    let bytes = min(sharedLeft > 0 ? Self.bytesShared : Self.bytesAlone, Int(files.options.writeBytesMax.value))
+    if unsent.count * files.pageSize >= bytes { try send() }
+  }
+
+  /// Sends what has gathered, and waits until few enough slices are under way.
+  mutating func send() throws(VolumeError) {
+    guard !unsent.isEmpty else { return }
+    underWay.append(try target.commit(unsent))
+    done += UInt64(unsent.byteCount)
+    unsent.removeAll()
+    let last = files.lastEngineCommit.load(ordering: .relaxed)
+    sharedLeft = last != othersLast ? Self.slicesShared : max(0, sharedLeft - 1)
+    othersLast = last
+    while underWay.count >= (sharedLeft > 0 ? 1 : Self.slicesAlone) {
+      try target.waitUntilDurable(underWay.removeFirst())
+    }
+    guard done - lookedAt >= Self.lookBytes else { return }
+    lookedAt = done
+    progress(min(done, total), total)
+    try checkRoom(for: 0)
+  }
+
+  /// Gives up before the disks are full: there every commit would wait, and nobody could take the pages back.
+  private func checkRoom(for bytes: UInt64) throws(VolumeError) {
+    guard let free = (target as? any SharedPageSpace)?.freeBytes,
+      free < bytes + min(Self.reserveMax, 4 * total)
+    else { return }
+    throw VolumeError(
+      .tooLarge, operation: "commit", isFull: true,
+      detail: "the transaction writes \(ByteCount(total)) to each copy, and after \(ByteCount(done)) the disks of the "
+        + "storage nodes have \(ByteCount(free)) free; nothing was committed: make room, or split it")
+  }
+}

@@ -1,0 +1,64 @@
+import BorealisCore
+import BorealisFileSystem
+import BorealisVolume
+import Synchronization
+
+/// The volume of a `LargeCommitSimulation`: pages in memory, with readers and disks that the run decides about.
+final class SimulatedPageSpace: SharedPageSpace {
+  struct Circumstances {
+    var oldestReadPoint = LSN.max
+    /// Mini-transactions that are taken before one fails; nil: all.
+    var commitsLeft: Int?
+  }
+  let pages: InMemoryPageSpace
+  let circumstances = Mutex(Circumstances())
+
+  init(_ pages: InMemoryPageSpace) { self.pages = pages }
+
+  var pageSize: Int { pages.pageSize }
+  var oldestReadPoint: LSN { circumstances.withLock { $0.oldestReadPoint } }
+  var freeBytes: UInt64? { nil }
+  func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
+    try pages.read(page, into: buffer)
+  }
+  func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
+    try pages.pagesInUse(of: object, from: index)
+  }
+  func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
+    let isRefused = circumstances.withLock { now in
+      now.commitsLeft = now.commitsLeft.flatMap { $0 < 0 ? nil : $0 - 1 }
+      return now.commitsLeft == -1
+    }
+    guard !isRefused else { throw VolumeError(.unavailable, operation: "commit", isFull: true) }
+    return try pages.commit(transaction)
+  }
+  func discard(_ object: ObjectID) throws(VolumeError) -> LSN? { try pages.discard(object) }
+  func waitUntilDurable(_ lsn: LSN) {}
+}
+
+/// What the files must hold: for each file and page the number that fills the page, 0 for zeros.
+struct FileOracle: Equatable {
+  static let paths = ["/a", "/b"]
+  var files: [[UInt32]] = paths.map { _ in [] }
+
+  static func fill(_ buffer: UnsafeMutableRawBufferPointer, with number: UInt32) {
+    buffer.initializeMemory(as: UInt32.self, repeating: number)
+  }
+  /// What a file system shows that the oracle does not have; nil where they agree.
+  func difference(to shown: VolumeFileSystem) throws -> String? {
+    let size = shown.pageSize
+    for (path, wanted) in zip(FileOracle.paths, files) {
+      let bytes = try shown.read(try shown.file(at: path), at: 0, count: .max)
+      guard bytes.count == wanted.count * size else {
+        return "\(path) has \(bytes.count / size) pages, not \(wanted.count)"
+      }
+      for (page, number) in wanted.enumerated() {
+        let found = bytes.withUnsafeBytes { raw in
+          [0, size - 4].map { raw.loadUnaligned(fromByteOffset: page * size + $0, as: UInt32.self) }
+        }
+        guard found == [number, number] else { return "page \(page) of \(path) holds \(found), not \(number)" }
+      }
+    }
+    return nil
+  }
+}

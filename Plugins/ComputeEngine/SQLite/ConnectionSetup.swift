@@ -1,0 +1,41 @@
+import CBorealisSQLite
+
+/// The pragmas that a connection to a volume gets before its program does.
+enum ConnectionSetup {
+  /// Sets up a connection that was just opened, where its main database is on a volume.
+  static func opened(_ connection: OpaquePointer) {
+    guard handle(of: "main", connection) != nil else { return }
+    // Debian's library overwrites each page that becomes free with zeros, so that DROP TABLE would write as much as the
+    // table has. On a log that protects nothing: the records before are there still. Attached databases follow.
+    if sqlite3_compileoption_used("SECURE_DELETE") != 0 {
+      sqlite3_exec(connection, "PRAGMA secure_delete = FAST", nil, nil, nil)
+    }
+    boundJournals(connection)
+    // A file that is no database is told of by the first statement: an error left here would fail the opening.
+    sqlite3_exec(connection, "", nil, nil, nil)
+  }
+
+  /// Has SQLite write the journals of a connection's databases to a `JournalFile`, and not to its own memory, where
+  /// they would hold each page that a transaction changes.
+  ///
+  /// A database that is being written keeps its mode until this is called again.
+  static func boundJournals(_ connection: OpaquePointer) {
+    var number: Int32 = 0
+    while let name = borealis_sqlite_database_name(connection, number).map({ String(cString: $0) }) {
+      number += 1
+      guard let handle = handle(of: name, connection), handle.needsBoundedJournal, !handle.holdsWriteLock else {
+        continue
+      }
+      let quoted = name.flatMap { $0 == "\"" ? "\"\"" : String($0) }
+      handle.journal = .changing
+      let code = sqlite3_exec(connection, "PRAGMA \"\(String(quoted))\".journal_mode = DELETE", nil, nil, nil)
+      handle.journal = code == SQLITE_OK ? .bounded : .inMemory
+    }
+  }
+
+  private static func handle(of name: String, _ connection: OpaquePointer) -> DatabaseHandle? {
+    var file: UnsafeMutablePointer<sqlite3_file>?
+    guard sqlite3_file_control(connection, name, SQLITE_FCNTL_FILE_POINTER, &file) == SQLITE_OK else { return nil }
+    return FileMethods.handle(file)
+  }
+}

@@ -1,0 +1,78 @@
+import BorealisCore
+import BorealisVolume
+
+/// The list of a database's free pages, as SQLite's file format has it: a chain of trunk pages, each of which names
+/// leaves. SQLite never looks at what a leaf holds.
+struct Freelist {
+  /// Reads bytes of the file, and gives the LSN of the last change of their pages.
+  typealias Read = (_ offset: UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
+  /// The head of a trunk page.
+  struct Link {
+    /// The next trunk; 0 at the end.
+    var next: UInt32
+    var leaves: Int
+    var lsn: LSN
+  }
+  private static let headerBytes = 100
+
+  /// Bytes of a page of the database.
+  let pageSize: Int
+  /// The first trunk; 0 where nothing is free.
+  let first: UInt32
+  /// Trunks and leaves.
+  let count: UInt32
+  private let pageCount: UInt64
+
+  /// Reads the header of a file of `size` bytes; nil where that is no database.
+  init?(size: UInt64, _ read: Read) throws(VolumeError) {
+    guard size >= UInt64(Freelist.headerBytes) else { return nil }
+    let header = try Freelist.bytes(at: 0, count: Freelist.headerBytes, read).bytes
+    let stored = Int(header[16]) << 8 | Int(header[17])
+    pageSize = stored == 1 ? 65536 : stored
+    guard header.starts(with: "SQLite format 3\0".utf8), pageSize >= 512, pageSize.nonzeroBitCount == 1 else {
+      return nil
+    }
+    (first, count) = (Freelist.number(header, at: 32), Freelist.number(header, at: 36))
+    pageCount = size / UInt64(pageSize)
+  }
+
+  /// Reads the head of a trunk; nil where it is malformed.
+  func link(_ page: UInt32, _ read: Read) throws(VolumeError) -> Link? {
+    guard isInside(page) else { return nil }
+    let (bytes, lsn) = try Freelist.bytes(at: offset(of: page), count: 8, read)
+    let count = Int(Freelist.number(bytes, at: 4))
+    return count <= pageSize / 4 - 2 ? Link(next: Freelist.number(bytes, at: 0), leaves: count, lsn: lsn) : nil
+  }
+  /// The pages of the volume that hold nothing but leaves of a trunk; nil where it is malformed.
+  func leafPages(
+    of trunk: UInt32, _ link: Link, volumePageSize size: Int, _ read: Read
+  ) throws(VolumeError) -> [Range<UInt64>]? {
+    let list = try Freelist.bytes(at: offset(of: trunk) + 8, count: 4 * link.leaves, read).bytes
+    let leaves = (0..<link.leaves).map { Freelist.number(list, at: 4 * $0) }
+    guard leaves.allSatisfy(isInside) else { return nil }
+    var ranges: [Range<UInt64>] = []
+    for start in leaves.sorted().map(offset) {
+      let from = ranges.last?.upperBound == start ? ranges.removeLast().lowerBound : start
+      ranges.append(from..<(start + UInt64(pageSize)))
+    }
+    return ranges.compactMap { bytes in
+      let (first, end) = ((bytes.lowerBound + UInt64(size) - 1) / UInt64(size), bytes.upperBound / UInt64(size))
+      return first < end ? first..<end : nil
+    }
+  }
+
+  private func isInside(_ page: UInt32) -> Bool { page >= 2 && UInt64(page) <= pageCount }
+  private func offset(of page: UInt32) -> UInt64 { UInt64(page - 1) * UInt64(pageSize) }
+  private static func number(_ bytes: [UInt8], at offset: Int) -> UInt32 {
+    bytes.withUnsafeBytes { UInt32(bigEndian: $0.loadUnaligned(fromByteOffset: offset, as: UInt32.self)) }
+  }
+  private static func bytes(
+    at offset: UInt64, count: Int, _ read: Read
+  ) throws(VolumeError) -> (bytes: [UInt8], lsn: LSN) {
+    var bytes = [UInt8](repeating: 0, count: count)
+    let lsn = try bytes.withUnsafeMutableBufferPointer { buffer throws(VolumeError) in
+      try read(offset, UnsafeMutableRawBufferPointer(buffer))
+    }
+    return (bytes, lsn)
+  }
+}

@@ -1,0 +1,133 @@
+import BorealisVolume
+import CBorealisSQLite
+
+/// A rollback journal or a statement's journal: private, in memory while it is small, else in a temporary file.
+///
+/// It serves ROLLBACK and savepoints alone. After a crash nobody needs it, since the volume has nothing to undo.
+final class JournalFile {
+  /// Bytes of memory that a journal may take.
+  private static let memoryMax = 4 << 20
+
+  /// The bytes from `spilled` on.
+  private var tail: [UInt8] = []
+  /// Bytes that are in `file`.
+  private var spilled: UInt64 = 0
+  private var file: TemporaryFile?
+  /// Hears why a call has failed.
+  private let scope: ConnectionScope?
+
+  /// - Parameter bytes: what a small transaction needs.
+  init(scope: ConnectionScope?, expecting bytes: Int) {
+    self.scope = scope
+    tail.reserveCapacity(bytes)
+  }
+
+  private var size: UInt64 { spilled + UInt64(tail.count) }
+
+  private func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(VolumeError) {
+    let before = offset < spilled ? Int(min(UInt64(bytes.count), spilled - offset)) : 0
+    if before > 0 { try file?.write(at: offset, UnsafeRawBufferPointer(rebasing: bytes[..<before])) }
+    guard before < bytes.count else { return }
+    let (at, rest) = (Int(offset + UInt64(before) - spilled), UnsafeRawBufferPointer(rebasing: bytes[before...]))
+    if at > tail.count { tail.append(contentsOf: repeatElement(0, count: at - tail.count)) }
+    if at == tail.count {
+      tail.append(contentsOf: rest)
+    } else {
+      tail.replaceSubrange(at..<min(tail.count, at + rest.count), with: rest)
+    }
+    guard tail.count >= JournalFile.memoryMax else { return }
+    if file == nil { file = try TemporaryFile() }
+    try tail.withUnsafeBufferPointer { all throws(VolumeError) in
+      try file?.write(at: spilled, UnsafeRawBufferPointer(all))
+    }
+    spilled = size
+    tail.removeAll(keepingCapacity: true)
+  }
+  /// Fills `buffer`, with zeros beyond the end; whether the journal had all of it.
+  private func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Bool {
+    let count = offset < size ? Int(min(UInt64(buffer.count), size - offset)) : 0
+    let before = offset < spilled ? Int(min(UInt64(count), spilled - offset)) : 0
+    try file?.read(at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<before]))
+    if before < count {
+      let at = Int(offset + UInt64(before) - spilled)
+      tail.withUnsafeBytes { all in
+        UnsafeMutableRawBufferPointer(rebasing: buffer[before..<count])
+          .copyMemory(from: UnsafeRawBufferPointer(rebasing: all[at..<(at + count - before)]))
+      }
+    }
+    UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(as: UInt8.self, repeating: 0)
+    return count == buffer.count
+  }
+  private func truncate(to end: UInt64) {
+    guard end < size else { return }
+    tail.removeLast(Int(min(UInt64(tail.count), size - end)))
+    spilled = min(spilled, end)
+  }
+
+  // MARK: What SQLite calls
+
+  /// Makes `file` stand for this journal, until SQLite closes it.
+  func open(as file: UnsafeMutablePointer<sqlite3_file>) {
+    file.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
+      file.pointee.object = Unmanaged.passRetained(self).toOpaque()
+      file.pointee.base.pMethods = UnsafePointer(JournalFile.methods)
+    }
+  }
+  private static func object(_ file: UnsafeMutablePointer<sqlite3_file>?) -> Unmanaged<JournalFile>? {
+    file?.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { $0.pointee.object.map { .fromOpaque($0) } }
+  }
+  private static func perform(
+    _ file: UnsafeMutablePointer<sqlite3_file>?, _ operation: SQLiteErrorCode.Operation,
+    _ body: (JournalFile) throws -> Int32
+  ) -> Int32 {
+    guard let journal = object(file)?.takeUnretainedValue() else { return SQLITE_MISUSE }
+    do { return try body(journal) } catch {
+      journal.scope?.lastError = error
+      let code = SQLiteErrorCode.code(for: error, operation)
+      borealis_sqlite_log(code, "\(error)")
+      return code
+    }
+  }
+
+  // Written once, before anybody sees it, and only read from then on.
+  nonisolated(unsafe) private static let methods: UnsafeMutablePointer<sqlite3_io_methods> = {
+    let table = UnsafeMutablePointer<sqlite3_io_methods>.allocate(capacity: 1)
+    table.initialize(to: sqlite3_io_methods())
+    table.pointee.iVersion = 1
+    table.pointee.xClose = { file in
+      JournalFile.object(file)?.release()
+      return SQLITE_OK
+    }
+    table.pointee.xRead = { file, buffer, count, offset in
+      JournalFile.perform(file, .read) { journal in
+        let target = UnsafeMutableRawBufferPointer(start: buffer, count: Int(count))
+        return try journal.read(at: UInt64(offset), into: target) ? SQLITE_OK : SQLITE_IOERR | 2 << 8
+      }
+    }
+    table.pointee.xWrite = { file, bytes, count, offset in
+      JournalFile.perform(file, .write) { journal in
+        try journal.write(at: UInt64(offset), UnsafeRawBufferPointer(start: bytes, count: Int(count)))
+        return SQLITE_OK
+      }
+    }
+    table.pointee.xTruncate = { file, size in
+      JournalFile.object(file)?.takeUnretainedValue().truncate(to: UInt64(max(0, size)))
+      return SQLITE_OK
+    }
+    table.pointee.xFileSize = { file, size in
+      size?.pointee = Int64(JournalFile.object(file)?.takeUnretainedValue().size ?? 0)
+      return SQLITE_OK
+    }
+    table.pointee.xSync = { _, _ in SQLITE_OK }
+    table.pointee.xLock = { _, _ in SQLITE_OK }
+    table.pointee.xUnlock = { _, _ in SQLITE_OK }
+    table.pointee.xCheckReservedLock = { _, result in
+      result?.pointee = 0
+      return SQLITE_OK
+    }
+    table.pointee.xFileControl = { _, _, _ in SQLITE_NOTFOUND }
+    table.pointee.xSectorSize = { _ in 512 }
+    table.pointee.xDeviceCharacteristics = { _ in SQLITE_IOCAP_SAFE_APPEND | SQLITE_IOCAP_SEQUENTIAL }
+    return table
+  }()
+}

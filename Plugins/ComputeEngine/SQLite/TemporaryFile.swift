@@ -1,0 +1,53 @@
+import BorealisVolume
+import CBorealisSQLite
+
+/// A file without a name on the instance's own disk, where SQLite keeps its other temporary files.
+///
+/// It goes with this object, and with the process.
+final class TemporaryFile {
+  /// Bytes of one call: SQLite's own files take no more than a page of a database may have.
+  private static let partBytes = 1 << 16
+
+  private let file: UnsafeMutablePointer<sqlite3_file>
+
+  init() throws(VolumeError) {
+    guard let base = sqlite3_vfs_find(nil) else { throw TemporaryFile.error(SQLITE_ERROR) }
+    let memory = UnsafeMutableRawPointer.allocate(byteCount: Int(base.pointee.szOsFile), alignment: 16)
+    memory.initializeMemory(as: UInt8.self, repeating: 0, count: Int(base.pointee.szOsFile))
+    file = memory.bindMemory(to: sqlite3_file.self, capacity: 1)
+    let flags =
+      SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_EXCLUSIVE | SQLITE_OPEN_DELETEONCLOSE
+      | SQLITE_OPEN_TEMP_JOURNAL
+    let code = base.pointee.xOpen(base, nil, file, flags, nil)
+    guard code == SQLITE_OK else { throw TemporaryFile.error(code) }
+  }
+  deinit {
+    _ = file.pointee.pMethods?.pointee.xClose(file)
+    file.deallocate()
+  }
+
+  func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(VolumeError) {
+    guard let start = bytes.baseAddress else { return }
+    for done in stride(from: 0, to: bytes.count, by: TemporaryFile.partBytes) {
+      let count = Int32(min(TemporaryFile.partBytes, bytes.count - done))
+      let code = file.pointee.pMethods.pointee.xWrite(file, start + done, count, Int64(offset) + Int64(done))
+      guard code == SQLITE_OK else { throw TemporaryFile.error(code) }
+    }
+  }
+  /// Fills `buffer` with bytes that were written before.
+  func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+    guard let start = buffer.baseAddress else { return }
+    for done in stride(from: 0, to: buffer.count, by: TemporaryFile.partBytes) {
+      let count = Int32(min(TemporaryFile.partBytes, buffer.count - done))
+      let code = file.pointee.pMethods.pointee.xRead(file, start + done, count, Int64(offset) + Int64(done))
+      guard code == SQLITE_OK else { throw TemporaryFile.error(code) }
+    }
+  }
+
+  private static func error(_ code: Int32) -> VolumeError {
+    VolumeError(
+      code == SQLITE_FULL ? .tooLarge : .unavailable, operation: "write", isFull: code == SQLITE_FULL,
+      detail: "a large transaction waits for its commit in a temporary file of the instance, and that has failed "
+        + "(\(String(cString: sqlite3_errstr(code)))): make room in /var/tmp, or set SQLITE_TMPDIR to another folder")
+  }
+}

@@ -1,0 +1,129 @@
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
+import Synchronization
+
+/// Does for one database what its commits leave to be done, on a thread that ends with the work: it settles the file
+/// after a large commit, and gives free pages back to the volume.
+///
+/// Each step holds the database's write lock and changes nothing that SQLite sees. Work that is not done when the last
+/// connection closes is finished; what a crash or a failure leaves is found when the database is opened next.
+final class Upkeep: Sendable {
+  private struct State {
+    var isRunning = false
+    /// A commit has asked for more since the thread has looked.
+    var isWanted = false
+    /// Readers of the state before the last commit that has asked.
+    var grace: ReaderGrace?
+    /// The fewest free pages that the database has had since the last sweep.
+    var leastFree: UInt32 = 0
+    /// Bytes of a page of the database; 0 until its header was read.
+    var pageSize = 0
+    /// Kept between two runs of the thread.
+    var sweep: FreePageSweep?
+  }
+  /// The holder of the write lock, as `DatabaseFile` knows it; no handle has this number.
+  static let owner = UInt64.max
+  private static let pauseMilliseconds: UInt64 = 50
+
+  private let state = Mutex(State())
+  private let pause = ThreadSignal()
+
+  /// Bytes of a page of the database; 0 where that is not known yet.
+  var pageSize: Int { state.withLock { $0.pageSize } }
+
+  /// Hears of a commit that has left so many pages free; whether they are worth a sweep.
+  func isSweepDue(free: UInt32, pageSize: Int?, keeping bytes: Int) -> Bool {
+    state.withLock { state in
+      state.pageSize = pageSize ?? state.pageSize
+      state.leastFree = min(state.leastFree, free)
+      return free > state.leastFree && Int(free - state.leastFree) * state.pageSize >= bytes
+    }
+  }
+  /// Has the file looked after, once those have ended who read before `lsn`.
+  func request(for file: DatabaseFile, after lsn: LSN, _ vfs: SQLiteVFS) {
+    guard let files = vfs.fileSystem, case .writer(let volume) = vfs.origin else { return }
+    let isRunning = state.withLock { state in
+      defer { (state.isRunning, state.isWanted) = (true, true) }
+      // A stream of commits must not put the work off for ever.
+      state.grace = state.grace ?? files.grace(after: lsn)
+      return state.isRunning
+    }
+    guard !isRunning else { return }
+    file.opened(by: .upkeep)
+    _ = WorkerThread("sqlite upkeep") { [self, weak vfs] in
+      do { try run(file, volume, files) { vfs } } catch { state.withLock { $0.isRunning = false } }
+      vfs?.release(file, by: .upkeep)
+    }
+  }
+
+  private func run(_ file: DatabaseFile, _ volume: Volume, _ files: VolumeFileSystem, _ vfs: () -> SQLiteVFS?) throws {
+    var sweep = state.withLock { $0.sweep } ?? FreePageSweep(volume, files)
+    defer { state.withLock { $0.sweep = sweep } }
+    while takeRequest() {
+      while try files.attributes(of: file.file).isUnsettled {
+        try step(file, volume, files, vfs) { try $0.settleStep(file) }
+      }
+      guard let list = try sweep.freelist(of: file.head), let kept = vfs()?.options.freeBytesKept else { continue }
+      file.noteFreePages(list.count)
+      guard isSweepDue(free: list.count, pageSize: list.pageSize, keeping: kept) else { continue }
+      state.withLock { $0.leastFree = list.count }
+      try sweep.begin(file.head)
+      var goesOn = true
+      while goesOn {
+        try step(file, volume, files, vfs) { vfs in
+          if try files.attributes(of: file.file).isUnsettled { return try vfs.settleStep(file) }
+          if case .stepped(let lsn) = try sweep.step(file) { return lsn }
+          goesOn = false
+          return nil
+        }
+      }
+    }
+  }
+  /// Whether a commit has asked since the last call; else the thread is about to end.
+  private func takeRequest() -> Bool {
+    state.withLock { state in
+      defer { state.isWanted = false }
+      state.isRunning = state.isWanted
+      if !state.isRunning { state.grace = nil }
+      return state.isWanted
+    }
+  }
+
+  /// Runs `body` under the write lock when no old reader is in the way, and waits until what it wrote is durable.
+  private func step(
+    _ file: DatabaseFile, _ volume: Volume, _ files: VolumeFileSystem, _ vfs: () -> SQLiteVFS?,
+    _ body: (SQLiteVFS) throws -> LSN?
+  ) throws {
+    while true {
+      guard !volume.hasEnded, !volume.isFenced, file.lease.isValid, vfs() != nil else {
+        throw VolumeError(.closed, operation: "settle")
+      }
+      if !isGraceOver(files) {
+        pause.wait(milliseconds: Upkeep.pauseMilliseconds)
+      } else if file.acquire(Upkeep.owner, timeoutMilliseconds: 20 * Upkeep.pauseMilliseconds) {
+        // The transaction that was waited for may have been a large one.
+        if isGraceOver(files) { break }
+        file.release(Upkeep.owner)
+      }
+    }
+    let (start, commits) = (SystemClock.now, vfs()?.commits)
+    let lsn = try {
+      defer { file.release(Upkeep.owner) }
+      return try vfs().flatMap(body)
+    }()
+    if let lsn { try volume.waitUntilDurable(lsn) }
+    guard vfs()?.commits != commits else { return }
+    // Others are at work: they get three quarters of the time.
+    let now = SystemClock.now
+    _ = pause.wait(until: now.advanced(byNanoseconds: min(3 * now.nanoseconds(since: start), 100_000_000)))
+  }
+  private func isGraceOver(_ files: VolumeFileSystem) -> Bool {
+    state.withLock { state in
+      if let grace = state.grace, files.isOver(grace) { state.grace = nil }
+      return state.grace == nil
+    }
+  }
+}
