@@ -1,6 +1,9 @@
 # Everything here needs a Swift toolchain (6.1 or later) and SQLite with its header; the tool and the tests libfuse3, libpq,
 # libcurl, libcrypto and PostgreSQL, too. Each target installs what it needs.
 SWIFT ?= swift
+# SwiftPM hands the traits to the compiler in the order of a set, which is new whenever it plans a build. Other arguments
+# would have every file compiled again, so its hashing is fixed.
+SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
 BUILD := -c release --traits Router,S3 --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
@@ -54,23 +57,23 @@ setup-s3: setup-server
 # Builds everything, runs every test, then the simulator (with SIM_MINUTES for so long) with pages, as a database and with a
 # backup, then the examples and, each for a moment, the benchmarks; and holds the build against what was released.
 test: setup-server setup-s3
-	BOREALIS_TEST_BUILD=1 $(SWIFT) build $(TEST_BUILD) --build-tests
+	BOREALIS_TEST_BUILD=1 $(SWIFT_BUILD) $(TEST_BUILD) --build-tests
 	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug
 
 # For a changed line: `make test-only SUITES=VolumeTests [FILTER=name]` builds only those suites and what they need, without
 # optimisation and file by file, and runs them.
 test-only: setup-server $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3)
-	BOREALIS_SUITES=$(SUITES) $(SWIFT) build $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
+	BOREALIS_SUITES=$(SUITES) $(SWIFT_BUILD) $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
 	.build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing $(if $(FILTER),--filter '$(FILTER)')
 
 # Builds the examples and runs each: it ends by itself, and fails where what it says is not so.
 examples: setup-server
-	@set -e; for name in $(EXAMPLES); do $(SWIFT) build $(BUILD) --product $$name; done
+	@set -e; for name in $(EXAMPLES); do $(SWIFT_BUILD) $(BUILD) --product $$name; done
 	@set -e; for name in $(EXAMPLES); do echo "== $$name"; .build/release/$$name; done
 
 # The simulator alone: `make sim SEEDS=100000`.
 sim: setup-server
-	$(SWIFT) build $(BUILD) --product borealis
+	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis sim --seeds $(SEEDS)
 
 # Layout and documentation comments; `make format` mends the layout.
@@ -82,12 +85,12 @@ format:
 
 # A cluster that runs SQL while readers are added and a node, a zone and the writer are lost.
 demo: setup
-	$(SWIFT) build $(BUILD) --product ClusterDemo
+	$(SWIFT_BUILD) $(BUILD) --product ClusterDemo
 	.build/release/ClusterDemo
 
 # The command line tool: .build/release/borealis.
 tool: setup-server
-	$(SWIFT) build $(BUILD) --product borealis
+	$(SWIFT_BUILD) $(BUILD) --product borealis
 
 # A Debian package of the tool, with Swift's runtime in it: .build/package/borealis_VERSION_ARCHITECTURE.deb.
 package: setup-package tool
@@ -107,14 +110,14 @@ test-package: setup-package
 
 # The figures of Documentation/Performance.md.
 bench: setup-server
-	$(SWIFT) build $(BUILD) --product borealis
+	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis bench volume
 	.build/release/borealis bench sqlite
 
 # PostgreSQL's: data that fits in its memory, then more than that, with turns long enough for checkpoints; thirty failovers; readers
 # of 5 GiB, which take 46 GB of disk for a while. Some two hours.
 bench-postgresql: setup-server
-	$(SWIFT) build $(BUILD) --product borealis
+	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis bench postgresql
 	.build/release/borealis bench postgresql --only tpcb-,select- --scale 50 --seconds 120
 	.build/release/borealis bench postgresql --only failover-pg --runs 30
@@ -122,7 +125,7 @@ bench-postgresql: setup-server
 
 # Plants each known bug and writes down which checker finds it.
 planted-bugs: setup-server
-	$(SWIFT) build $(BUILD) --product borealis
+	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis sim --planted-bugs --hunt 4000 --output Documentation/PlantedBugs.md
 
 # fio and stress-ng on a mount of a volume; some minutes.
