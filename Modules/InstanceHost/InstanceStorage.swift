@@ -60,8 +60,6 @@ struct InstanceStorage: Sendable {
     _ body: @escaping @Sendable () throws(VolumeError) -> T
   ) async throws(InstanceError) -> T {
     let opened: Result<T, InstanceError> = await onThread {
-      // A disk that hangs must not keep the cluster from going on.
-      WorkerThread.serveOthers()
       do throws(VolumeError) { return .success(try body()) } catch { return .failure(.volume(error)) }
     }
     return try opened.get()

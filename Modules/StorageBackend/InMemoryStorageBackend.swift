@@ -45,6 +45,10 @@ public final class InMemoryStorageBackend: StorageBackend {
       memory.files[Int(file.rawValue)].read(at: offset, into: buffer)
     }
   }
+  /// Memory is always ready, unless the backend is closed.
+  public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    (try? read(file, at: offset, into: buffer)) != nil
+  }
   /// Writes `bytes` at `offset`, wholly or (when it throws) not at all.
   public func write(
     _ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer

@@ -32,6 +32,10 @@ public protocol FlushLeadership: AnyObject, Sendable {
 extension StorageBackend {
   /// It is not known.
   public var freeBytes: ByteCount? { nil }
+  /// Nothing is ready: every read is left to a thread that may wait.
+  public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    false
+  }
   /// Nothing is lost.
   public func findLoss() -> StorageBackendError? { nil }
   /// Nobody can.

@@ -51,14 +51,22 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///   backend is closed meanwhile, which waits for it. Jobs that were taken do not wait for one another.
 /// 11. `findLoss` says nothing as long as opening the place again would show what was written. It may be called beside
 ///   all else.
+/// 12. Where `readIfReady` says true, the buffer holds what `read` would have given. It never waits for a device, and
+///   says false after `close`.
 ///
-/// Implementing: calls block the calling thread, which is one of the node's own, never one of Swift's pool.
+/// Implementing: calls block the calling thread, which is one of the node's own, never one of Swift's pool. Only
+/// `readIfReady` and `begin` come from any thread.
 public protocol StorageBackend: Sendable {
   /// The file's size: one past the last byte ever written or reserved, less truncation.
   func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount
   /// Fills `buffer` from `offset`, with zeros beyond the end.
   func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError)
+  /// Does what `read` does, if that takes no waiting; false where it would wait or fail, with anything in `buffer`.
+  ///
+  /// The thread that asks a node for a page tries this first, which spares waking one of the node's. By default nothing
+  /// is ready.
+  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
   /// Writes `bytes` at `offset`; not durable before `sync`.
   func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError)
   /// Makes earlier changes of the file durable.

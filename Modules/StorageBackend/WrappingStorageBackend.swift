@@ -3,7 +3,7 @@ public import BorealisCore
 /// A backend over another one: what it does not say itself is handed on.
 ///
 /// For what counts, delays or changes some of the calls; the contract of `StorageBackend` is the wrapper's to keep
-/// then.
+/// then. Only `readIfReady` is not handed on, so that no read passes the wrapper's `read` by.
 public protocol WrappingStorageBackend: StorageBackend {
   /// The backend that is called.
   var base: any StorageBackend { get }

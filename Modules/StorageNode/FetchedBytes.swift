@@ -3,7 +3,8 @@ import BorealisStorageBackend
 
 /// What read jobs have brought for one operation of a node, and which places it still lacks.
 ///
-/// The stores take records and page slots from here. They verify them as if they came from the disk.
+/// The stores take records, page slots and the answers of indexes from here. They verify records and slots as if they
+/// came from the disk.
 package struct FetchedBytes: Sendable {
   /// What an operation finds for a place.
   enum Found {
@@ -26,14 +27,18 @@ package struct FetchedBytes: Sendable {
   private var lacking: [DiskRange] = []
   /// How many more bytes may be named.
   private var room: Int
+  var indexes: IndexAnswers
 
   /// With no `room` nothing is ever lacking: the stores read the disk themselves.
-  package init(room: Int) { self.room = room }
+  package init(room: Int) {
+    self.room = room
+    indexes = IndexAnswers(from: room > 0 ? .jobs : .disk)
+  }
 
-  /// Whether this run of the operation has missed a place.
+  /// Whether this run of the operation has missed a place, or the answer of an index.
   ///
   /// Then it only names places, and nothing that it makes counts.
-  var isLacking: Bool { !lacking.isEmpty }
+  var isLacking: Bool { !lacking.isEmpty || !indexes.lacking.isEmpty }
   /// Whether the operation has named as many bytes as it may hold in memory.
   var isFull: Bool { room <= 0 }
 
@@ -52,6 +57,17 @@ package struct FetchedBytes: Sendable {
     room -= place.length
     lacking.append(place)
     return .lacking
+  }
+
+  /// Returns the questions to indexes that are lacking, for a job.
+  ///
+  /// Places that were named beside them are forgotten, since the answers may show that others are needed.
+  mutating func takeQuestions() -> [IndexAnswers.Key] {
+    guard !indexes.lacking.isEmpty else { return [] }
+    for place in lacking { room += place.length }
+    lacking.removeAll()
+    defer { indexes.lacking = [] }
+    return indexes.lacking
   }
 
   /// Returns the places that are lacking, for a job.
@@ -78,7 +94,6 @@ package struct FetchedBytes: Sendable {
 
   /// Takes in what the job for the places of `beginJob` has read.
   mutating func take(_ job: ReadJob) {
-    precondition(job.isDone, "a read job comes back before it is done")
     for failure in job.failures { failures[bytes.count + failure.at] = failure.error }
     if bytes.isEmpty { bytes = job.bytes } else { bytes += job.bytes }
   }

@@ -4,24 +4,22 @@ import BorealisWire
 
 extension LogStore {
   /// Whether the record is in the log.
-  package mutating func contains(_ group: ProtectionGroupID, _ lsn: LSN) throws(StorageBackendError) -> Bool {
+  package mutating func contains(
+    _ group: ProtectionGroupID, _ lsn: LSN, from fetched: inout FetchedBytes
+  ) throws(StorageBackendError) -> Bool {
     if void.isVoid(lsn) || lsn > highestLSN(of: group) { return false }
     if index.entry(group, lsn) != nil { return true }
     for i in chunks.indices.reversed() {
       guard let part = chunks[i].group(group), part.minLSN <= lsn, lsn <= part.maxLSN else { continue }
-      if let open = chunks[i].open {
-        if open.entry(group, lsn) != nil { return true }
-      } else {
-        try load(i)
-        if chunks[i].loaded?.entry(group, lsn) != nil { return true }
-      }
+      if try last(inChunk: i, of: group, atOrBelow: lsn, &fetched.indexes)?.lsn == lsn { return true }
     }
     return false
   }
 
   /// Appends at most `limit` records of the group in `(after, through]`, ascending.
   package mutating func records(
-    of group: ProtectionGroupID, after: LSN, through: LSN, limit: Int, into entries: inout [RecordEntry]
+    of group: ProtectionGroupID, after: LSN, through: LSN, limit: Int, into entries: inout [RecordEntry],
+    from fetched: inout FetchedBytes
   ) throws(StorageBackendError) {
     guard limit > 0 else { return }
     let start = entries.count
@@ -43,9 +41,14 @@ extension LogStore {
         index.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else if let open = chunks[i].open {
         open.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
+      } else if let loaded = chunks[i].loaded {
+        touch(i)
+        loaded.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
       } else {
-        try load(i)
-        chunks[i].loaded?.collect(group, after: after, through: through, limit: limit, void: void, into: &entries)
+        let question = IndexQuestion.span(group, after: after < low ? .zero : after, limit: limit, void: void)
+        // Whether the next chunks are needed shows when this one has answered.
+        guard let found = try ask(question, of: i, &fetched.indexes) else { return }
+        entries += found.prefix { $0.lsn <= through }
       }
       settle(&entries, from: start, boundary: before)
       if entries.count - start > limit { entries.removeLast(entries.count - start - limit) }
@@ -54,23 +57,25 @@ extension LogStore {
 
   /// Appends the records of the page in `(after, through]`, ascending.
   package mutating func records(
-    of group: ProtectionGroupID, page: PageID, after: LSN, through: LSN, into entries: inout [RecordEntry]
+    of group: ProtectionGroupID, page: PageID, after: LSN, through: LSN, into entries: inout [RecordEntry],
+    from fetched: inout FetchedBytes
   ) throws(StorageBackendError) {
-    try collect(group, page, after: after, through: through, excluding: nil, into: &entries)
+    try collect(group, page, after: after, through: through, excluding: nil, into: &entries, &fetched.indexes)
   }
 
   /// Whether any record of the page in `(after, through]` stands in a chunk other than `excluding`.
   package mutating func hasRecords(
-    of group: ProtectionGroupID, page: PageID, after: LSN, through: LSN, excluding: UInt64?
+    of group: ProtectionGroupID, page: PageID, after: LSN, through: LSN, excluding: UInt64?,
+    from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> Bool {
     var found: [RecordEntry] = []
-    try collect(group, page, after: after, through: through, excluding: excluding, into: &found)
+    try collect(group, page, after: after, through: through, excluding: excluding, into: &found, &fetched.indexes)
     return !found.isEmpty
   }
 
   private mutating func collect(
     _ group: ProtectionGroupID, _ page: PageID, after: LSN, through: LSN, excluding: UInt64?,
-    into entries: inout [RecordEntry]
+    into entries: inout [RecordEntry], _ answers: inout IndexAnswers
   ) throws(StorageBackendError) {
     let start = entries.count
     for i in chunks.indices where chunks[i].sequence != excluding {
@@ -78,14 +83,14 @@ extension LogStore {
       let before = entries.count
       if let open = chunks[i].open {
         open.collect(group, page: page, after: after, through: through, void: void, into: &entries)
-      } else {
-        if chunks[i].loaded == nil {
-          try loadFilter(i)
-          if let filter = chunks[i].filter, !filter.mayContain(group, page) { continue }
-          try load(i)
-        }
+      } else if chunks[i].loaded != nil {
         touch(i)
         chunks[i].loaded?.collect(group, page: page, after: after, through: through, void: void, into: &entries)
+      } else if chunks[i].filter?.mayContain(group, page) ?? true {
+        for entry in try ask(.page(group, page), of: i, &answers) ?? []
+        where entry.lsn > after && entry.lsn <= through && !void.isVoid(entry.lsn) {
+          entries.append(entry)
+        }
       }
       settle(&entries, from: start, boundary: before)
     }
@@ -112,33 +117,28 @@ extension LogStore {
 
   /// The last record of the group at or below `lsn`.
   package mutating func last(
-    of group: ProtectionGroupID, atOrBelow lsn: LSN
+    of group: ProtectionGroupID, atOrBelow lsn: LSN, from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> RecordEntry? {
-    var best: RecordEntry?
-    func voidBound(_ entry: RecordEntry?) -> LSN? {
-      guard let entry else { return nil }
-      for range in void.ranges where range.contains(entry.lsn) { return range.after }
-      return nil
-    }
-    func better(_ entry: RecordEntry?) {
-      if let entry, entry.lsn > best?.lsn ?? .zero { best = entry }
-    }
-    var found = index.last(of: group, atOrBelow: lsn)
-    while let bound = voidBound(found) { found = index.last(of: group, atOrBelow: bound) }
-    better(found)
-    for i in chunks.indices.reversed() {
+    var best = void.lastKept(atOrBelow: lsn) { index.last(of: group, atOrBelow: $0) }
+    let lacking = fetched.indexes.lacking.count
+    // Whether older chunks are needed shows when the one that is lacking has answered.
+    for i in chunks.indices.reversed() where fetched.indexes.lacking.count == lacking {
       guard let part = chunks[i].group(group), part.minLSN <= lsn, part.maxLSN > best?.lsn ?? .zero else { continue }
-      if let open = chunks[i].open {
-        found = open.last(of: group, atOrBelow: lsn)
-        while let bound = voidBound(found) { found = open.last(of: group, atOrBelow: bound) }
-      } else {
-        try load(i)
-        found = chunks[i].loaded?.last(of: group, atOrBelow: lsn)
-        while let bound = voidBound(found) { found = chunks[i].loaded?.last(of: group, atOrBelow: bound) }
-      }
-      better(found)
+      let found = try last(inChunk: i, of: group, atOrBelow: min(lsn, part.maxLSN), &fetched.indexes)
+      if let found, found.lsn > best?.lsn ?? .zero { best = found }
     }
     return best
+  }
+
+  private mutating func last(
+    inChunk i: Int, of group: ProtectionGroupID, atOrBelow lsn: LSN, _ answers: inout IndexAnswers
+  ) throws(StorageBackendError) -> RecordEntry? {
+    if let open = chunks[i].open { return void.lastKept(atOrBelow: lsn) { open.last(of: group, atOrBelow: $0) } }
+    guard let loaded = chunks[i].loaded else {
+      return try ask(.last(group, atOrBelow: lsn, void: void), of: i, &answers)?.first
+    }
+    touch(i)
+    return void.lastKept(atOrBelow: lsn) { loaded.last(of: group, atOrBelow: $0) }
   }
 
   /// Replaces `entries` by the records of the next page in a sealed chunk, ascending by LSN; false at the end.
@@ -147,12 +147,16 @@ extension LogStore {
   ///
   /// The records are those of this chunk only: ask `records(of:page:...)` for all there are of the page.
   package mutating func nextPage(
-    ofChunk sequence: UInt64, cursor: inout Int, into entries: inout [RecordEntry]
+    ofChunk sequence: UInt64, cursor: inout Int, into entries: inout [RecordEntry], from fetched: inout FetchedBytes
   ) throws(StorageBackendError) -> Bool {
     entries.removeAll(keepingCapacity: true)
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence && $0.isSealed }) else { return false }
-    try load(i)
-    return chunks[i].loaded?.nextPage(&cursor, void: void, into: &entries) ?? false
+    touch(i)
+    if fetched.indexes.walked?.sequence != sequence {
+      if chunks[i].loaded == nil { _ = try ask(.all, of: i, &fetched.indexes) }
+      fetched.indexes.walked = chunks[i].loaded.map { (sequence, $0) }
+    }
+    return fetched.indexes.walked?.index.nextPage(&cursor, void: void, into: &entries) ?? false
   }
 
   /// The sequence of the chunk that holds a position of the file; 0 where none does.

@@ -16,8 +16,8 @@ package struct ChunkSummary: Hashable, Sendable {
 
 /// The log of a node: chunks of flush blocks, and the indexes of their records.
 ///
-/// Look-ups see records that were `insert`ed (and not void by `truncation`), in whatever chunk they are; indexes of
-/// sealed chunks are read when needed, hence `throws`.
+/// Look-ups see records that were `insert`ed (and not void by `truncation`), in whatever chunk they are. The index
+/// of a sealed chunk may have to be read first. Then `fetched` is lacking, and what the look-up has found is not all.
 ///
 /// A chunk is *active* (being filled; at most one), then *full* (waits to be sealed; its index is still in memory),
 /// then *sealed* (its index stands at its end), then retired: its slot is free and will hold another chunk.

@@ -14,7 +14,7 @@ package struct DiskRange: Hashable, Comparable, Sendable {
   }
 }
 
-/// Places that a storage node wants read, and what was found there.
+/// Places, or indexes of sealed chunks, that a storage node wants read, and what was found there.
 ///
 /// The node names the places. Its host reads them, on any thread and without the node's lock, and gives the job back.
 /// Any number of these jobs may be under way beside each other and beside those that write.
@@ -29,6 +29,14 @@ package struct ReadJob: Sendable {
     case versionsAhead
     /// The next step of the scrub.
     case scrub
+    /// The adoption of a truncation list.
+    case truncation
+    /// Following a segment's chain anew.
+    case chain(ProtectionGroupID)
+    /// Telling an opener which records of a group lie above VDL.
+    case links(ProtectionGroupID)
+    /// Asking a peer for a damaged page.
+    case repair
   }
 
   /// The node counts its read jobs up.
@@ -42,7 +50,11 @@ package struct ReadJob: Sendable {
   private(set) var bytes: [UInt8] = []
   /// Why places could not be read, by where they begin in `bytes`.
   private(set) var failures: [(at: Int, error: StorageBackendError)] = []
-  /// The first place that is not done.
+  /// The indexes; a job that has any has no places.
+  private(set) var indexes: [IndexRead] = []
+  /// Bytes of indexes that the job keeps for the node's memory; of the others it keeps only the answers.
+  private var indexMemory = 0
+  /// The first place, or index, that is not done.
   private var next = 0
 
   init(id: UInt64, purpose: Purpose, places: [DiskRange]) {
@@ -50,11 +62,22 @@ package struct ReadJob: Sendable {
     self.purpose = purpose
     self.places = places
   }
+  init(id: UInt64, purpose: Purpose, indexes: [IndexRead], memory: Int) {
+    self.init(id: id, purpose: purpose, places: [])
+    self.indexes = indexes
+    indexMemory = memory
+  }
 
   /// Whether any place was read, or has failed.
   package var isBegun: Bool { next > 0 }
   /// Whether every place was read, or has failed: the job may go back to its node.
-  package var isDone: Bool { next == places.count }
+  package var isDone: Bool { next == places.count + indexes.count }
+  /// Whether the job, and the step that follows it, are little enough work for a thread that has other things to do.
+  ///
+  /// In the step that follows such a job, as the first of an answer, the node never reads its disk itself.
+  package var isSmall: Bool {
+    indexes.isEmpty && places.reduce(0) { $0 + $1.length } <= StorageNodeLimits.smallJobBytes
+  }
 
   /// Reads all places that are left.
   package mutating func read(from backend: any StorageBackend) {
@@ -63,7 +86,7 @@ package struct ReadJob: Sendable {
 
   /// Reads the next place, and its close neighbours with the same call.
   package mutating func readNext(from backend: any StorageBackend) {
-    if next == 0 { bytes.reserveCapacity(places.reduce(0) { $0 + $1.length }) }
+    guard indexes.isEmpty else { return readNextIndex(from: backend) }
     let end = endOfNeighbours()
     if end > next + 1 {
       do throws(StorageBackendError) { return try read(upTo: end, from: backend) } catch {
@@ -78,8 +101,32 @@ package struct ReadJob: Sendable {
     }
   }
 
+  /// Reads places for as long as the backend has them without waiting.
+  package mutating func readReady(from backend: any StorageBackend) {
+    while next < places.count {
+      let first = places[next]
+      guard fill(upTo: endOfNeighbours(), { backend.readIfReady(first.file, at: first.offset, into: $0) }) else {
+        break
+      }
+    }
+  }
+
   /// Lets all places that are left fail.
-  package mutating func fail(with error: StorageBackendError) { fail(upTo: places.count, with: error) }
+  package mutating func fail(with error: StorageBackendError) {
+    guard !indexes.isEmpty else { return fail(upTo: places.count, with: error) }
+    for k in next..<indexes.count { indexes[k].fail(with: error) }
+    next = indexes.count
+  }
+
+  private mutating func readNextIndex(from backend: any StorageBackend) {
+    indexes[next].perform(on: backend)
+    var kept = indexes[next].index?.memory ?? 0
+    for k in (0..<next).reversed() {
+      kept += indexes[k].index?.memory ?? 0
+      if kept > indexMemory { indexes[k].dropIndex() }
+    }
+    next += 1
+  }
 
   private mutating func fail(upTo end: Int, with error: StorageBackendError) {
     for place in places[next..<end] {
@@ -105,21 +152,31 @@ package struct ReadJob: Sendable {
     return end
   }
 
-  /// Reads the places before `end` with one call, and keeps their bytes without the gaps between them.
+  /// Reads the places before `end` with one call.
   private mutating func read(upTo end: Int, from backend: any StorageBackend) throws(StorageBackendError) {
     let first = places[next]
     var failure: StorageBackendError?
-    withUnsafeTemporaryAllocation(byteCount: Int(places[end - 1].end - first.offset), alignment: 8) { raw in
+    _ = fill(upTo: end) { raw in
       do throws(StorageBackendError) { try backend.read(first.file, at: first.offset, into: raw) } catch {
         failure = error
-        return
       }
-      for place in places[next..<end] {
-        let start = Int(place.offset - first.offset)
-        bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: raw[start..<(start + place.length)]))
-      }
+      return failure == nil
     }
     if let failure { throw failure }
-    next = end
+  }
+
+  /// Has `read` fill a buffer for the places before `end`; where it does, keeps their bytes without the gaps.
+  private mutating func fill(upTo end: Int, _ read: (UnsafeMutableRawBufferPointer) -> Bool) -> Bool {
+    if next == 0 { bytes.reserveCapacity(places.reduce(0) { $0 + $1.length }) }
+    let start = places[next].offset
+    return withUnsafeTemporaryAllocation(byteCount: Int(places[end - 1].end - start), alignment: 8) { raw in
+      guard read(raw) else { return false }
+      for place in places[next..<end] {
+        let at = Int(place.offset - start)
+        bytes.append(contentsOf: UnsafeRawBufferPointer(rebasing: raw[at..<(at + place.length)]))
+      }
+      next = end
+      return true
+    }
   }
 }

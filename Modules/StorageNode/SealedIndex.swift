@@ -98,11 +98,6 @@ struct SealedIndex: Sendable {
     }
     return low
   }
-  /// The entry of a record.
-  func entry(_ group: ProtectionGroupID, _ lsn: LSN) -> RecordEntry? {
-    guard let entry = last(of: group, atOrBelow: lsn), entry.lsn == lsn else { return nil }
-    return entry
-  }
   /// The last record of the group at or below `lsn`.
   func last(of group: ProtectionGroupID, atOrBelow lsn: LSN) -> RecordEntry? {
     let at = upperBound(group, lsn)

@@ -66,11 +66,12 @@ extension StorageNode {
   /// Where the next version of a page should be, if it has been changed often since its newest one; `entries` are the
   /// records up to there.
   private mutating func versionDue(_ i: Int, _ id: PageID) -> LSN? {
-    let newest = settled(i)
+    let (group, newest) = (segments[i].group, settled(i))
     let from = newestVersion(i, id, atOrBelow: newest)
     entries.removeAll(keepingCapacity: true)
     guard newest > from,
-      (try? store.log.records(of: segments[i].group, page: id, after: from, through: newest, into: &entries)) != nil,
+      (try? store.log.records(of: group, page: id, after: from, through: newest, into: &entries, from: &fetched))
+        != nil,
       entries.count >= configuration.changesPerVersion
     else { return nil }
     // What is left above is looked at again when this version is installed.
@@ -104,8 +105,8 @@ extension StorageNode {
         } else {
           unsettledPages.append(key)
         }
-      } else if willBeDue(i, key.page) {
-        unsettledPages.append(key)
+      } else if willBeDue(i, key.page) || fetched.isLacking {
+        if fetched.isLacking { lacking.append(key) } else { unsettledPages.append(key) }
       }
     }
     for key in unfinished + lacking.reversed() { store.log.noteBusy(key) }
@@ -115,7 +116,8 @@ extension StorageNode {
   private mutating func willBeDue(_ i: Int, _ id: PageID) -> Bool {
     let newest = settled(i)
     guard newest > .zero else { return true }
-    try? store.log.records(of: segments[i].group, page: id, after: newest, through: .max, into: &entries)
+    try? store.log.records(
+      of: segments[i].group, page: id, after: newest, through: .max, into: &entries, from: &fetched)
     return entries.count >= configuration.changesPerVersion
   }
 

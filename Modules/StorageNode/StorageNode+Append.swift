@@ -167,7 +167,8 @@ extension StorageNode {
       counters.recordsRepeated += 1
       return false
     }
-    let isHeld = (try? store.log.contains(record.group, record.lsn)) ?? false
+    // An append waits for no index. Where that is not in memory the record is written again, and counts once.
+    let isHeld = (try? store.log.contains(record.group, record.lsn, from: &fetched)) ?? false
     if isHeld { counters.recordsRepeated += 1 }
     return !isHeld
   }

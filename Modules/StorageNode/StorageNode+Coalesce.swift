@@ -84,6 +84,7 @@ extension StorageNode {
   /// Where the chunk's last ones are void, the span says only where the void begins. In a group that nobody has written
   /// to since, that is above SCL, and will stay so.
   private func end(of span: ChunkGroup, _ i: Int) -> LSN { min(span.maxLSN, segments[i].chain.highest) }
+  /// Says yes where an index that would tell is not there.
   private mutating func hasPagesToFold(_ chunk: ChunkSummary) -> Bool {
     for span in chunk.groups {
       guard let i = index(of: span.group), segments[i].kind == .full, end(of: span, i) > segments[i].gcPoint else {
@@ -91,8 +92,8 @@ extension StorageNode {
       }
       // The last record itself: gcPoint will not go beyond, and the chunk would be folded again and again.
       do throws(StorageBackendError) {
-        let last = try store.log.last(of: span.group, atOrBelow: span.maxLSN)
-        if last?.lsn ?? .zero > segments[i].gcPoint { return true }
+        let last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &fetched)
+        if fetched.isLacking || last?.lsn ?? .zero > segments[i].gcPoint { return true }
       } catch { return true }
     }
     return false
@@ -103,9 +104,8 @@ extension StorageNode {
     canFold = false
     guard !letsCommitsGoFirst else { return }
     if fold == nil {
-      guard let (chunk, retires) = chunkToFold(now: now) else { return }
-      fold = begin(chunk)
-      fold?.retires = retires
+      attempt(.folding) { $0.beginFold(now: now) }
+      canFold = fold == nil && reads.isReading(for: .folding)
     }
     guard let current = fold, !current.isRetiring else { return }
     // A copy of pages has begun meanwhile: what is folded stays, and nothing more may come between.
@@ -161,7 +161,8 @@ extension StorageNode {
     while true {
       if !fetched.isLacking { current.cursor = cursor }
       do throws(StorageBackendError) {
-        guard try store.log.nextPage(ofChunk: current.sequence, cursor: &cursor, into: &foldEntries) else { break }
+        guard try store.log.nextPage(ofChunk: current.sequence, cursor: &cursor, into: &foldEntries, from: &fetched)
+        else { break }
       } catch { return .failed }
       guard budget > 0, passes > 0 else { return .paused }
       guard let first = foldEntries.first, let i = index(of: first.group), segments[i].kind == .full,
@@ -187,7 +188,9 @@ extension StorageNode {
   private mutating func endFold(_ finished: Fold, now: Instant) {
     var current = finished
     // A peer may have begun to copy a baseline meanwhile: what is folded stays, the chunk too.
-    guard let (chunk, retires) = chunkToFold(now: now), chunk.sequence == current.sequence else {
+    let next = chunkToFold(now: now)
+    guard !fetched.isLacking else { return fold = current }
+    guard let (chunk, retires) = next, chunk.sequence == current.sequence else {
       fold = nil
       return
     }
@@ -224,19 +227,21 @@ extension StorageNode {
     return result
   }
 
-  private mutating func begin(_ chunk: ChunkSummary) -> Fold? {
+  /// Begins with the next chunk, where there is one.
+  private mutating func beginFold(now: Instant) {
+    guard let (chunk, retires) = chunkToFold(now: now) else { return }
     var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }
       // The last record, not the highest LSN: the gcPoint to come is a link of the chain.
       let last: RecordEntry?
-      do throws(StorageBackendError) { last = try store.log.last(of: span.group, atOrBelow: span.maxLSN) } catch {
-        return nil
-      }
+      do throws(StorageBackendError) {
+        last = try store.log.last(of: span.group, atOrBelow: span.maxLSN, from: &fetched)
+      } catch { return }
       let through = max(last?.lsn ?? .zero, segments[i].gcPoint)
       points.append((span.group, through, store.log.reach(of: span.group, from: chunk.sequence)))
     }
-    return Fold(sequence: chunk.sequence, points: points)
+    if !fetched.isLacking { fold = Fold(sequence: chunk.sequence, points: points, retires: retires) }
   }
 
   /// Folds the pages of records at or below the fold's points that stand in other chunks.
@@ -250,7 +255,7 @@ extension StorageNode {
         do throws(StorageBackendError) {
           try store.log.records(
             of: group, after: max(segments[i].gcPoint, current.stray.after), through: through,
-            limit: StorageNodeLimits.strayRecords, into: &foldEntries)
+            limit: StorageNodeLimits.strayRecords, into: &foldEntries, from: &fetched)
         } catch { return .failed }
         for k in foldEntries.indices {
           let entry = foldEntries[k]
@@ -306,7 +311,7 @@ extension StorageNode {
     entries.removeAll(keepingCapacity: true)
     if from < through {
       do throws(StorageBackendError) {
-        try store.log.records(of: group, page: id, after: from, through: through, into: &entries)
+        try store.log.records(of: group, page: id, after: from, through: through, into: &entries, from: &fetched)
       } catch {
         return .failed
       }
@@ -330,10 +335,12 @@ extension StorageNode {
     if isAbsent, pins.isEmpty {
       let others: Bool
       do throws(StorageBackendError) {
-        others = try store.log.hasRecords(of: group, page: id, after: .zero, through: through, excluding: chunk)
+        others = try store.log.hasRecords(
+          of: group, page: id, after: .zero, through: through, excluding: chunk, from: &fetched)
       } catch {
         return .failed
       }
+      guard !fetched.isLacking else { return .done }
       if !others {
         if !discarding.contains(group) { discarding.append(group) }
         // It can be read, so that nothing of it is missing; what a peer still sends would bring it back.

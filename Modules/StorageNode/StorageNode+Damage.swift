@@ -30,7 +30,8 @@ extension StorageNode {
       guard damages.all[k].deadline <= now, damages.all[k].fetched == nil, let i = index(of: damages.all[k].group),
         !segments[i].isHydrating
       else { continue }
-      guard let peer = nextPeer(for: k, i) else { continue }
+      let point = damages.all[k].kind == .page ? pointToFetch(k, i) : .zero
+      guard let point, let peer = nextPeer(for: k, i) else { continue }
       asked += 1
       damages.all[k].deadline = now.advanced(byNanoseconds: configuration.requestTimeout)
       switch damages.all[k].kind {
@@ -42,7 +43,6 @@ extension StorageNode {
           .pull(after: LSN(lsn.value - 1), through: lsn, limit: UInt32(StorageNodeLimits.pullBytes)), to: .node(peer),
           group: damages.all[k].group, into: &out)
       case .page:
-        guard let point = pointToFetch(k, i) else { continue }
         damages.all[k].request = nextRequest
         nextRequest += 1
         damages.all[k].readPoint = point
@@ -74,13 +74,17 @@ extension StorageNode {
 
   /// The read point at which a peer can give a page that takes the place of the damaged version: as high as this
   /// segment may fold, because the peer may have folded that far; or the pin that the version is kept for.
+  ///
+  /// nil while an index is being read for it.
   private mutating func pointToFetch(_ k: Int, _ i: Int) -> LSN? {
     let damage = damages.all[k]
     if let newest = store.pages.version(damage.group, damage.page), newest > damage.lsn {
       return pin(seeing: damage.lsn, below: newest)
     }
     let point = min(knownVDL, segments[i].scl, segments[i].minReadPoint)
-    let last = try? store.log.last(of: damage.group, atOrBelow: point)
+    var last: RecordEntry?
+    attempt(.repair) { last = try? $0.store.log.last(of: damage.group, atOrBelow: point, from: &$0.fetched) }
+    guard !reads.isReading(for: .repair) else { return nil }
     return max(last?.lsn ?? .zero, segments[i].gcPoint, damage.lsn)
   }
 
@@ -112,6 +116,7 @@ extension StorageNode {
   /// what is left, so that SCL stands before the first one that is missing, and peers send the rest.
   mutating func heedLosses() {
     while let groups = store.log.heedLoss() {
+      for k in reads.waiting.indices { reads.waiting[k].fetched.indexes = IndexAnswers(from: .jobs) }
       for group in groups {
         guard let i = index(of: group) else { continue }
         damages.counts.found += 1

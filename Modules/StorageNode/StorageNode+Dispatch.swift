@@ -181,7 +181,10 @@ extension StorageNode {
       return reject(header, .noSuchSegment, into: &out)
     }
     // It does not know where it stands: the question comes again.
-    guard !segments[i].needsRebuild else { return }
+    guard !segments[i].needsRebuild else {
+      if reads.isReading(for: .chain(header.group)) { replies.append(reply) }
+      return
+    }
     // Nor is one whose pages are being copied where its SCL says: whoever asks waits for both.
     if reply.kind == .status, segments[i].isHydrating { return }
     let message: Message? =
@@ -192,7 +195,11 @@ extension StorageNode {
       case .retained: .retained(retention)
       case .status, .inventory: .status(status(of: segments[i]))
       }
-    if let message { send(message, to: header.sender, group: header.group, into: &out) }
+    if let message {
+      send(message, to: header.sender, group: header.group, into: &out)
+    } else if reads.isReading(for: .links(header.group)) {
+      replies.append(reply)
+    }
   }
 
   /// Where a segment stands.

@@ -89,10 +89,11 @@ extension StorageNode {
     do throws(StorageBackendError) {
       try store.log.records(
         of: header.group, after: after, through: min(through, segments[i].scl), limit: StorageNodeLimits.pullRecords,
-        into: &entries)
+        into: &entries, from: &fetched)
     } catch {
       return reject(header, .diskFailed, into: &out)
     }
+    guard !fetched.isLacking else { return }
     if hides { entries.removeAll { truncation.isVoid($0.lsn) } }
     guard let first = entries.first else { return }
     if first.previousInGroup > after, hides {

@@ -52,10 +52,12 @@ extension StorageNode {
   /// Walks each segment's chain from gcPoint to SCL over the log's index, however long: for tests.
   package mutating func checkChains() throws(StorageBackendError) -> [String] {
     var wrong: [String] = []
+    var atOnce = FetchedBytes(room: 0)
     for i in segments.indices where !segments[i].isHydrating {
       entries.removeAll(keepingCapacity: true)
       try store.log.records(
-        of: segments[i].group, after: segments[i].gcPoint, through: segments[i].scl, limit: .max, into: &entries)
+        of: segments[i].group, after: segments[i].gcPoint, through: segments[i].scl, limit: .max, into: &entries,
+        from: &atOnce)
       var at = segments[i].gcPoint
       for entry in entries where !truncation.isVoid(entry.lsn) {
         if entry.previousInGroup != at {

@@ -45,6 +45,8 @@ extension StorageNode {
     departures.removeAll { $0.group == new.group }
     segments[at].needsRebuild = true
     rebuildIfNeeded(at)
+    // Those records wait for an index to be read. They may be of any epoch.
+    if segments[at].needsRebuild { segments[at].oldestEpoch = VolumeEpoch(1) }
     journal(.configuration(new))
     journalFacts(at)
   }

@@ -12,7 +12,8 @@ import BorealisWire
 // The bytes of a place do not change while a record or a page version stands there. A place is written or released only
 // after the background job that gave it up has ended. At that moment all who wait forget it (`forgetGivenUpPlaces`).
 //
-// The indexes of sealed chunks are not read by jobs. Appends and recovery look into them too, and cannot wait.
+// Indexes of sealed chunks that are not in memory are read in the same way, before any place: the operation names its
+// questions, and a job brings the answers. Outside of an operation a look-up that needs such an index fails.
 
 /// An operation that has lacked bytes, and what it has of them so far.
 struct WaitingRead: Sendable {
@@ -20,10 +21,8 @@ struct WaitingRead: Sendable {
   /// The value of `StorageNode.horizon` in each of its runs.
   var horizon: LSN
   var fetched = FetchedBytes(room: StorageNodeLimits.fetchedBytes)
-  /// The job under way; nil when it has come back.
+  /// The job that it waits for, which may be `ReadQueue.indexJob`; nil when that has come back.
   var job: UInt64?
-  /// How many jobs it has needed.
-  var rounds = 0
 }
 
 /// The reads of a node that are not finished.
@@ -36,6 +35,12 @@ struct ReadQueue: Sendable {
   /// The jobs that the host has not taken yet.
   var jobs: [ReadJob] = []
   var lastJob: UInt64 = 0
+  /// The job that reads indexes for an answer.
+  ///
+  /// Other answers that lack an index wait for it: they mostly lack the same one, and an index takes megabytes.
+  var indexJob: UInt64?
+  /// The request to truncate that waits for indexes.
+  var truncate: (header: MessageHeader, list: TruncationList, vdl: LSN)?
 
   /// Whether a job for this operation is under way.
   func isReading(for purpose: ReadJob.Purpose) -> Bool { waiting.contains { $0.job != nil && $0.purpose == purpose } }
@@ -44,27 +49,49 @@ struct ReadQueue: Sendable {
 extension StorageNode {
   /// From now on the node hands its reads out as jobs.
   ///
-  /// The caller asks `nextRead` after `receive`, `tick`, `nextJob` and the end of a read job. It gives every job back.
-  package mutating func handOutReads() { reads.isHandedOut = true }
+  /// The caller asks `nextRead` after each step of the node. It gives every job back.
+  package mutating func handOutReads() {
+    reads.isHandedOut = true
+    fetched.indexes.source = .nowhere
+  }
 
+  /// Whether `nextRead` would give a job.
+  package var hasReads: Bool { !reads.jobs.isEmpty }
   /// The next read job; nil where there is none.
   package mutating func nextRead() -> ReadJob? { reads.jobs.isEmpty ? nil : reads.jobs.removeFirst() }
 
-  /// Takes a read job back.
-  ///
-  /// An answer and the scrub go on at once; folding goes on in `nextJob`.
+  /// Takes a read job back, and runs the operations that have waited for it.
   package mutating func complete(_ job: ReadJob, now: Instant, into out: inout [Outgoing]) {
-    guard let k = reads.waiting.firstIndex(where: { $0.job == job.id }) else { return }
-    reads.waiting[k].job = nil
-    reads.waiting[k].fetched.take(job)
-    switch job.purpose {
+    precondition(job.isDone, "a read job comes back before it is done")
+    if reads.indexJob == job.id { reads.indexJob = nil }
+    // The job's own operation has waited longest.
+    while let k = reads.waiting.firstIndex(where: { $0.job == job.id }) {
+      let purpose = reads.waiting[k].purpose
+      reads.waiting[k].job = nil
+      if purpose == job.purpose { store.log.take(job, into: &reads.waiting[k].fetched) }
+      resume(purpose, now: now, into: &out)
+    }
+  }
+
+  private mutating func resume(_ purpose: ReadJob.Purpose, now: Instant, into out: inout [Outgoing]) {
+    switch purpose {
     case .answer(let bytes):
       guard let (header, message) = try? Message.decode(bytes, verifying: false) else {
         preconditionFailure("a message that waits was decoded before")
       }
-      attempt(job.purpose, into: &out) { $0.answerFromDisk(header, message, now: now, into: &$1) }
+      attempt(purpose, into: &out) { $0.answerFromDisk(header, message, now: now, into: &$1) }
     case .scrub: verifyNextPlaces()
-    case .folding, .versionsAhead: break
+    case .truncation:
+      // A list that came by gossip comes again, and finds its answers.
+      guard let (header, list, vdl) = reads.truncate.take(), admit(header, into: &out) else { return }
+      receiveTruncate(header, list, vdl: vdl, into: &out)
+    case .chain, .links:
+      if case .chain(let group) = purpose, let i = index(of: group) { resumeRebuild(i, now: now, into: &out) }
+      flushReplies(into: &out)
+      // Nobody has come for the answers: the segment, or the opener, has gone.
+      reads.waiting.removeAll { $0.job == nil && $0.purpose == purpose }
+    // These go on in `nextJob` and `tick`.
+    case .folding, .versionsAhead, .repair: break
     }
   }
 
@@ -101,7 +128,7 @@ extension StorageNode {
     }
   }
 
-  /// Runs an operation of the background, which sends nothing.
+  /// Runs an operation that sends nothing.
   mutating func attempt(_ purpose: ReadJob.Purpose, horizon: LSN = .max, _ operation: (inout StorageNode) -> Void) {
     var none: [Outgoing] = []
     attempt(purpose, horizon: horizon, into: &none) { node, _ in operation(&node) }
@@ -128,19 +155,30 @@ extension StorageNode {
       swap(&fetched, &read.fetched)
       guard read.fetched.isLacking else { return }
       out.removeLast(out.count - sent)
-      reads.lastJob += 1
-      read.rounds += 1
-      var job = ReadJob(id: reads.lastJob, purpose: purpose, places: read.fetched.beginJob())
-      if reads.isHandedOut, read.rounds <= StorageNodeLimits.readRounds {
+      let questions = read.fetched.takeQuestions()
+      if !questions.isEmpty, case .answer = purpose, let other = reads.indexJob {
+        read.job = other
+        return reads.waiting.append(read)
+      }
+      var job = makeJob(for: &read, questions)
+      if reads.isHandedOut {
+        if !questions.isEmpty, case .answer = purpose { reads.indexJob = job.id }
         read.job = job.id
         reads.waiting.append(read)
         return reads.jobs.append(job)
       }
-      // Nobody waits for the scrub, so it never reads a host's disk itself. Its next step begins anew.
-      if reads.isHandedOut, purpose == .scrub { return }
       job.read(from: store.log.backend)
-      read.fetched.take(job)
+      store.log.take(job, into: &read.fetched)
     }
+  }
+
+  /// The job that answers the questions, or without any the one that reads the places that are lacking.
+  private mutating func makeJob(for read: inout WaitingRead, _ questions: [IndexAnswers.Key]) -> ReadJob {
+    reads.lastJob += 1
+    if questions.isEmpty { return ReadJob(id: reads.lastJob, purpose: read.purpose, places: read.fetched.beginJob()) }
+    return ReadJob(
+      id: reads.lastJob, purpose: read.purpose, indexes: store.log.indexReads(for: questions),
+      memory: configuration.indexMemory)
   }
 
   /// Has all who wait forget the page slots and the chunks that a background job has just given up.
@@ -152,6 +190,16 @@ extension StorageNode {
       reads.waiting[k].fetched.forget { place in
         place.file == .log ? store.log.chunk(at: place.offset) == 0 : store.pages.isFree(at: place.offset)
       }
+    }
+  }
+}
+
+extension LogStore {
+  /// Gives what a job has read to its operation, and keeps the indexes among it.
+  fileprivate mutating func take(_ job: ReadJob, into fetched: inout FetchedBytes) {
+    guard !job.indexes.isEmpty else { return fetched.take(job) }
+    for read in job.indexes {
+      if take(read) { fetched.indexes.take(read) }
     }
   }
 }

@@ -135,7 +135,8 @@ extension StorageNode {
     guard from < readPoint else { return before }
     entries.removeAll(keepingCapacity: true)
     do throws(StorageBackendError) {
-      try store.log.records(of: segments[i].group, page: id, after: from, through: readPoint, into: &entries)
+      try store.log.records(
+        of: segments[i].group, page: id, after: from, through: readPoint, into: &entries, from: &fetched)
     } catch {
       return .damaged
     }

@@ -58,22 +58,33 @@ extension StorageNode {
 
   /// What this node holds of the group as of now, said when the epoch is durable.
   ///
-  /// nil where the log's index cannot be read: no answer is better than one that leaves out a record.
+  /// nil where the log's index is being read, or cannot be: no answer is better than one that leaves out a record.
   mutating func preparedMessage(_ i: Int) -> Message? {
     let segment = segments[i]
     guard !segment.needsRebuild else { return nil }
-    entries.removeAll(keepingCapacity: true)
-    do throws(StorageBackendError) {
-      try store.log.records(
-        of: segment.group, after: knownVDL, through: .max, limit: StorageNodeLimits.linksMax, into: &entries)
-    } catch {
-      return nil
+    var isComplete = false
+    attempt(.links(segment.group)) {
+      isComplete = $0.findRecords(i, after: $0.knownVDL, limit: StorageNodeLimits.linksMax)
     }
+    guard isComplete else { return nil }
     var links: [RecordLink] = []
     links.reserveCapacity(entries.count)
     for entry in entries where !truncation.isVoid(entry.lsn) { links.append(entry.link) }
     releaseEntries()
     return .prepared(status(of: segment), truncation, retention, segment.configuration, links: links)
+  }
+
+  /// Puts a segment's records above an LSN into `entries`; false where an index is lacking, or cannot be read.
+  private mutating func findRecords(_ i: Int, after: LSN, limit: Int = .max) -> Bool {
+    entries.removeAll(keepingCapacity: true)
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: segments[i].group, after: after, through: .max, limit: limit, into: &entries, from: &fetched)
+    } catch {
+      counters.storageFailures += 1
+      return false
+    }
+    return !fetched.isLacking
   }
 
   /// Replaces the truncation list, clips SCL, and answers when that is durable.
@@ -91,7 +102,10 @@ extension StorageNode {
       return
     }
     if list.epoch > truncation.epoch {
-      guard adopt(list) else { return }
+      guard adopt(list) else {
+        if reads.isReading(for: .truncation) { reads.truncate = (header, list, vdl) }
+        return
+      }
       // Not a maximum: an attempt that was superseded may have told this node of a VDL that lies in a void range.
       knownVDL = vdl
       settledVDL = vdl
@@ -101,21 +115,41 @@ extension StorageNode {
 
   /// Adopts a newer truncation list: voids records, clips SCL of every segment to the last record that was kept.
   ///
-  /// Returns false, and changes nothing, where the log's index cannot be read now.
+  /// Returns false, and changes nothing, where the log's index is being read, or cannot be read now.
   @discardableResult mutating func adopt(_ list: TruncationList) -> Bool {
+    var isAdopted = false
+    attempt(.truncation) { node in
+      guard let bases = node.chainBases(under: list) else { return }
+      node.adopt(list, bases: bases)
+      isAdopted = true
+    }
+    return isAdopted
+  }
+
+  /// Where the SCL of each segment is to be taken back to under a new list; nil where an index is not there.
+  ///
+  /// It also looks up all that following the chains anew will need, so that the list is adopted in one step.
+  private mutating func chainBases(under list: TruncationList) -> [LSN?]? {
     let old = truncation
     truncation = list
+    defer { (truncation, store.log.truncation) = (old, old) }
     var bases: [LSN?] = []
     // With the records of new void ranges still to be seen: whether the chain has gone into a range shows by them. Into
     // one that was known it has not: to see those too would take SCL back to before it, and follow all the log anew.
     store.log.truncation = TruncationList(ranges: old.ranges.filter { list.ranges.contains($0) })
     do throws(StorageBackendError) {
       for i in segments.indices { bases.append(try clipped(i)) }
-    } catch {
-      truncation = old
-      store.log.truncation = old
-      return false
+    } catch { return nil }
+    guard !fetched.isLacking else { return nil }
+    store.log.truncation = list
+    for i in segments.indices where !segments[i].isHydrating {
+      guard findRecords(i, after: bases[i] ?? segments[i].scl) else { return nil }
     }
+    return bases
+  }
+
+  private mutating func adopt(_ list: TruncationList, bases: [LSN?]) {
+    truncation = list
     store.log.truncation = list
     for i in segments.indices {
       if let base = bases[i] {
@@ -123,12 +157,11 @@ extension StorageNode {
         segments[i].acked = min(segments[i].acked, base)
       }
       segments[i].needsRebuild = true
-      rebuildIfNeeded(i)
+      rebuild(i)
     }
     lowerVoidVDL()
     journal(.truncation(list))
     for i in segments.indices { journalFacts(i) }
-    return true
   }
 
   /// A VDL that lies in a void range was that of an attempt to open that was superseded.
@@ -141,9 +174,9 @@ extension StorageNode {
   mutating func clipped(_ i: Int) throws(StorageBackendError) -> LSN? {
     let segment = segments[i]
     for range in truncation.ranges where range.after < segment.scl && range.through > segment.gcPoint {
-      let last = try store.log.last(of: segment.group, atOrBelow: min(range.through, segment.scl))
+      let last = try store.log.last(of: segment.group, atOrBelow: min(range.through, segment.scl), from: &fetched)
       guard range.contains(segment.scl) || range.contains(last?.lsn ?? .zero) else { continue }
-      let kept = try store.log.last(of: segment.group, atOrBelow: range.after)
+      let kept = try store.log.last(of: segment.group, atOrBelow: range.after, from: &fetched)
       return max(kept?.lsn ?? .zero, segment.gcPoint)
     }
     return nil
@@ -151,27 +184,30 @@ extension StorageNode {
 
   /// Follows the chain anew if that was asked for; tried again on ticks while the log's index cannot be read.
   mutating func rebuildIfNeeded(_ i: Int) {
-    guard segments[i].needsRebuild else { return }
-    do throws(StorageBackendError) {
-      try rebuildChain(i)
-      segments[i].needsRebuild = false
-    } catch {
-      counters.storageFailures += 1
-    }
+    if segments[i].needsRebuild { attempt(.chain(segments[i].group)) { $0.rebuild(i) } }
+  }
+
+  /// Indexes have come for a chain that is to be followed anew: tells those who wait for SCL, where it has risen.
+  mutating func resumeRebuild(_ i: Int, now: Instant, into out: inout [Outgoing]) {
+    let before = segments[i].scl
+    rebuildIfNeeded(i)
+    guard segments[i].scl > before else { return }
+    advanced(i, now: now, into: &out)
+    ack(i, into: &out)
   }
 
   /// Follows the chain again from SCL over the records that are held.
   ///
   /// From the highest record down: where two records link to the same one, one of them is void under a list that this
   /// node has not heard of, and the higher one is the live one. (Acks may have counted it before a restart.)
-  mutating func rebuildChain(_ i: Int) throws(StorageBackendError) {
+  mutating func rebuild(_ i: Int) {
+    let base = segments[i].scl
+    guard segments[i].isHydrating || findRecords(i, after: base) else { return }
+    segments[i].needsRebuild = false
     guard !segments[i].isHydrating else {
       segments[i].staged = segments[i].chain
       return
     }
-    let base = segments[i].scl
-    entries.removeAll(keepingCapacity: true)
-    try store.log.records(of: segments[i].group, after: base, through: .max, limit: .max, into: &entries)
     segments[i].chain.reset(to: base)
     // (What is at or below SCL was counted when SCL was written down.)
     for entry in entries { segments[i].oldestEpoch = min(segments[i].oldestEpoch, entry.epoch) }

@@ -52,7 +52,7 @@ extension StorageNode {
     entries.removeAll(keepingCapacity: true)
     try? store.log.records(
       of: segments[i].group, after: max(position.record, segments[i].gcPoint), through: segments[i].scl,
-      limit: StorageNodeLimits.scrubsPerTick, into: &entries)
+      limit: StorageNodeLimits.scrubsPerTick, into: &entries, from: &fetched)
     if entries.isEmpty { position.segment += 1 }
     position.record = entries.last?.lsn ?? .zero
     for k in entries.indices { _ = readRecord(entries[k]) }

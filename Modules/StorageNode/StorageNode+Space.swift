@@ -9,6 +9,8 @@ struct SpaceWatch: Sendable {
 
   func isDue(_ now: Instant) -> Bool { now >= next }
   mutating func looked(_ now: Instant) { next = now.advanced(byNanoseconds: SpaceWatch.interval) }
+  /// The host looks from now on.
+  mutating func handOver() { next = Instant(nanoseconds: .max) }
 }
 
 // Removed data comes back to the disk soon, and most of all when little room is left.
@@ -23,7 +25,15 @@ struct SpaceWatch: Sendable {
 extension StorageNode {
   mutating func watchSpace(now: Instant) {
     space.looked(now)
-    let free = store.log.backend.freeBytes?.value ?? .max
+    heed(freeBytes: store.log.backend.freeBytes)
+  }
+
+  /// From now on the node does not ask its disk for room, which may hang: the caller tells it, about once a second.
+  package mutating func handOverSpaceWatch() { space.handOver() }
+
+  /// Takes in how much room the disk has; nil where that is not known.
+  package mutating func heed(freeBytes: ByteCount?) {
+    let free = freeBytes?.value ?? .max
     let chunk = UInt64(store.log.chunkSize)
     // After a write that has failed for want of room there is none until there is some for what waits.
     let isNone = free < chunk || (store.log.diskRoom == .none && free < 2 * chunk)

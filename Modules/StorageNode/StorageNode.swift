@@ -211,7 +211,7 @@ public struct StorageNode: ~Copyable, Sendable {
       } catch {
         segments[i].chain.reset(to: segments[i].gcPoint)
       }
-      rebuildIfNeeded(i)
+      rebuild(i)
     }
   }
 

@@ -53,10 +53,8 @@ enum StorageNodeLimits {
   ///
   /// The node reads the rest itself, piece by piece: a page can have more records than memory holds.
   static let fetchedBytes = 16 << 20
-  /// Read jobs for one operation.
-  ///
-  /// Where its places have moved as often as that, the node reads them itself, so that every operation ends.
-  static let readRounds = 8
+  /// Bytes of a job that any thread may perform: a run of pages with their records, and far below `fetchedBytes`.
+  static let smallJobBytes = 2 << 20
   /// Operations that wait for read jobs.
   ///
   /// Further questions are dropped, and their senders repeat them.

@@ -12,10 +12,10 @@ import Synchronization
 /// other one ticks, coalesces, gossips and scrubs. Messages are handled on the thread that delivers them. Effects are
 /// performed after the lock is let go.
 ///
-/// The node hands its reads out as jobs, and they are performed without the lock: by the thread that has asked, or by
-/// the background thread for folding and the scrub. Threads that others need read from no disk at all (`HandedReads`).
-/// A disk that hangs holds up the node's own threads and those that were reading from it; all others go on. Only the
-/// index of a sealed chunk is read within the lock. Where that hangs, the others go on without the node (`ask`).
+/// The node hands its reads out as jobs, and they are performed without the lock. Who asks for pages reads those that
+/// are in memory itself, since that is quicker than waking a thread. Only the node's own threads wait for the disk: the
+/// background thread for folding and the scrub, and `ReadThreads` for all else. So a disk that hangs holds up nobody
+/// but its node. Where one of those threads hangs within the lock, the others go on without the node (`ask`).
 public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The node.
   public let id: NodeID
@@ -60,7 +60,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let late = Guarded(Late())
   private let lastStatistics = Guarded(StorageNodeStatistics())
   private let reader: DiskReader
-  private let handedReads = HandedReads()
+  private let readThreads = ReadThreads()
   /// Number of the read that the node is answering; 0: none. (Relaxed: a question that is asked once more for nothing
   /// does no harm.)
   private let answering = Atomic<UInt64>(0)
@@ -101,6 +101,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       id: id, volume: volume, backend: backend, configuration: configuration,
       incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
     machine.handOutReads()
+    machine.handOverSpaceWatch()
     node = Guarded(machine)
     threads.withLock {
       $0 = [
@@ -110,28 +111,19 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
-  /// Takes one message; answers on this thread, unless that would have to wait for a disk, and must not.
+  /// Takes one message; answers on this thread, unless that would have to wait for the disk.
   public func receive(_ bytes: [UInt8]) {
-    guard Message.asksForData(bytes), WorkerThread.servesOthers else { return handle(bytes, asGuest: true) }
-    if let question = ReadQuestion(bytes), isAtWork(on: question) { return sayBusy(to: bytes) }
-    handOver(.message(bytes))
+    guard isRunning.load(ordering: .acquiring) else { return }
+    let question = ReadQuestion(bytes)
+    if let question, answering.load(ordering: .relaxed) == question.number { return sayBusy(to: bytes) }
+    var out: [Outgoing] = []
+    let answer = ask { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
+    // A message to a node that does not answer is lost, as on any network: who needs an answer asks again.
+    guard let job = answer else { return }
+    send(out)
+    if let job { tryAtOnce(job) }
   }
 
-  /// Leaves work to a thread that may wait for the disk and for the node.
-  private func handOver(_ work: HandedReads.Work) {
-    handedReads.add(work) { [weak self] work in
-      switch work {
-      case .message(let bytes): self?.handle(bytes, asGuest: false)
-      case .job(let job): self?.finish(job, asGuest: false)
-      }
-      self?.endOfBurst()
-    }
-  }
-
-  /// Whether a question has come before, and is being answered or waits for that.
-  private func isAtWork(on question: ReadQuestion) -> Bool {
-    answering.load(ordering: .relaxed) == question.request || handedReads.holds(question)
-  }
   /// Tells who repeats a question that it need not: the answer comes.
   private func sayBusy(to bytes: [UInt8]) {
     guard let (header, message) = try? Message.decode(bytes), case .readPage(let request, _, _, _) = message else {
@@ -143,50 +135,57 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     send([Outgoing(to: header.sender, bytes: answer.encoded(reply))])
   }
 
-  /// Gives a message to the node, and performs the reads that its answer needs.
-  ///
-  /// - Parameter isGuest: whether the thread is the sender's, and not one of this node's own.
-  private func handle(_ bytes: [UInt8], asGuest isGuest: Bool) {
-    guard isRunning.load(ordering: .acquiring) else { return }
+  /// Performs a small job for pages on the thread that has asked, as far as that takes no waiting.
+  private func tryAtOnce(_ begun: consuming ReadJob) {
+    var job = begun
+    guard case .answer(let message) = job.purpose, Message.asksForPages(message), job.isSmall else {
+      return handOver(job)
+    }
+    job.readReady(from: backend)
     var out: [Outgoing] = []
-    let question = ReadQuestion(bytes)
-    let answer = ask { node in work(on: question, &node) { $0.receive(bytes, now: SystemClock.now, into: &out) } }
-    // A message to a node that does not answer is lost, as on any network: who needs an answer asks again.
-    guard let job = answer else { return }
+    guard job.isDone, let following = ask({ complete(job, &$0, into: &out) }) else { return handOver(job) }
     send(out)
-    if let job { finish(job, asGuest: isGuest) }
+    if let following { handOver(following) }
   }
 
-  /// Performs a read job for an answer, and those that follow from it, and sends the answer.
-  ///
-  /// The node waits for every job, so a guest that cannot go on hands it over.
-  private func finish(_ first: ReadJob, asGuest isGuest: Bool) {
+  /// Leaves a job to a thread that may wait for the disk and for the node.
+  private func handOver(_ job: ReadJob) { readThreads.add(job) { [weak self] in self?.finish($0) } }
+
+  /// Performs a read job, and those that follow from it, and sends what the node says then.
+  private func finish(_ first: ReadJob) {
     var next: ReadJob? = first
-    var out: [Outgoing] = []
     while var job = next.take() {
-      reader.read(&job, asGuest: isGuest)
+      reader.read(&job)
       guard isRunning.load(ordering: .acquiring) else { return }
-      func tell(_ node: inout StorageNode) -> ReadJob? {
-        work(on: ReadQuestion(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
+      var out: [Outgoing] = []
+      node.withLock { node in
+        next = complete(job, &node, into: &out)
+        // Answers that have waited for the same index go on side by side.
+        while let other = node.nextRead() { handOver(other) }
       }
-      guard job.isDone, let following = isGuest ? ask(tell) : .some(node.withLock(tell)) else {
-        return handOver(.job(job))
-      }
-      next = following
+      send(out)
+      endOfBurst()
     }
-    send(out)
+  }
+
+  /// Gives a read job back to the locked node, and returns the one that follows from it.
+  private func complete(_ job: ReadJob, _ node: inout StorageNode, into out: inout [Outgoing]) -> ReadJob? {
+    work(on: ReadQuestion(job), &node) { $0.complete(job, now: SystemClock.now, into: &out) }
   }
 
   /// Lets the locked node take a step, notes which threads have work then, and returns the read job that it has made.
+  ///
+  /// The background thread takes any further ones.
   private func work(
     on question: ReadQuestion?, _ node: inout StorageNode, _ step: (inout StorageNode) -> Void
   ) -> ReadJob? {
-    if let question { answering.store(question.request, ordering: .relaxed) }
+    if let question { answering.store(question.number, ordering: .relaxed) }
     step(&node)
     if question != nil { answering.store(0, ordering: .relaxed) }
+    let job = node.nextRead()
     if node.hasLogWork { wantsLog.store(true, ordering: .relaxed) }
-    if node.hasBackgroundWork { wantsBackground.store(true, ordering: .relaxed) }
-    return node.nextRead()
+    if node.hasBackgroundWork || node.hasReads { wantsBackground.store(true, ordering: .relaxed) }
+    return job
   }
 
   /// Calls `body` with the node; nil where it is stuck, which costs the first one a moment and the others nothing.
@@ -266,7 +265,6 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   private func runLog() {
     WorkerThread.letOthersFinish()
-    WorkerThread.serveOthers()
     while isRunning.load(ordering: .acquiring) {
       if queuesLogJobs {
         if performReturned() || finishLate() { goOn() } else { logSignal.wait() }
@@ -328,7 +326,6 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   public func goOn() { endOfBurst() }
 
   private func runBackground() {
-    WorkerThread.serveOthers()
     var nextTick = SystemClock.now
     var reads = BackgroundReads()
     var watch = DiskWatch()
@@ -339,17 +336,17 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in
           node.tick(now: now, into: &out)
-          reads.take(from: &node)
+          takeReads(from: &node, into: &reads)
           return node.hasLogWork
         }
         if hasLogWork { goOnWithLog() }
         send(out)
-        if watch.isDue(now) { watch.look(at: backend, damage: node.withLock { $0.damageCounts }, now, tell: onFinding) }
+        if watch.isDue(now) { look(&watch, now) }
       }
       let hasMoreToRead = performReads(&reads, until: nextTick)
       let known = reads.jobs.count
       let job = node.withLock { node in
-        defer { reads.take(from: &node) }
+        defer { takeReads(from: &node, into: &reads) }
         return node.nextJob(.background, now: SystemClock.now)
       }
       if let job {
@@ -360,15 +357,31 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
+  /// Looks after the disk's room and its files, without the node's lock: a disk may hang at that, too.
+  private func look(_ watch: inout DiskWatch, _ now: Instant) {
+    let free = backend.freeBytes
+    let damage = node.withLock { node in
+      node.heed(freeBytes: free)
+      return node.damageCounts
+    }
+    watch.look(at: backend, damage: damage, now, tell: onFinding)
+  }
+
   /// The read jobs of folding and of the scrub, for the thread that performs them.
   private struct BackgroundReads {
     var jobs: [ReadJob] = []
     /// The earliest time at which folding begins another job, while others go first.
     var nextFold = Instant.zero
     var courtesy = FoldingCourtesy()
+  }
 
-    mutating func take(from node: inout StorageNode) {
-      while let job = node.nextRead() { jobs.append(job) }
+  /// Takes the node's read jobs, and hands over those that somebody waits for: they must not stand behind folding.
+  private func takeReads(from node: inout StorageNode, into reads: inout BackgroundReads) {
+    while let job = node.nextRead() {
+      switch job.purpose {
+      case .folding, .versionsAhead, .scrub: reads.jobs.append(job)
+      case .answer, .truncation, .chain, .links, .repair: handOver(job)
+      }
     }
   }
 
@@ -381,13 +394,13 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       if !reads.jobs[k].isBegun, reads.jobs[k].purpose != .scrub {
         reads.nextFold = now.advanced(byMilliseconds: StorageNodeHost.foldMilliseconds)
       }
-      reader.read(&reads.jobs[k], asGuest: false, until: deadline)
+      reader.read(&reads.jobs[k], until: deadline)
       guard reads.jobs[k].isDone else { return true }
       let job = reads.jobs.remove(at: k)
       var out: [Outgoing] = []
       node.withLock { node in
         node.complete(job, now: SystemClock.now, into: &out)
-        reads.take(from: &node)
+        takeReads(from: &node, into: &reads)
       }
       send(out)
     }
@@ -404,7 +417,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     var out: [Outgoing] = []
     func tell(_ node: inout StorageNode) -> (log: Bool, background: Bool) {
       node.complete(job, error: error, now: SystemClock.now, into: &out)
-      return (log: node.hasLogWork, background: node.hasBackgroundWork)
+      return (log: node.hasLogWork, background: node.hasBackgroundWork || node.hasReads)
     }
     guard let work = mayWait ? node.withLock(tell) : ask(tell) else { return false }
     if work.log {

@@ -57,22 +57,6 @@ package final class WorkerThread: @unchecked Sendable {
     _ = borealis_schedule_as_batch()
   }
 
-  /// Notes that others wait for what the calling thread does next: timers, and flushes of several nodes.
-  ///
-  /// Messages are handled on the thread that delivers them. One for which a node reads its disk is handed to another
-  /// thread then (`HandedReads`): a single disk that hangs would end everybody's commits and reads.
-  package static func serveOthers() { borealis_thread_deliveries()?.pointee.serves_others = 1 }
-  /// The same for as long as `body` takes.
-  package static func serveOthers(while body: () -> Void) {
-    let thread = borealis_thread_deliveries()
-    let before = thread?.pointee.serves_others ?? 0
-    thread?.pointee.serves_others = 1
-    defer { thread?.pointee.serves_others = before }
-    body()
-  }
-  /// Whether the calling thread is one of those.
-  package static var servesOthers: Bool { borealis_thread_deliveries()?.pointee.serves_others == 1 }
-
   /// A thread that nobody waits for gives its stack back by itself when it ends.
   ///
   /// Without this each one left 8 MiB of addresses behind, and some 100 KiB of memory: after 20 minutes with a thread

@@ -4,7 +4,7 @@ import Synchronization
 
 /// A thread that asks for pages ahead of those who read one after the other: made when the first of them comes.
 ///
-/// Where nodes are in this process, they serve the pages on this thread too, beside the reader's.
+/// Where nodes are in this process, they serve pages that are in memory on this thread too, beside the reader's.
 final class ReadAheadThread: Sendable {
   /// Bytes of pages that are wanted ahead of a reader.
   static let bytes = 1 << 20

@@ -248,21 +248,10 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Takes one message from the writer or from storage.
   public func receive(_ bytes: [UInt8]) {
-    guard !isClosed.load(ordering: .acquiring) else { return }
-    // Decoded before the lock is taken: that goes over all bytes.
-    guard let (header, message) = try? Message.decode(bytes) else {
-      return step { reader, effects in reader.receive(bytes, now: SystemClock.now, into: &effects) }
-    }
-    step { reader, effects in reader.receive(header, message, now: SystemClock.now, into: &effects) }
+    if !hasEnded { VolumeReader.deliver(bytes, by: step) }
   }
 
-  /// Asks for pages ahead of a reader; whether there may be more.
-  private func askAhead() -> Bool {
-    guard !isClosed.load(ordering: .acquiring) else { return false }
-    var mayGoOn = false
-    step { reader, effects in mayGoOn = reader.readAhead(now: SystemClock.now, into: &effects) }
-    return mayGoOn
-  }
+  private func askAhead() -> Bool { !hasEnded && VolumeReader.askAhead(by: step) }
 
   private func begin(_ page: PageID, _ readPoint: LSN?, _ id: ReadID) {
     step { reader, effects in reader.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }
@@ -281,7 +270,6 @@ public final class VolumeReaderHost: MessageReceiver {
   }
 
   private static func runTicks(_ ticker: ThreadSignal, _ reader: () -> VolumeReaderHost?) {
-    WorkerThread.serveOthers()
     while true {
       ticker.wait(milliseconds: 5)
       guard let reader = reader(), !reader.isClosed.load(ordering: .acquiring) else { return }

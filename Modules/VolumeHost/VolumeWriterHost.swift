@@ -433,21 +433,10 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Takes one message from storage or from a reader.
   public func receive(_ bytes: [UInt8]) {
-    guard !isClosed.load(ordering: .acquiring) else { return }
-    // Decoded before the lock is taken: that goes over all bytes.
-    guard let (header, message) = try? Message.decode(bytes) else {
-      return step { writer, effects in writer.receive(bytes, now: SystemClock.now, into: &effects) }
-    }
-    step { writer, effects in writer.receive(header, message, now: SystemClock.now, into: &effects) }
+    if !hasEnded { VolumeWriter.deliver(bytes, by: step) }
   }
 
-  /// Asks for pages ahead of a reader; whether there may be more.
-  private func askAhead() -> Bool {
-    guard !isClosed.load(ordering: .acquiring) else { return false }
-    var mayGoOn = false
-    step { writer, effects in mayGoOn = writer.readAhead(now: SystemClock.now, into: &effects) }
-    return mayGoOn
-  }
+  private func askAhead() -> Bool { !hasEnded && VolumeWriter.askAhead(by: step) }
 
   private func step(_ body: (inout VolumeWriter, inout VolumeEffects) -> Void) {
     var effects = VolumeEffects()
@@ -494,7 +483,6 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   private static func runTicks(_ ticker: ThreadSignal, _ volume: () -> Volume?) {
-    WorkerThread.serveOthers()
     var next = SystemClock.now
     // The volume is held only while it is looked at: nobody else holding it ends the thread.
     while let instant = volume()?.tickIfDue(&next) { ticker.wait(until: instant) }

@@ -51,15 +51,8 @@ extension Message {
 
   /// Whether these bytes are a `readPage`, without a look at the rest.
   package static func isRead(_ bytes: [UInt8]) -> Bool { bytes.count > 5 && bytes[5] == 5 }
-  /// Whether these bytes ask for something that a node may have to read from its disk, without a look at the rest.
-  package static func asksForData(_ bytes: [UInt8]) -> Bool {
-    guard bytes.count > 5 else { return false }
-    // readPage, prepare, truncate, configure, pull, pullBaseline, fetchPage, readPages
-    return switch bytes[5] {
-    case 5, 7, 9, 16, 21, 23, 25, 33: true
-    default: false
-    }
-  }
+  /// Whether these bytes are a `readPage` or a `readPages`, without a look at the rest.
+  package static func asksForPages(_ bytes: [UInt8]) -> Bool { isRead(bytes) || bytes.count > 5 && bytes[5] == 33 }
 
   /// The whole message as bytes.
   public func encoded(_ header: MessageHeader) -> [UInt8] {

@@ -15,6 +15,7 @@ enum Flaw: String, CaseIterable, Sendable {
   case sharesABuffer, writesWholeSectors
   case worksAfterClose, forgetsUnsyncedOnClose, losesSyncedWhenClosed, opensTwice
   case swallowsQueuedJobs, forgetsQueuedJobsWhenClosed
+  case isReadyWithHalf
 
   /// The check that has to see it.
   var check: String {
@@ -47,6 +48,7 @@ enum Flaw: String, CaseIterable, Sendable {
     case .opensTwice: "9 a second opening throws locked"
     case .swallowsQueuedJobs: "10 queued jobs end as performed ones do"
     case .forgetsQueuedJobsWhenClosed: "10 closing waits for queued jobs"
+    case .isReadyWithHalf: "12 what is ready is what a read gives"
     }
   }
 }
@@ -140,6 +142,10 @@ final class BrokenStorageBackend: StorageBackend {
     case .forgetsQueuedJobsWhenClosed: return true
     default: return false
     }
+  }
+  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    let half = UnsafeMutableRawBufferPointer(rebasing: buffer[..<(buffer.count / 2)])
+    return flaw == .isReadyWithHalf && (try? base.read(file, at: offset, into: half)) != nil
   }
   func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     try releaseHeld()

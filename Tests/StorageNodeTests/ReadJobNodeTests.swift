@@ -31,8 +31,10 @@ private final class ReadingNode {
   private var retired: UInt64 = 0
   private var chance = DeterministicGenerator(seed: 3)
 
-  init(scrubs: Bool = false) throws {
+  /// - Parameter holdsIndexes: whether memory holds the indexes of all sealed chunks, or of one only.
+  init(scrubs: Bool = false, holdsIndexes: Bool = true) throws {
     c = try TestCluster(1) {
+      if !holdsIndexes { $0.indexMemory = 0 }
       $0.chunkSize = 16 << 10
       $0.scrubInterval = scrubs ? 10_000_000 : 0
     }
@@ -194,5 +196,102 @@ struct ReadJobNodeTests {
     }
     #expect(delayed >= 4)
     #expect(n.node.machine.statistics.damageFound == 0)
+  }
+}
+
+@Suite("A node's indexes, read by jobs")
+struct IndexJobNodeTests {
+  /// A node with several sealed chunks, of which memory holds one index.
+  private func makeNode(scrubs: Bool = false) throws -> ReadingNode {
+    let n = try ReadingNode(scrubs: scrubs, holdsIndexes: false)
+    #expect(n.node.machine.statistics.logBytes >= 5 * (16 << 10))
+    return n
+  }
+
+  @Test("a page in more chunks than memory holds indexes of is read and folded", arguments: [false, true])
+  func pages(scrubs: Bool) throws {
+    let n = try makeNode(scrubs: scrubs)
+    let before = n.node.machine.statistics.indexesRead
+    for page in UInt64(0)..<12 {
+      #expect(n.ask(page) == .silence)
+      n.performReads()
+      #expect(n.answers() == [try n.expected(page)])
+    }
+    #expect(n.node.machine.statistics.indexesRead > before + 12)
+    n.fold()
+    #expect(n.ownReads.take() == 0)
+  }
+
+  @Test("answers that lack indexes wait for one job, and all come")
+  func oneJobAtATime() throws {
+    let n = try makeNode()
+    for page in UInt64(0)..<3 { #expect(n.ask(page) == .silence) }
+    let job = try n.nextRead()
+    let hasMore = n.node.machine.hasReads
+    #expect(!hasMore)
+    n.finish(job)
+    n.performReads()
+    let answers = n.answers()
+    #expect(answers.count == 3)
+    for page in UInt64(0)..<3 { #expect(answers.contains(try n.expected(page))) }
+  }
+
+  @Test("a job that fails has its question refused, and the next one is answered")
+  func failure() throws {
+    let n = try makeNode()
+    #expect(n.ask(1) == .silence)
+    var job = try n.nextRead()
+    #expect(job.places.isEmpty)
+    job.fail(with: StorageBackendError(.injected, operation: "read", file: nil))
+    n.finish(job)
+    n.performReads()
+    #expect(n.answers() == [.refused(.damaged)])
+    #expect(n.ask(1) == .silence)
+    n.performReads()
+    #expect(n.answers() == [try n.expected(1)])
+  }
+
+  @Test("a chunk that is retired and written over while its index is read has lost nothing")
+  func chunkIsRetired() throws {
+    let n = try makeNode()
+    #expect(n.ask(1) == .silence)
+    let job = try n.nextRead()
+    n.fold()
+    n.write()
+    n.finish(job)
+    n.fold()
+    #expect(n.node.machine.statistics.damageFound == 0)
+    #expect(n.c.scl(0) == n.log.last.value)
+  }
+
+  @Test("a peer gets all records above gcPoint")
+  func pull() throws {
+    let n = try makeNode()
+    let from = try #require(n.c.status(0)).gcPoint
+    n.c.give(.pull(after: from, through: n.log.last, limit: 1 << 20), n.c.header(), to: 0)
+    n.performReads()
+    let batches = n.c.take(0) { if case .records(_, let batch) = $0 { Array(batch.bytes[batch.range]) } else { nil } }
+    #expect(batches == [n.log.batch(after: from).bytes])
+    #expect(n.c.status(0)?.gcPoint == from)
+    #expect(n.ownReads.take() == 0)
+  }
+
+  @Test("an opener is answered without asking again, and a truncation changes nothing until its indexes are there")
+  func recovery() throws {
+    let n = try makeNode()
+    n.c.give(.prepare, n.c.header(epoch: 2), to: 0)
+    n.c.settle()
+    n.performReads()
+    let links = n.c.take(0) { if case .prepared(_, _, _, _, let links) = $0 { links.count } else { nil } }
+    #expect(links == [300])
+    let end = LSN(n.log.last.value - 280)
+    let list = TruncationList(epoch: VolumeEpoch(2), ranges: [LSNRange(after: end, through: end.advanced(by: 1000))])
+    n.c.give(.truncate(list, vdl: end, tail: end), n.c.header(epoch: 2), to: 0)
+    n.c.settle()
+    #expect(n.c.scl(0) == n.log.last.value)
+    n.performReads()
+    #expect(n.c.statuses(0) == [end.value])
+    #expect(n.ownReads.take() == 0)
+    try n.c.checkChains()
   }
 }

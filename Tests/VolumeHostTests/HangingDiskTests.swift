@@ -1,5 +1,4 @@
 import Borealis
-import BorealisSystem
 import BorealisTransport
 import BorealisWire
 import Foundation
@@ -30,16 +29,31 @@ private final class Listener: MessageReceiver {
   var last: [UInt8]? { heard.withLock { $0 } }
   init(_ host: StorageNodeHost) { self.host = host }
   func receive(_ bytes: [UInt8]) {
-    if Message.asksForData(bytes) { heard.withLock { $0 = bytes } }
+    if Message.asksForPages(bytes) { heard.withLock { $0 = bytes } }
     host.receive(bytes)
   }
   func endOfBurst() { host.endOfBurst() }
 }
 
+/// A disk whose reads hang, while its bytes can be had without waiting.
+private struct CachingDisk: WrappingStorageBackend {
+  let base: any StorageBackend = InMemoryStorageBackend()
+  let hang: Hang
+  func read(
+    _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+  ) throws(StorageBackendError) {
+    hang.pass()
+    try base.read(file, at: offset, into: buffer)
+  }
+  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    base.readIfReady(file, at: offset, into: buffer)
+  }
+}
+
 @Suite("A disk that hangs")
 struct HangingDiskTests {
   /// Timers, for instance: without them nothing is asked for again, from nobody.
-  @Test("does not hold up a thread that others need, whatever that asks its node for")
+  @Test("does not hold up the thread that asks its node")
   func sharedThreads() throws {
     let disk = Hang()
     var configuration = StorageNodeConfiguration()
@@ -65,7 +79,6 @@ struct HangingDiskTests {
     disk.setHanging(true)
     let hasReturned = Atomic(false)
     Thread.detachNewThread {
-      WorkerThread.serveOthers()
       host.receive(message)
       hasReturned.store(true, ordering: .sequentiallyConsistent)
     }
@@ -77,7 +90,31 @@ struct HangingDiskTests {
     fleet.stop()
   }
 
-  @Test("in a read does not keep its node from taking commits, and takes no more threads once that shows")
+  @Test("still gives the pages that are in its cache")
+  func cachedPages() throws {
+    let disk = Hang()
+    let fleet = try StorageFleet(
+      volume: VolumeID(7), topology: StorageFleet.topology(for: SingleCopyPolicy()),
+      metadataStore: InMemoryMetadataStore()
+    ) { (_) throws(StorageBackendError) -> any StorageBackend in CachingDisk(hang: disk) }
+    var options = VolumeOptions()
+    options.policy = SingleCopyPolicy()
+    options.cacheBytes = .mebibytes(1)
+    let volume = try Volume.create(on: fleet, options: options)
+    // More than the volume's cache holds.
+    for i in 0..<500 { try volume.waitUntilDurable(try volume.write { $0.write(page(UInt64(i)), at: 0, [1]) }) }
+    disk.setHanging(true)
+    let found = Atomic(0)
+    Thread.detachNewThread {
+      for i in UInt64(0)..<500 where (try? volume.bytes(page(i)).first) == 1 { found.add(1, ordering: .relaxed) }
+    }
+    #expect(eventually { found.load(ordering: .relaxed) == 500 })
+    disk.setHanging(false)
+    volume.close()
+    fleet.stop()
+  }
+
+  @Test("in a read does not keep its node from taking commits, and keeps sixteen threads at most")
   func commitsPassReads() throws {
     let disk = Hang()
     var configuration = StorageNodeConfiguration()
@@ -105,17 +142,16 @@ struct HangingDiskTests {
       if (try? volume.waitUntilDurable(lsn)) != nil { finished.add(1, ordering: .relaxed) }
     }
     #expect(eventually { finished.load(ordering: .relaxed) == 1 }, "the only copy acknowledges a commit")
-    usleep(200_000)
-    for i in UInt64(1)...8 {
+    for i in UInt64(1)...24 {
       Thread.detachNewThread {
-        if (try? volume.bytes(page(i)).first) == 1 { finished.add(1, ordering: .relaxed) }
+        if (try? volume.bytes(page(3 * i)).first) == 1 { finished.add(1, ordering: .relaxed) }
       }
     }
-    #expect(eventually { disk.waiting > 1 })
+    #expect(eventually { disk.waiting >= 16 })
     usleep(100_000)
-    #expect(disk.waiting == 2, "one thread of the node reads for all who came later")
+    #expect(disk.waiting == 16)
     disk.setHanging(false)
-    #expect(eventually { finished.load(ordering: .relaxed) == 10 })
+    #expect(eventually { finished.load(ordering: .relaxed) == 26 })
     volume.close()
     fleet.stop()
   }

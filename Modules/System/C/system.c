@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
+#include <sys/uio.h>
 #include <sys/utsname.h>
 #include <sys/vfs.h>
 #endif
@@ -269,6 +270,27 @@ int64_t borealis_first_unwritten(int descriptor) {
 borealis_deliveries *borealis_thread_deliveries(void) {
   static _Thread_local borealis_deliveries deliveries;
   return &deliveries;
+}
+
+int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t offset) {
+#if defined(__linux__) && defined(RWF_NOWAIT)
+  struct iovec piece = {.iov_base = bytes, .iov_len = length};
+  return preadv2(descriptor, &piece, 1, offset, RWF_NOWAIT);
+#else
+  (void)descriptor; (void)bytes; (void)length; (void)offset;
+  errno = EOPNOTSUPP;
+  return -1;
+#endif
+}
+
+int borealis_is_in_memory(int descriptor) {
+#if defined(__linux__)
+  struct statfs system;
+  return fstatfs(descriptor, &system) == 0 && system.f_type == TMPFS_MAGIC;
+#else
+  (void)descriptor;
+  return 0;
+#endif
 }
 
 int borealis_preallocate(int descriptor, int64_t offset, int64_t length) {

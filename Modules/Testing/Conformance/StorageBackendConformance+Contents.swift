@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 
 extension StorageBackendConformance {
-  /// Contract 1: what reads return.
+  /// Contracts 1 and 12: what reads return.
   static let contents: [Check] = [
     Check(name: "1 a new place is empty", needs: [], body: newPlaceIsEmpty),
     Check(name: "1 reads return what was written last", needs: [], body: readsReturnLastWrite),
@@ -12,6 +12,7 @@ extension StorageBackendConformance {
     Check(name: "1 empty reads and writes change nothing", needs: [], body: emptyCalls),
     Check(name: "1 the four files are apart", needs: [], body: filesAreApart),
     Check(name: "1 random calls agree with a model", needs: [], body: agreesWithModel),
+    Check(name: "12 what is ready is what a read gives", needs: [], body: readyReads),
   ]
 }
 
@@ -37,6 +38,26 @@ private func readsReturnLastWrite(_ trial: StorageTrial) throws {
     if index % 10 == 9 { try backend.sync(.pages) }
   }
   try trial.expect(backend, .pages, at: 0, is: model, "after all writes")
+}
+
+/// A backend that never has anything ready passes.
+private func readyReads(_ trial: StorageTrial) throws {
+  let backend = try trial.place.open()
+  var generator = DeterministicGenerator(seed: 19)
+  for round in 0..<100 {
+    let file = generator.chance(1, in: 2) ? StorageFile.log : .pages
+    try backend.put(file, at: UInt64(generator.index(60) * 512), generator.bytes((1 + generator.index(16)) * 512))
+    if round % 10 == 9 { try backend.sync(file) }
+    // Some of these reach beyond the end.
+    let offset = UInt64(generator.index(45_000))
+    var bytes = [UInt8](repeating: 0xA5, count: 1 + generator.index(9_000))
+    guard bytes.withUnsafeMutableBytes({ backend.readIfReady(file, at: offset, into: $0) }) else { continue }
+    try trial.expect(backend, file, at: offset, is: bytes, "what was ready in round \(round)")
+  }
+  backend.close()
+  var late = [UInt8](repeating: 0, count: 512)
+  try trial.expect(
+    !late.withUnsafeMutableBytes { backend.readIfReady(.log, at: 0, into: $0) }, "a closed backend has bytes ready")
 }
 
 private func zerosBeyondTheEnd(_ trial: StorageTrial) throws {

@@ -19,6 +19,7 @@ final class DataFile: Sendable {
   /// What reserves space, beside the flushes of others: a lost page is told of to each that has the file open, once.
   private let reserving: Descriptor
   private let flush: FileStorageOptions.Flush
+  private let isInMemory: Bool
   /// Why the first failed flush failed.
   private let flushFailure = Mutex<String?>(nil)
   /// The same as a flag that costs nothing to look at.
@@ -61,6 +62,7 @@ final class DataFile: Sendable {
     self.reserving = reserving ?? descriptor
     self.flush = flush
     self.direct = direct
+    isInMemory = descriptor.isInMemory
     settledEnd = Atomic(try descriptor.size())
     writtenEnd = Atomic(direct?.unflushed == nil ? 0 : descriptor.firstUnwritten())
   }
@@ -77,6 +79,13 @@ final class DataFile: Sendable {
     try calling("read") { () throws(SystemFailure) in
       try descriptor.read(at: offset, into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<Int(limit - offset)]))
     }
+  }
+
+  func readIfReady(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    // tmpfs refuses reads that must not wait, though it has no device to wait for.
+    if isInMemory { return (try? read(at: offset, into: buffer)) != nil }
+    guard let position = Int64(exactly: offset) else { return false }
+    return descriptor.readCached(at: position, into: buffer)
   }
 
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError) {

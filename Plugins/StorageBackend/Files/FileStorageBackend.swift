@@ -111,6 +111,12 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     try files[Int(file.rawValue)].read(at: offset, into: buffer)
   }
+  /// Reads what the page cache holds, where the system has reads that do not wait (Linux: `RWF_NOWAIT`).
+  public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    guard use.enter() else { return false }
+    defer { use.leave() }
+    return files[Int(file.rawValue)].readIfReady(at: offset, into: buffer)
+  }
   /// Writes to the page cache.
   public func write(
     _ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer

@@ -79,7 +79,6 @@ final class FlushQueue: FlushLeadership {
 
   private func run(_ ring: FlushRing) {
     WorkerThread.letOthersFinish()
-    WorkerThread.serveOthers()
     var taken: [LogFlight] = []
     while true {
       inbox.withLock { swap(&$0, &taken) }
@@ -128,15 +127,13 @@ final class FlushQueue: FlushLeadership {
       isLeading = false
       for flight in rest { put(flight) }
     }
-    WorkerThread.serveOthers {
-      ledRing.begin(takeLed())
-      // Some ask for a flush of their file when they have ended; nothing may be left in the ring.
-      while ledRing.count > 0 { ledRing.take(least: ledRing.count) }
-      // Before anybody hears of the flush: what they begin then is for everybody's thread.
-      ledRing.flush(then: letGo)
-      // Where each write carries its own flush, that has let nobody go. What others have begun meanwhile is not the
-      // leader's to wait for.
-      if isLeading { letGo() }
-    }
+    ledRing.begin(takeLed())
+    // Some ask for a flush of their file when they have ended; nothing may be left in the ring.
+    while ledRing.count > 0 { ledRing.take(least: ledRing.count) }
+    // Before anybody hears of the flush: what they begin then is for everybody's thread.
+    ledRing.flush(then: letGo)
+    // Where each write carries its own flush, that has let nobody go. What others have begun meanwhile is not the
+    // leader's to wait for.
+    if isLeading { letGo() }
   }
 }

@@ -92,6 +92,14 @@ struct Descriptor: Sendable {
       rest = rest.dropFirst(count)
     }
   }
+  /// Whether the file lives in memory, so that no read of it waits for a device.
+  var isInMemory: Bool { borealis_is_in_memory(number) == 1 }
+  /// Fills `buffer` from the page cache; false where that has not all of it.
+  ///
+  /// A short count does not show the end of the file: Linux 5.9 and 5.10 also return 0 where they would have to wait.
+  func readCached(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+    borealis_read_cached(number, buffer.baseAddress, buffer.count, offset) == Int64(buffer.count)
+  }
   /// Writes all of `bytes`.
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(SystemFailure) {
     var rest = bytes[...]

@@ -16,6 +16,13 @@ int borealis_crc32c_is_hardware(void);
 /// Gives a range of an open file back to the file system (hole punching). 0, or -1 with errno.
 int borealis_punch_hole(int descriptor, int64_t offset, int64_t length);
 
+/// Reads what the page cache holds of a range, and never waits for the device. The number of bytes, or -1 with errno:
+/// EAGAIN where the first one is not there, EOPNOTSUPP where the system or the file system has no such reads.
+int64_t borealis_read_cached(int descriptor, void *bytes, size_t length, int64_t offset);
+
+/// 1 where an open file is on a file system that lives in memory (Linux: tmpfs).
+int borealis_is_in_memory(int descriptor);
+
 /// Flushes a file's data and the metadata needed to read it back. 0, or -1 with errno.
 int borealis_data_sync(int descriptor);
 
@@ -40,8 +47,6 @@ typedef struct {
   int32_t depth;
   /// What the innermost one has to deliver afterwards; NULL where there is none.
   void *postponed;
-  /// Not 0: others wait for what the thread does next, so that it must not wait for a disk.
-  int32_t serves_others;
 } borealis_deliveries;
 
 /// Those of the calling thread.
