@@ -56,6 +56,8 @@ struct PGBench: Sendable {
   let interruption: Interruption
   /// The storage nodes below the server; nil for one on a directory.
   var nodes: StorageFleet?
+  /// A trial does not wait for the nodes to come to rest, since its figures mean nothing.
+  var effort = Effort.full
 
   private static let minutes: UInt64 = 60_000
   private var target: String {
@@ -90,7 +92,7 @@ struct PGBench: Sendable {
     // Nodes fold nothing right after an opening, which must not look like having nothing to fold.
     let pause = StorageNodeConfiguration().openingPause
     let passed = SystemClock.now.nanoseconds(since: begin)
-    if nodes != nil, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }
+    if nodes != nil, !effort.isTrial, passed < pause { try await Task.sleep(for: .nanoseconds(pause - passed)) }
     try await checkpoint()
   }
 
@@ -103,6 +105,7 @@ struct PGBench: Sendable {
   /// Leaves nothing to be done for what ran before: neither pages to be written, nor log to be folded into them.
   func checkpoint() async throws {
     try await sql("CHECKPOINT")
+    if effort.isTrial { return }
     await onThread { sync() }
     guard let nodes else { return }
     // Nodes fold when there are no commits, and begin with it at once (see `prepare`). Ten minutes are more than a full
@@ -159,7 +162,8 @@ struct PGBench: Sendable {
   /// The same programs for another server of the cluster.
   func on(_ address: EngineAddress) -> PGBench {
     PGBench(
-      installation: installation, address: address, password: password, interruption: interruption, nodes: nodes)
+      installation: installation, address: address, password: password, interruption: interruption, nodes: nodes,
+      effort: effort)
   }
   /// What `pg_amcheck` finds wrong in all tables and indexes; empty where they agree.
   func amcheck() async throws -> [String] {

@@ -27,7 +27,7 @@ struct BenchCluster: Sendable {
   static func with<T: Sendable>(
     _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .aurora, spares: Int = 0,
     readers: Int = 0, size: InstanceClass = size, nodes: StorageNodeConfiguration = Storage.defaultNodes,
-    parameters: [String: String] = [:],
+    parameters: [String: String] = [:], effort: Effort = .full,
     _ body: (BenchCluster) async throws -> T
   ) async throws -> T {
     try interruption.check()
@@ -50,7 +50,8 @@ struct BenchCluster: Sendable {
         guard let address = cluster.writer.target()?.address else { throw BenchError("the writer has no address") }
         let clients = try await PGBench(
           installation: PostgreSQLInstallation.find(), address: address,
-          password: password(in: engine.passwordFile(of: name)), interruption: interruption, nodes: cluster.fleet)
+          password: password(in: engine.passwordFile(of: name)), interruption: interruption, nodes: cluster.fleet,
+          effort: effort)
         result = .success(try await body(BenchCluster(cluster: cluster, clients: clients)))
       } catch { result = .failure(error) }
       await cluster.stop()

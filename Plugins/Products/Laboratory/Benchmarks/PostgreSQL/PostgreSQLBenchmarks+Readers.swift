@@ -15,7 +15,7 @@ extension PostgreSQLBenchmarks {
   /// Readers of a database with pgbench's tables: how soon a new one answers, and how far it is behind the writer.
   static func readers(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
     try wait {
-      try await BenchCluster.with(options.interruption, in: directory) { bench in
+      try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { bench in
         try await bench.clients.prepare(scale: options.scale)
         let bytes: Int = try await bench.cluster.writer.rows("SELECT pg_database_size('postgres')")[0].get(0)
         let size = note("database of %.0f MiB", Double(bytes) / 1_048_576)

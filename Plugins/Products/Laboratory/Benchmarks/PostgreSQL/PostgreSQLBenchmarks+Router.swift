@@ -12,7 +12,7 @@ import Foundation
     /// address, and HAProxy in front of that.
     static func router(_ options: PGBenchOptions, in directory: String) throws -> [Measurement] {
       try wait {
-        try await BenchCluster.with(options.interruption, in: directory) { cluster in
+        try await BenchCluster.with(options.interruption, in: directory, effort: options.effort) { cluster in
           let router = try await EndpointRouter.start(
             cluster.cluster, [Route(cluster.cluster.writer)], forwarding: .relay)
           do {

@@ -36,7 +36,9 @@ enum PostgreSQLBenchmarks {
     let select = clientCounts.filter { wants("select-\($0)-local") }
     let local = clientCounts.filter { wants("tpcb-\($0)-local") }
     let durable = clientCounts.filter { wants("tpcb-\($0)-same-durability") }
-    let sides = try await BenchCluster.with(options.interruption, in: directory + "/cluster") { cluster in
+    let sides = try await BenchCluster.with(
+      options.interruption, in: directory + "/cluster", effort: options.effort
+    ) { cluster in
       try await LocalServers.with(options, in: directory + "/local") { single in
         try await LocalServers.with(options, in: directory + "/copied") { copied in
           var sides = [
@@ -179,8 +181,9 @@ enum PostgreSQLBenchmarks {
   ) async throws -> (bytes: Double, messages: Double) {
     // The same number of checkpoints on both, however long they take.
     let once = ["checkpoint_timeout": "1d", "max_wal_size": "64GB"]
-    return try await BenchCluster.with(options.interruption, in: directory, replication: replication, parameters: once)
-    { cluster in
+    return try await BenchCluster.with(
+      options.interruption, in: directory, replication: replication, parameters: once, effort: options.effort
+    ) { cluster in
       try await cluster.clients.prepare(scale: options.scale)
       try await cluster.clients.checkpoint()
       let before = await cluster.cluster.volumeStatistics
