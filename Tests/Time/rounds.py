@@ -2,10 +2,13 @@
 """rounds.py BINARY ENGINE ROUNDS [SEED]: moves through time with the command line tool, and kills it with kill -9 meanwhile.
 
 One client moves rows and notes the moment after each commit. Each round restores, clones or backtracks to one of all moments so
-far, or kills the cluster while it archives. Whatever comes of it must be right to the row, and pass the engine's own check.
+far, or kills the cluster while it archives. Commands that restore and clone are killed too, and so are the clusters that they
+make. Whatever comes of a round must be right to the row, and pass integrity_check or pg_amcheck.
 Exit code 1 where it is not; the folder is then kept.
 """
 import datetime
+import glob
+import json
 import os
 import random
 import shutil
@@ -39,6 +42,23 @@ def tool(*arguments):
 def launch(name, *options):
     with open(f"{name}.log", "w") as log:
         running[name] = subprocess.Popen([BINARY, "up", name, *options], stdout=log, stderr=log)
+
+
+def begin(*arguments):
+    return subprocess.Popen([BINARY, *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+
+def timed(*arguments):
+    """Runs a command, and notes how long it takes: kills are aimed within that time, however fast the machine is."""
+    start = time.monotonic()
+    tool(*arguments)
+    took[arguments[0]] = time.monotonic() - start
+
+
+def wait_within(command, process):
+    """Waits for a random part of the time that the command takes, and counts whether it is still under way then."""
+    time.sleep(dice.uniform(0, took[command]))
+    hits[command] = hits.get(command, 0) + (process.poll() is None)
 
 
 def up(name, *options):
@@ -83,11 +103,16 @@ def engine_check(name):
     if ENGINE == "sqlite":
         if sql(name, "PRAGMA integrity_check") != ["ok"]:
             fail(f"integrity_check of {name}")
-    else:
-        sql(name, "CREATE EXTENSION IF NOT EXISTS amcheck")
-        sql(name, "SELECT bt_index_check('t_pkey', true), bt_index_check('t_v', true)")
-        if sql(name, "SELECT count(*) FROM verify_heapam('t')") != ["0"]:
-            fail(f"verify_heapam of {name}")
+        return
+    host, port = json.loads(tool("status", name, "--json"))["instances"][0]["address"].split(":")
+    with open(glob.glob(f"{name}/postgresql/*/secrets/superuser-password")[0]) as file:
+        environment = {"PGHOST": host, "PGPORT": port, "PGUSER": "postgres", "PGPASSWORD": file.read().strip()}
+    program = shutil.which("pg_amcheck") or max(glob.glob("/usr/lib/postgresql/*/bin/pg_amcheck"), default="pg_amcheck")
+    done = subprocess.run(
+        [program, "--install-missing", "--heapallindexed", "postgres"],
+        env=environment, capture_output=True, text=True, timeout=PATIENCE)
+    if done.returncode:
+        fail(f"pg_amcheck of {name}: {done.stdout}{done.stderr}")
 
 
 def commit(table):
@@ -110,9 +135,18 @@ def commit(table):
 
 
 def copy(command, option):
-    """Restores or clones; the copy is killed while it starts or copies."""
+    """Restores or clones; the command is killed, and then the copy while it starts or copies."""
     moment, table = dice.choice(moments)
-    tool(command, "shop", "copy", option, moment, "--backup-to", "none", "--readers", "0")
+    arguments = [command, "shop", "copy", option, moment, "--backup-to", "none", "--readers", "0"]
+    if command in took:
+        process = begin(*arguments)
+        wait_within(command, process)
+        process.kill()
+        process.wait(PATIENCE)
+        shutil.rmtree("copy.new", ignore_errors=True)
+    # The directory is there whole or not at all.
+    if not os.path.exists("copy"):
+        timed(*arguments)
     launch("copy")
     time.sleep(dice.uniform(0, 0.3 if ENGINE == "sqlite" else 2))
     end("copy", signal.SIGKILL)
@@ -121,28 +155,36 @@ def copy(command, option):
     engine_check("copy")
     end("copy", signal.SIGTERM)
     shutil.rmtree("copy")
-    return moment
+
+
+def kill_while_archiving(name):
+    """A snapshot makes the archiver write the last commits at once."""
+    process = begin("snapshot", "shop", name)
+    wait_within("snapshot", process)
+    end("shop", signal.SIGKILL)
+    process.wait(PATIENCE)
+    up("shop")
 
 
 def backtrack(table, is_killed):
     moment, target = dice.choice(moments)
     if not is_killed:
-        tool("backtrack", "shop", "--to", moment, "--yes")
+        timed("backtrack", "shop", "--to", moment, "--yes")
         return check("shop", target)
-    command = subprocess.Popen(
-        [BINARY, "backtrack", "shop", "--to", moment, "--yes"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    time.sleep(dice.uniform(0, 0.4 if ENGINE == "sqlite" else 3))
+    command = begin("backtrack", "shop", "--to", moment, "--yes")
+    wait_within("backtrack", command)
     end("shop", signal.SIGKILL)
     is_done = command.wait(PATIENCE) == 0
     up("shop")
     return check("shop", target) if is_done else check("shop", target, table)
 
 
-moments = []
+moments, took, hits = [], {}, {}
 try:
     up("shop", "--engine", ENGINE)
     sql("shop", "CREATE TABLE t (id BIGINT PRIMARY KEY, v BIGINT, pad TEXT); CREATE INDEX t_v ON t (v)")
     tool("snapshot", "shop", "first")  # It waits for the first full copy.
+    timed("snapshot", "shop", "second")
     table = {}
     for number in range(ROUNDS):
         for _ in range(3):
@@ -154,12 +196,12 @@ try:
         elif action == "clone":
             copy("clone", "--at")
         elif action == "kill":
-            end("shop", signal.SIGKILL)
-            up("shop")
+            kill_while_archiving(f"round-{number}")
             check("shop", table)
         else:
             table = backtrack(table, is_killed=action != "backtrack")
-    engine_check("shop")
+        if action not in ("restore", "clone"):
+            engine_check("shop")
     tool("backups", "verify", "shop", "--rehearse")
     for moment, table in dice.sample(moments, min(len(moments), ROUNDS)):
         found = tool("at", "shop", moment, "--mode", "csv", "--", "SELECT count(*), sum(id), sum(id * v) FROM t").split()[-1]
@@ -169,4 +211,5 @@ finally:
     for name in list(running):
         end(name, signal.SIGTERM)
 shutil.rmtree(folder)
+print("time: kills that met a command under way: " + ", ".join(f"{name} {count}" for name, count in sorted(hits.items())))
 print(f"time: {ROUNDS} rounds and {ROUNDS} views of the past on {ENGINE} are right to the row; seed {SEED}")
