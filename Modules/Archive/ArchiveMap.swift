@@ -47,7 +47,10 @@ package struct ArchiveMap: Sendable {
   package func without(_ gone: some Sequence<String>) -> ArchiveMap {
     var rest = sizes
     for name in gone { rest[name] = nil }
-    return rest.count == sizes.count ? self : ArchiveMap(rest)
+    guard rest.count < sizes.count else { return self }
+    var map = ArchiveMap(rest)
+    map.plantedBug = plantedBug
+    return map
   }
   /// The names that begin with `prefix`.
   package func names(in prefix: String) -> ArraySlice<String> {
@@ -85,6 +88,11 @@ package struct ArchiveMap: Sendable {
       if let base, step.layer.after.lsn <= base.begin { return Plan(base: base, steps: steps) }
     }
     return nil
+  }
+  /// The log with all that a backtrack to `lsn` undoes; nil where some of it is not there.
+  package func steps(backFrom left: ArchivePosition, to lsn: LSN) -> [Step]? {
+    let steps = Array(self.steps(backFrom: left).prefix { $0.upTo > lsn })
+    return steps.last?.layer.after.lsn ?? left.lsn <= lsn ? steps : nil
   }
   /// The objects of a plan.
   package func names(of plan: Plan) -> [String] { names(of: plan.base) + plan.steps.map(\.layer.name) }

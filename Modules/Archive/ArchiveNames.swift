@@ -71,6 +71,10 @@ package enum ArchiveName {
   package static let holds = "holds/"
   package static let trash = "trash/"
 
+  package static func hold(_ name: String, at position: ArchivePosition) -> String {
+    "\(holds)\(name).\(position.lsn.value)"
+  }
+
   static func make(_ folder: String, _ numbers: [UInt64]) -> String {
     folder + numbers.map { hexadecimal($0, digits: 16) }.joined(separator: "-")
   }

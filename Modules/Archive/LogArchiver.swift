@@ -98,7 +98,8 @@ package struct LogArchiver: Sendable {
     // A node that was away may still have void records below VDL.
     var (kept, last): ([UInt8], LSN) = ([], .zero)
     try? batch.forEach { record, bytes in
-      guard record.lsn <= vdl || plantedBug == .archiveAboveVDL, !truncation.isVoid(record.lsn) else { return }
+      guard record.lsn <= vdl || plantedBug == .archiveAboveVDL else { return }
+      guard !truncation.isVoid(record.lsn) || plantedBug == .archiveVoidRecord else { return }
       kept.append(contentsOf: bytes)
       last = record.lsn
     }

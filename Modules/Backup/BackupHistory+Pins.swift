@@ -4,7 +4,7 @@ import BorealisCore
 import BorealisSystem
 
 // Snapshots and holds. Each is written first and planned afterwards: then either the collector has seen it, or it has
-// seen the collector's announcement (`Collector`).
+// seen the collector's announcement (`ArchiveCollection`).
 extension BackupHistory {
   /// Keeps a point until it is released or `expires`, together with all that the volume inherited there.
   ///
@@ -13,7 +13,7 @@ extension BackupHistory {
     _ point: ArchivedPoint, as name: String, for owner: String, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) {
     let pin = ArchivePin(point.position, time: point.commit.time, expires: expires, owner: owner)
-    try await place(pin, at: Self.holdName(name, point.position), as: name, places)
+    try await place(pin, at: ArchiveName.hold(name, at: point.position), as: name, places)
   }
   private func place(_ pin: ArchivePin, at object: String, as name: String, _ places: KnownPlaces)
     async throws(BackupError)
@@ -33,14 +33,11 @@ extension BackupHistory {
   /// Those in other histories end as far as these can be reached.
   package func release(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async throws(BackupError) {
     await releaseInherited(name, at: position, places)
-    try await delete(Self.holdName(name, position))
+    try await delete(ArchiveName.hold(name, at: position))
   }
   private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async {
     guard let (_, origin) = try? await PastPages(self, at: position).origin() else { return }
     try? await other(origin, places).release(name, at: origin.position, places)
-  }
-  private static func holdName(_ name: String, _ position: ArchivePosition) -> String {
-    "\(ArchiveName.holds)\(name).\(position.lsn.value)"
   }
 
   /// Holds a point for a volume that is to inherit it, and says that in the words of the volume's header.

@@ -39,58 +39,29 @@ extension BackupHistory {
     -> ArchivedPoint
   {
     let map = try await map()
-    let all = map.stretches(upTo: head ?? map.head)
-    let stretches = all.filter { !$0.bases.isEmpty }
-    guard let newest = stretches.first else {
+    let time = point.time(now: complete ?? SystemClock.wallClock)
+    let (moment, asked): (CommitSearch.Moment, String) =
+      switch point {
+      case .latest, .snapshot: (.latest, "the last commit")
+      case .lsn(let lsn): (.lsn(LSN(lsn)), "LSN \(lsn)")
+      case .time, .ago: (.time(time, complete: complete), utc(time))
+      }
+    var search = CommitSearch(for: moment, in: map, upTo: head ?? map.head)
+    guard !search.stretches.isEmpty else {
       throw BackupError(
         .notRestorable, "nothing can be restored from \(place.address) yet: its first full copy is not complete")
     }
-    var found: [ArchivedPoint] = []
-    let asked: String
-    switch point {
-    case .latest, .snapshot:
-      asked = "the last commit"
-      found += try await lastCommit(in: newest, from: newest.steps.count - 1) { _ in true }
-    case .lsn(let lsn):
-      asked = "LSN \(lsn)"
-      for stretch in stretches {
-        guard let at = stretch.steps.firstIndex(where: { $0.layer.after.lsn.value < lsn && lsn <= $0.upTo.value })
-        else { continue }
-        found += try await lastCommit(in: stretch, from: at) { $0.lsn.value <= lsn }
-      }
-    case .time, .ago:
-      let time = point.time(now: complete ?? SystemClock.wallClock)
-      asked = utc(time)
-      for stretch in stretches {
-        let isCurrent = stretch.steps.last == all.first?.steps.last
-        for at in stretch.steps(at: time, until: isCurrent ? complete : nil) {
-          found += try await lastCommit(in: stretch, from: at) { $0.time <= time }
-        }
-      }
-    }
+    while let layer = search.wanted { search.take(try await commits(of: layer)) }
+    let found = search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
     if found.count == 1 { return found[0] }
     guard found.isEmpty else {
       let both = found.map { "LSN \($0.commit.lsn)" }.joined(separator: " or ")
       throw BackupError(
         .notRestorable, "\(asked) has happened more than once, since the clock was set back: name \(both)")
     }
-    let windows = stretches.reversed().compactMap(\.window).map { "from \($0.from) to \($0.to)" }
+    let windows = search.stretches.reversed().compactMap(\.window).map { "from \($0.from) to \($0.to)" }
     throw BackupError(
       .notRestorable, "\(asked) cannot be restored; any commit \(windows.joined(separator: ", and ")) can")
-  }
-
-  /// The last commit that `isEarly`, looked for from a step backwards; none where no base comes before it.
-  private func lastCommit(
-    in stretch: ArchiveMap.Stretch, from place: Int, _ isEarly: (ArchivedCommit) -> Bool
-  ) async throws(BackupError) -> [ArchivedPoint] {
-    guard let earliest = stretch.bases.first?.end else { return [] }
-    for step in stretch.steps[...place].reversed() where step.upTo >= earliest {
-      guard let commit = try await commits(of: step.layer).last(where: { $0.lsn <= step.upTo && isEarly($0) }) else {
-        continue
-      }
-      return commit.lsn >= earliest ? [ArchivedPoint(commit: commit, run: step.layer.through.run)] : []
-    }
-    return []
   }
 }
 
@@ -105,17 +76,6 @@ extension PointInTime {
 }
 
 extension ArchiveMap.Stretch {
-  /// The steps in which the clock has shown `time`: several where it was set back.
-  fileprivate func steps(at time: UInt64, until complete: UInt64?) -> [Int] {
-    steps.indices.filter { i in
-      guard steps[i].layer.firstTime <= time else { return false }
-      guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete ?? 0) }
-      let (last, next) = (steps[i].layer.lastTime, steps[i + 1].layer.firstTime)
-      // A layer that the next writer has archived again from within ends later than the next one begins.
-      let isSetBack = next < last && steps[i].upTo == steps[i].layer.through.lsn
-      return time < next || isSetBack && time <= last
-    }
-  }
   /// The first and the last moment that can be restored; nil where there is no base.
   var window: RestoreWindow? {
     guard let base = bases.first, let last = steps.last else { return nil }

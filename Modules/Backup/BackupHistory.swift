@@ -72,6 +72,10 @@ public struct BackupHistory: Sendable {
     let objects = try await Self.list("\(identifier)/\(prefix)", in: place)
     return Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
   }
+  /// The bytes of all objects in the place, also those of other histories.
+  func bytesOfPlace() async throws(BackupError) -> UInt64 {
+    try await Self.list("", in: place).reduce(0) { $0 + UInt64($1.size) }
+  }
   /// A document; nil where it was deleted since it was listed.
   func document<Document: ArchiveDocument>(_ name: String) async throws(BackupError) -> Document? {
     let bytes: [UInt8]

@@ -27,6 +27,20 @@ public struct BackupPlace: Sendable {
   }
 }
 
+extension BackupPlace {
+  var spool: SpoolingBackupSink? { sink as? SpoolingBackupSink }
+  /// The place as other processes see it.
+  var unspooled: BackupPlace { spool.map { BackupPlace(address, sink: $0.far, sibling: sibling) } ?? self }
+  /// Where the sink is a spool, forwards all that was written; throws the first failure.
+  func forward() async throws(BackupError) {
+    do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
+  }
+  /// The same place, written to through a spool in `near`, which nobody else may use meanwhile.
+  public func spooled(in near: any BackupSink) -> BackupPlace {
+    BackupPlace(address, sink: SpoolingBackupSink(near: near, far: sink), sibling: sibling)
+  }
+}
+
 /// The places that a cluster knows, in which the backups that its volume was made from are looked for.
 package struct KnownPlaces: Sendable {
   package var places: [BackupPlace]

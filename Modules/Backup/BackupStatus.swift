@@ -40,6 +40,8 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
   case troubleEnded
   /// Some records were not archived in time, and the storage nodes no longer have them.
   case gap(afterLSN: UInt64)
+  /// The place had no room for a new full copy beside the last one and its log, so the backup begins anew.
+  case startedOver
   /// Another copy of the volume has written to its history, so it begins a new one with this identifier.
   case newHistory(String)
   /// All pages of a restore or a backtrack are on the storage nodes.
@@ -54,6 +56,8 @@ public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
     case .troubleEnded: "the backup goes on again"
     case .gap(let lsn):
       "the backup has a gap after LSN \(lsn): the nodes no longer had those records; commits can be restored again once a new full copy is complete"
+    case .startedOver:
+      "the backup's place is too small, so the backup gives up its window and begins with a new full copy; snapshots and holds stay. Give it more room"
     case .newHistory(let name): "another copy of this cluster uses its backup; this one goes on as backup \(name)"
     case .copied: "all pages have been copied from the backup"
     case .backtracked(let to, let from): "the cluster was taken back to \(to); it has left \(from)"

@@ -54,6 +54,8 @@ extension BackupHistory {
       next = part.next
       guard let last = part.last else { continue }
       try await write(base.partName(list.parts.count), part.bytes)
+      // A spool has room for log, and not for the whole volume.
+      try await place.forward()
       list.parts.append(BaseList.Part(last: last, size: part.bytes.count))
       bytes += UInt64(part.bytes.count)
       progress(bytes)
@@ -63,6 +65,16 @@ extension BackupHistory {
 }
 
 extension PageSource {
+  /// The bytes that a base of these pages would take; it reads them all.
+  func bytesOfBase() async throws(BackupError) -> UInt64 {
+    var (bytes, next): (UInt64, PageID?) = (0, PageID(object: ObjectID(1), index: 0))
+    while let first = next {
+      guard !Task.isCancelled else { throw BackupError(.cluster, "the count was cancelled") }
+      let part = try await onThread(throwing: { () throws(BackupError) in try self.part(from: first) })
+      (bytes, next) = (bytes + UInt64(part.bytes.count), part.next)
+    }
+    return bytes
+  }
   /// The pages from `first` on, until a part is full; its last page, and where the next one begins.
   fileprivate func part(from first: PageID) throws(BackupError) -> (bytes: [UInt8], last: PageID?, next: PageID?) {
     var writer = LayerWriter(pageSize: pageSize)

@@ -19,19 +19,28 @@ extension LogArchiverHost {
     let total = try await onThread(throwing: { () throws(BackupError) in
       try spans.count(from: PageID(object: ObjectID(1), index: 0))
     })
-    var next: PageID? = try await onVolume { () throws(VolumeError) in try volume.copyCursor(of: heir) }
-    var left = try await onThread(throwing: { [next] () throws(BackupError) in try next.map(spans.count) ?? 0 })
-    while let first = next {
+    let first = try await onVolume { () throws(VolumeError) in try volume.copyCursor(of: heir) }
+    var left = try await onThread(throwing: { () throws(BackupError) in try spans.count(from: first) })
+    // One portion is read while the one before is committed and the one before that becomes durable.
+    var (reading, committed): (Task<Result<Portion, BackupError>, Never>?, LSN?) = (
+      Self.read(from: first, spans, source), nil
+    )
+    while let portion = try await reading?.value.get() {
       guard !Task.isCancelled else { return }
       shown.withLock {
         ($0.copiedBytes, $0.bytesToCopy) = (
           (total - min(total, left)) * UInt64(volume.pageSize), total * UInt64(volume.pageSize)
         )
       }
-      let step = try await onThread(throwing: { () throws(BackupError) in
-        try Self.copy(from: first, spans, source, volume, heir)
-      })
-      (next, left) = (step.next, left - min(left, UInt64(step.pages)))
+      reading = portion.next.map { Self.read(from: $0, spans, source) }
+      committed = try await onVolume { [committed] () throws(VolumeError) in
+        let next = portion.next ?? PageID(object: Inheritance.firstReserved, index: 0)
+        let lsn = try volume.copy(portion.pages, goingOnAt: next, as: heir)
+        // Commits of clients never queue behind more than two portions.
+        if let committed { try volume.waitUntilDurable(committed) }
+        return lsn
+      }
+      left -= min(left, UInt64(portion.pages.count))
       note(nil, of: "copy")
     }
     try await onVolume { () throws(VolumeError) in try volume.endInheriting(heir) }
@@ -47,21 +56,23 @@ extension LogArchiverHost {
     try? await BackupHistory(origin.history, in: place).retire(
       origin, after: settings.window, for: settings.cluster, settings.places)
   }
-  /// Copies some megabytes, and waits until they are durable: commits of clients never queue behind more than that.
-  private static func copy(
-    from first: PageID, _ spans: Spans, _ source: PastVolume, _ volume: Volume, _ heir: Heir
-  ) throws(BackupError) -> (next: PageID?, pages: Int) {
-    var (pages, next): ([(page: PageID, bytes: [UInt8]?)], PageID?) = ([], first)
-    while let from = next, pages.count * volume.pageSize < 4 << 20 {
-      let span = try spans.next(from)
-      for page in span?.pages ?? [] { pages.append((page, try source.read(page))) }
-      next = span?.end
+  /// Begins to read some megabytes of inherited pages.
+  private static func read(from first: PageID, _ spans: Spans, _ source: PastVolume)
+    -> Task<Result<Portion, BackupError>, Never>
+  {
+    Task {
+      await onThread {
+        Result { () throws(BackupError) in
+          var portion = Portion(next: first)
+          while let from = portion.next, portion.pages.count * source.pageSize < 4 << 20 {
+            let span = try spans.next(from)
+            for page in span?.pages ?? [] { portion.pages.append((page, try source.read(page))) }
+            portion.next = span?.end
+          }
+          return portion
+        }
+      }
     }
-    do throws(VolumeError) {
-      try volume.waitUntilDurable(
-        try volume.copy(pages, goingOnAt: next ?? PageID(object: Inheritance.firstReserved, index: 0), as: heir))
-    } catch { throw BackupError(error) }
-    return (next, pages.count)
   }
 
   /// The pages in which the nodes may differ from what the volume inherits.
@@ -71,8 +82,7 @@ extension LogArchiverHost {
     guard let left = origin.left else { return Spans { page throws(BackupError) in try source.span(from: page) } }
     // After a backtrack those are the pages that the log has changed since, where the nodes had all pages at its
     // target.
-    let steps = Array(try await history.map().steps(backFrom: left).prefix { $0.upTo > origin.commit.lsn })
-    if !source.inherits, steps.last?.layer.after.lsn ?? left.lsn <= origin.commit.lsn {
+    if !source.inherits, let steps = try await history.map().steps(backFrom: left, to: origin.commit.lsn) {
       let indexes = try await sideBySide(steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
       }
@@ -88,6 +98,12 @@ extension LogArchiverHost {
   {
     do { return try await onThread(throwing: body) } catch { throw BackupError(error) }
   }
+}
+
+/// The pages of one mini-transaction of the copy (nil: an absent one), and where the next one begins.
+private struct Portion: Sendable {
+  var pages: [(page: PageID, bytes: [UInt8]?)] = []
+  var next: PageID?
 }
 
 /// Pages in ascending order, without those that are never inherited.

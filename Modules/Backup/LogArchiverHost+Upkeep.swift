@@ -24,8 +24,6 @@ extension LogArchiverHost {
       }
     }
   }
-  /// Whether a sink with a limit needs a base, since only that lets older log go.
-  var isCrowded: Bool { settings.place.sink.capacity.map { logBytes > max($0 / 4, baseBytes) } ?? false }
   private func writeBase(in run: Run) async throws(BackupError) {
     let (volume, logged) = (volume, logBytes)
     var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: 0)
@@ -36,21 +34,9 @@ extension LogArchiverHost {
       baseUnderWay = nil
       shown.withLock { $0.fullCopyBytes = nil }
     }
-    let reader = try await onThread(throwing: { [begin = base.begin] () throws(BackupError) -> VolumeReaderHost in
-      do throws(VolumeError) {
-        let reader = try VolumeReaderHost(
-          rawOn: volume.access, following: volume.epoch, cacheBytes: .mebibytes(16), timeoutMilliseconds: 10_000)
-        guard reader.waitUntilApplied(begin) else { throw VolumeError(.unavailable, operation: "attach", lsn: begin) }
-        return reader
-      } catch { throw BackupError(error) }
-    })
-    defer { reader.close() }
-    // An attempt that has failed at the same LSN may have left parts under the same names.
-    for name in try await run.history.sizes(base.partPrefix).keys { try await run.history.delete(name) }
-    let pages = LivePages(volume: volume, objects: volume.objects, reader: reader)
-    let list = try await run.history.writeParts(of: base, from: pages) { bytes in
-      shown.withLock { $0.fullCopyBytes = bytes }
-    }
+    let pages = try await livePages()
+    defer { pages.reader?.close() }
+    let list = try await writeParts(of: base, from: pages, in: run.history)
     // The writer's VDL: pages that it has given back meanwhile were left out.
     base.end = volume.vdl
     base.time = SystemClock.wallClock
@@ -70,6 +56,37 @@ extension LogArchiverHost {
       status.bytes += baseBytes
     }
   }
+  /// The pages of the volume, from now on; the caller closes their reader.
+  func livePages() async throws(BackupError) -> LivePages {
+    let (volume, begin) = (volume, volume.vdl)
+    let reader = try await onThread(throwing: { () throws(BackupError) -> VolumeReaderHost in
+      do throws(VolumeError) {
+        let reader = try VolumeReaderHost(
+          rawOn: volume.access, following: volume.epoch, cacheBytes: .mebibytes(16), timeoutMilliseconds: 10_000)
+        guard reader.waitUntilApplied(begin) else { throw VolumeError(.unavailable, operation: "attach", lsn: begin) }
+        return reader
+      } catch { throw BackupError(error) }
+    })
+    return LivePages(volume: volume, objects: volume.objects, reader: reader)
+  }
+  private func writeParts(of base: ArchiveBase, from pages: LivePages, in history: BackupHistory)
+    async throws(BackupError) -> BaseList
+  {
+    func deleteParts() async throws(BackupError) {
+      for name in try await history.sizes(base.partPrefix).keys { try await history.delete(name) }
+    }
+    // An attempt that has failed at the same LSN may have left parts under the same names.
+    try await deleteParts()
+    do throws(BackupError) {
+      return try await history.writeParts(of: base, from: pages) { bytes in
+        shown.withLock { $0.fullCopyBytes = bytes }
+      }
+    } catch {
+      // Nobody reads parts without their list, and they may have taken the room for a collector's announcement.
+      if error.sinkError?.code == .full { try await deleteParts() }
+      throw error
+    }
+  }
 
   /// Joins small layers and deletes what nobody needs, now and then.
   func keepTidy() async throws(BackupError) {
@@ -77,16 +94,19 @@ extension LogArchiverHost {
     while true {
       await nap("upkeep", for: pause)
       guard !Task.isCancelled else { return }
-      guard let run, run.archived.run != 0 else { continue }
+      guard let run, let head = run.head else { continue }
       let (begin, isFull) = (ContinuousClock.now, isSinkFull)
       isSinkFull = false
-      let collector = Collector(history: run.history, runs: run.lineage.runs) { await self.baseUnderWay }
       let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
       let start = SystemClock.wallClock - min(SystemClock.wallClock, settings.window.nanoseconds)
-      var map = try await collector.collect(upTo: run.archived, since: start, budget: budget)
+      var map = try await collector(of: run).collect(upTo: head, keeping: .window(since: start, budget: budget))
       measure(map)
+      if isFull { try await startOverIfStuck(run) }
       // The next collection deletes the small ones.
       while !isFull, case let small = map.joinable(in: run.number), let first = small.first, let last = small.last {
+        let size = small.reduce(0) { $0 + $1.size }
+        guard (try? checkRoom(for: size, first.name)) != nil else { break }
+        shown.withLock { $0.bytes += UInt64(size) }
         let parts = try await sideBySide(small) { layer async throws(BackupError) in
           try await run.history.wholeLayer(layer.name)
         }
@@ -99,6 +119,9 @@ extension LogArchiverHost {
       // A long list is not read all the time.
       pause = max(settings.collectionInterval, (ContinuousClock.now - begin) * 50)
     }
+  }
+  func collector(of run: Run) -> Collector {
+    Collector(history: run.history, runs: run.lineage.runs) { await self.baseUnderWay }
   }
   /// Takes in what the sink holds.
   func measure(_ map: ArchiveMap) {

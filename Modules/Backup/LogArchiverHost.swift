@@ -42,6 +42,10 @@ package actor LogArchiverHost {
     let number: UInt32
     /// The last position that is in the sink.
     var archived: ArchivePosition
+    /// Where the history ended when the run began.
+    let former: ArchivePosition?
+    /// Where the history ends; after a gap that is the end of the log before it, until the run has a layer.
+    var head: ArchivePosition? { archived.run == 0 ? former : archived }
   }
   /// How long trouble lasts before it is told, and before whoever waits for the backup gives up, in nanoseconds.
   private static let patience: UInt64 = 5_000_000_000
@@ -62,6 +66,12 @@ package actor LogArchiverHost {
   var baseUnderWay: String?
   var newestBase: String?
   var isSinkFull = false
+  /// Bytes of the layer that is on its way to the sink.
+  var storingBytes: UInt64 = 0
+  /// The run that is to end without its last layer, because the sink has no room for that.
+  var abandoned: UInt32?
+  /// The volume is not read again before this, to see whether a base of it would fit.
+  var nextSizing = ContinuousClock.now
   /// Somebody waits until the log is in the sink up to here.
   private var wanted = LSN.zero
   private var troubles: [String: (text: String, since: Instant)] = [:]
@@ -82,7 +92,14 @@ package actor LogArchiverHost {
     volume.holdLog(after: volume.vdl)
   }
   /// How the backup is; never waits.
-  package nonisolated var status: BackupStatus { shown.withLock { $0 } }
+  package nonisolated var status: BackupStatus {
+    var status = shown.withLock { $0 }
+    if settings.isOn, let spool = settings.place.spool {
+      status.backlogBytes += spool.backlogBytes
+      status.trouble = status.trouble ?? spool.forwardingFailure.map { "the log waits in the spool: \($0)" }
+    }
+    return status
+  }
 
   /// Begins to archive, and ends the archiver of the writer before.
   package func start(succeeding former: LogArchiverHost? = nil) async {
@@ -115,6 +132,8 @@ package actor LogArchiverHost {
       _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, isStopping: true) }
       // A small volume's first base takes milliseconds.
       for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
+      // What stays in a spool is forwarded after the next start.
+      _ = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in try? await place.forward() }
     }
     for task in tasks + naps.values { task.cancel() }
     volume.access.transport.unregister(peer)
@@ -133,7 +152,10 @@ package actor LogArchiverHost {
     let (end, begin) = (volume.vdl, SystemClock.now)
     while true {
       try await waitForLog(upTo: end)
-      if let run, isRestorable { return (run.history, run.archived) }
+      if let run, isRestorable {
+        try await settings.place.forward()
+        return (run.history, run.archived)
+      }
       try await pause(since: begin, for: "base")
     }
   }
@@ -163,8 +185,8 @@ package actor LogArchiverHost {
     while !Task.isCancelled {
       var machine = try await beginRun(isAfterGap: isAfterGap)
       try await follow(&machine)
-      guard machine.isLost else { return }
-      tell(.gap(afterLSN: machine.reached.value))
+      guard machine.isLost || run?.number == abandoned && !isHandingOver else { return }
+      tell(machine.isLost ? .gap(afterLSN: machine.reached.value) : .startedOver)
       isAfterGap = true
     }
   }
@@ -177,11 +199,13 @@ package actor LogArchiverHost {
     var lineage = try await readLineage()
     var history = BackupHistory(lineage.history, in: settings.place)
     let map = try await retrying("log") { () async throws(BackupError) in try await history.map() }
+    var former = map.head
     if let head = map.head {
       // A copy of the volume has other runs, or has gone on in one of this volume's beyond where that ended here.
       if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
+        former = nil
         tell(.newHistory(history.identifier))
       } else if !isAfterGap {
         (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
@@ -193,7 +217,7 @@ package actor LogArchiverHost {
     try await write(lineage)
     let card = HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize)
     try await retrying("log") { [history] () async throws(BackupError) in try await history.introduce(card) }
-    run = Run(history: history, lineage: lineage, number: number, archived: start)
+    run = Run(history: history, lineage: lineage, number: number, archived: start, former: former)
     shown.withLock { $0.history = history.identifier }
     if lineage.runs.count > 1 { measure(map) }
     wake("base")
@@ -225,14 +249,14 @@ package actor LogArchiverHost {
   /// Archives until the task is cancelled, or records are lost.
   private func follow(_ machine: inout LogArchiver) async throws(BackupError) {
     var due = SystemClock.now
-    while !Task.isCancelled, !machine.isLost, let current = run {
+    while !Task.isCancelled, !machine.isLost, let current = run, current.number != abandoned {
       let (seenAt, vdl, now) = (SystemClock.wallClock, volume.vdl, SystemClock.now)
       for batch in volume.takeDurableBatches() { machine.add(batch) }
       for answer in inbox.take() { machine.receive(answer, vdl: vdl) }
       let isWanted = wanted > current.archived.lsn && machine.reached >= wanted
       if let cut = machine.take(isDue: isWanted || isHandingOver || now >= due) {
         shown.withLock { [backlog = machine.backlog] in $0.backlogBytes = UInt64(backlog + cut.size) }
-        try await store(cut, in: current.history)
+        guard try await store(cut, in: current) else { return }
         due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
         noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
         continue
@@ -247,14 +271,23 @@ package actor LogArchiverHost {
       await nap("log", for: .milliseconds(out.isEmpty && wanted <= current.archived.lsn ? 50 : 1))
     }
   }
-  private func store(_ cut: LogArchiver.Cut, in history: BackupHistory) async throws(BackupError) {
+  /// Writes a layer, however long that takes; false where the run was abandoned meanwhile.
+  private func store(_ cut: LogArchiver.Cut, in current: Run) async throws(BackupError) -> Bool {
     let bytes = await onThread { [pageSize = volume.pageSize] in cut.encoded(pageSize: pageSize) }
-    try await retrying("log") { () async throws(BackupError) in try await history.write(cut.layer.name, bytes) }
+    storingBytes = UInt64(bytes.count)
+    defer { storingBytes = 0 }
+    try await retrying("log") { () async throws(BackupError) in
+      guard current.number != abandoned else { return }
+      try checkRoom(for: bytes.count, cut.layer.name)
+      try await current.history.write(cut.layer.name, bytes)
+    }
+    guard current.number != abandoned else { return false }
     run?.archived = cut.layer.through
     logBytes += UInt64(bytes.count)
     shown.withLock { $0.bytes += UInt64(bytes.count) }
     volume.holdLog(after: cut.layer.through.lsn)
     if isCrowded { wake("base") }
+    return true
   }
   private func noteArchived(upTo time: UInt64) { if isRestorable { shown.withLock { $0.latest = time } } }
 
@@ -285,12 +318,6 @@ package actor LogArchiverHost {
         pause = min(pause * 2, .seconds(job == "base" ? 1800 : 10))
       }
     }
-  }
-  private func makeRoom() {
-    // On a full disk the nodes need their room more.
-    volume.holdLog(after: nil)
-    isSinkFull = true
-    wake("upkeep")
   }
   func note(_ trouble: String?, of job: String, isTold: Bool = true) {
     troubles[job] = trouble.map { ($0, troubles[job]?.since ?? SystemClock.now) }

@@ -196,6 +196,12 @@ final class Spool: Sendable {
     if let conflict = state.withLock({ $0.conflict.take() }) { throw conflict }
   }
 
+  func forwardWritten() async throws(BackupSinkError) {
+    try await load()
+    let end = state.withLock { $0.nextNumber }
+    while try await forwardOldest(below: end) {}
+  }
+
   /// Forwards the oldest object, where its number is below `end`; false where there is none.
   private func forwardOldest(below end: UInt64) async throws(BackupSinkError) -> Bool {
     do throws(BackupSinkError) {

@@ -65,6 +65,11 @@ public final class SpoolingBackupSink: BackupSink {
   ///   `.exists`, once, where `far` had other bytes under a name and has kept them.
   public func drain() async throws(BackupSinkError) { try await spool.drain() }
 
+  /// Forwards everything that was written before this call, and throws the first failure instead of waiting.
+  package func forward() async throws(BackupSinkError) { try await spool.forwardWritten() }
+  /// Where everything ends.
+  package var far: any BackupSink { spool.far }
+
   /// Ends the task that forwards, and waits for that; the next spool on `near` forwards what is left.
   public func close() async { await spool.stopForwarding()?.value }
 

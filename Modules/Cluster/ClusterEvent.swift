@@ -81,7 +81,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
       }
     case .backup(let event):
       switch event {
-      case .trouble, .gap, .newHistory: .warning
+      case .trouble, .gap, .startedOver, .newHistory: .warning
       case .troubleEnded, .copied, .backtracked: .info
       }
     case .volume(let event):

@@ -44,4 +44,17 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case cutTakenForCommit
   case baseGoodFromItsBegin
   case collectLogOfBase
+  case archiveVoidRecord
+  case timeRoundsUp
+  // Snapshots and holds
+  case collectWithoutSecondLook
+  case holdAfterPlan
+  case collectLogOfSnapshot
+  // Clones and backtracks
+  case deltaOnInheritedPage
+  case discardFallsThrough
+  case hydrateOverNewer
+  case hydratedForOldReadPoint
+  case rewindKeepsMaps
+  case ghostShows
 }

@@ -2,12 +2,26 @@ import BorealisSimulation
 import Testing
 
 @Suite struct BackupSeedTests {
-  @Test("I13, I20, I23: commits are restored from the backup, whatever fails", arguments: 1...12 as ClosedRange<UInt64>)
-  func seedPasses(seed: UInt64) {
+  private func run(_ seed: UInt64) -> SimulationReport {
     var options = SimulationOptions(seed: seed)
     (options.isBackedUp, options.workload) = (true, seed % 3 == 0 ? .sql : .pages)
-    let report = Simulation.run(options)
-    #expect(report.passed, "\(report.explanation)")
-    #expect(report.counts.restores > 0)
+    return Simulation.run(options)
+  }
+
+  @Test("I12 to I14, I20, I21, I23: commits are restored, held, cloned and returned to, whatever fails")
+  func seedsPass() {
+    var sum = SimulationCampaign.Summary()
+    for seed in 1...12 as ClosedRange<UInt64> {
+      let report = run(seed)
+      #expect(report.passed, "\(report.explanation)")
+      #expect(report.counts.restores > 0)
+      sum.add(report)
+    }
+    #expect(sum.counts.holds > 0 && sum.counts.clonesOfClones > 0 && sum.counts.backtracksForth > 0, "\(sum)")
+  }
+
+  @Test func aRunWithClonesRepeatsItself() throws {
+    let first = try #require((1...12 as ClosedRange<UInt64>).lazy.map(run).first { $0.counts.clones > 0 })
+    #expect(run(first.seed).digest == first.digest)
   }
 }

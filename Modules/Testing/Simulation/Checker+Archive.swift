@@ -38,31 +38,33 @@ struct ArchiveChecker {
     }
   }
 
-  /// I13: every page of a restore is the oracle's.
-  func restored(
-    _ position: ArchivePosition, from sink: SimulatedSink, _ map: ArchiveMap, oracle: Oracle, _ verdicts: inout Verdicts
+  /// I13: a moment at or just after an offer, or its LSN where `time` is nil, has led to the commits `found`.
+  func resolved(
+    _ time: UInt64?, near offer: Offer, to found: [ArchivedCommit], among offers: [Offer], _ verdicts: inout Verdicts
   ) {
-    guard let plan = map.plan(to: position), let images = sink.layer(plan.base.partName(0)) else {
-      return verdicts.report(.i20, "\(position.lsn) is offered, and cannot be restored")
-    }
-    for index in 0..<oracle.pageCount {
-      let page = oracle.page(index)
-      let logged = plan.steps.flatMap { step in
-        (sink.layer(step.layer.name)?.changes(of: page) ?? []).reversed().filter { $0.lsn <= step.upTo }
-      }
-      let bytes = (try? PageChange.page(from: logged + images.changes(of: page), size: oracle.pageSize)) ?? []
-      bytes.withUnsafeBytes { bytes in
-        verdicts.require(
-          oracle.matches(index, at: position.lsn, bytes), .i13,
-          "page \(page) of a restore: \(oracle.explain(index, bytes, expected: position.lsn))")
-      }
-    }
+    // What is later than the last commit before a gap or the backup's end is refused.
+    if let time, time > offer.time, found.isEmpty { return }
+    let right = time.map { time in offers.filter { $0.time <= time }.map(\.position.lsn).max() } ?? offer.position.lsn
+    verdicts.require(
+      found.map(\.lsn) == [right], .i13,
+      "the moment of \(right?.description ?? "no commit") is taken for that of \(found.map(\.lsn))")
+  }
+
+  /// I12, I13, I14, I21: a page (nil: an absent one) is the oracle's.
+  func shows(
+    _ index: Int, _ bytes: [UInt8]?, as who: @autoclosure () -> String, _ view: Oracle.View, shown oracle: Oracle,
+    _ invariant: Invariant, _ verdicts: inout Verdicts
+  ) {
+    let (bytes, right) = (bytes ?? [UInt8](repeating: 0, count: oracle.pageSize), oracle.version(index, view))
+    guard bytes != right.bytes else { return }
+    let how = bytes.withUnsafeBytes { oracle.explain(index, $0, expected: right.lsn) }
+    verdicts.report(invariant, "page \(oracle.page(index)) of \(who()): \(how)")
   }
 
   /// I20: a collection has left every commit from `start` on.
   func collected(before: [Offer], after: [Offer], since start: UInt64, _ verdicts: inout Verdicts) {
-    let left = Set(after)
-    guard let lost = before.first(where: { $0.time >= start && !left.contains($0) }) else { return }
+    let left = Set(after.map(\.position.lsn))
+    guard let lost = before.first(where: { $0.time >= start && !left.contains($0.position.lsn) }) else { return }
     verdicts.report(.i20, "\(lost.position.lsn) is in the window, and a collection has deleted what it needs")
   }
 }

@@ -35,6 +35,8 @@ package final class Oracle {
   /// Objects, numbered from 1.
   let objects: Int
   let pageSize: Int
+  /// Pages that no client uses, in ascending order; their numbers follow those of the others.
+  let reserved: [PageID]
   /// All mini-transactions in the order in which they were committed.
   private(set) var transactions: [Transaction] = []
   private var references: [[Reference]]
@@ -42,26 +44,30 @@ package final class Oracle {
   private var openings: [(epoch: VolumeEpoch, vdl: LSN)] = []
   private var scratch: [UInt8]
 
-  package init(objects: Int, pagesPerObject: Int, pageSize: Int) {
+  package init(objects: Int, pagesPerObject: Int, pageSize: Int, reserved: [PageID] = []) {
+    self.reserved = reserved
     self.objects = objects
     self.pagesPerObject = pagesPerObject
     self.pageSize = pageSize
-    references = Array(repeating: [], count: objects * pagesPerObject)
+    references = Array(repeating: [], count: objects * pagesPerObject + reserved.count)
     scratch = [UInt8](repeating: 0, count: pageSize)
   }
 
   /// Number of pages that clients use.
   var pageCount: Int { objects * pagesPerObject }
+  /// The numbers of all pages, reserved ones too.
+  var indices: Range<Int> { references.indices }
   /// The address of page number `index`.
   ///
   /// Pages of an object are spread out so that several extents are touched.
   func page(_ index: Int) -> PageID {
-    PageID(object: ObjectID(UInt64(1 + index / pagesPerObject)), index: UInt64(index % pagesPerObject))
+    guard index < pageCount else { return reserved[index - pageCount] }
+    return PageID(object: ObjectID(UInt64(1 + index / pagesPerObject)), index: UInt64(index % pagesPerObject))
   }
-  /// The number of a page; nil for pages that no client uses.
+  /// The number of a page; nil for pages that it does not know.
   func index(of page: PageID) -> Int? {
     guard page.object.value >= 1, page.object.value <= UInt64(objects), page.index < UInt64(pagesPerObject) else {
-      return nil
+      return reserved.firstIndex(of: page).map { pageCount + $0 }
     }
     return Int(page.object.value - 1) * pagesPerObject + Int(page.index)
   }
@@ -116,6 +122,24 @@ package final class Oracle {
   func contents(_ index: Int, at point: LSN) -> [UInt8] {
     replay(index) { $0.lsn <= point && !$0.isRemoved }
     return scratch
+  }
+  /// From where a page is looked at.
+  enum View {
+    case at(LSN)
+    /// The head of the writer of `epoch`, which opened the volume at `base`.
+    case head(base: LSN, epoch: VolumeEpoch)
+  }
+  /// What page `index` holds, and the LSN of the mini-transaction that changed it last.
+  func version(_ index: Int, _ view: View) -> (bytes: [UInt8], lsn: LSN) {
+    func isSeen(_ t: Transaction) -> Bool {
+      switch view {
+      case .at(let point): t.lsn <= point && !t.isRemoved
+      case .head(let base, let epoch): t.epoch == epoch || (t.lsn <= base && !t.isRemoved)
+      }
+    }
+    replay(index, isSeen)
+    let last = references[index].last { isSeen(transactions[$0.transaction]) }
+    return (scratch, last.map { transactions[$0.transaction].lsn } ?? .zero)
   }
   /// Whether page `index` holds `bytes` at the head of the writer of `epoch`, which opened the volume at `base`.
   func matchesHead(_ index: Int, base: LSN, epoch: VolumeEpoch, _ bytes: UnsafeRawBufferPointer) -> Bool {

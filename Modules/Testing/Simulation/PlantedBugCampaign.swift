@@ -69,9 +69,14 @@ public enum PlantedBugCampaign {
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]
     // Two writers of one epoch give the same LSNs out.
     case .epochWithoutOpening: [.i17, .i16, .i3]
-    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit: [.i23]
-    case .baseGoodFromItsBegin: [.i13]
-    case .collectLogOfBase: [.i20]
+    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .archiveVoidRecord: [.i23]
+    // Whatever reads the wrong pages first shows them.
+    case .baseGoodFromItsBegin: [.i13, .i12, .i14]
+    case .timeRoundsUp: [.i13]
+    case .collectLogOfBase, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot: [.i20]
+    case .deltaOnInheritedPage, .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .ghostShows:
+      [.i21, .i13]
+    case .rewindKeepsMaps: [.i14]
     }
   }
 
@@ -107,8 +112,15 @@ public enum PlantedBugCampaign {
       options.faults.formUnion([.metadataAmnesia, .writerCrash, .twoWriters, .partition, .delay])
     case .readerAppliesAboveVDL, .partialMiniTransactionVisible, .dropPendingMissRecords, .forgetFormerCatalog:
       options.readers = max(2, options.readers)
-    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .baseGoodFromItsBegin, .collectLogOfBase:
+    case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .baseGoodFromItsBegin, .collectLogOfBase,
+      .timeRoundsUp, .collectWithoutSecondLook, .holdAfterPlan, .collectLogOfSnapshot, .deltaOnInheritedPage,
+      .discardFallsThrough, .hydrateOverNewer, .hydratedForOldReadPoint, .rewindKeepsMaps, .ghostShows:
       options.isBackedUp = true
+    case .archiveVoidRecord:
+      // A node that was away at a recovery has to be asked for records before it has heard of that.
+      options.isBackedUp = true
+      options.policy = AuroraPolicy()
+      options.faults.formUnion([.writerCrash, .twoWriters, .partition, .loss, .delay])
     default: break
     }
     return options

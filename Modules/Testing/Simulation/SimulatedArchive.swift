@@ -2,27 +2,71 @@ import BorealisArchive
 import BorealisCore
 
 /// A backup's sink: the objects of one history, and those that are on their way to it.
-struct SimulatedSink {
+final class SimulatedSink {
   /// A write that lands later, also where its writer has ended meanwhile.
   struct Put {
     var due: Instant
     var name: String
     var bytes: [UInt8]
   }
+  let history: UInt64
+  let pageSize: Int
+  let plantedBug: PlantedBug?
   var underWay: [Put] = []
-  private var sizes: [String: Int] = [:]
+  /// The newest writer that has begun to archive: it has ended the collectors of those before it.
+  var collectingEpoch = VolumeEpoch.zero
+  private var sizes: [String: Int] = [:] { didSet { maps = nil } }
   private var layers: [String: WholeLayer] = [:]
+  private var trash: [String: TrashList] = [:]
+  private var pinned: [String: ArchivePin] = [:]
+  private var maps: (all: ArchiveMap, open: ArchiveMap)?
 
-  var map: ArchiveMap { ArchiveMap(sizes) }
+  init(history: UInt64, pageSize: Int, plantedBug: PlantedBug?) {
+    (self.history, self.pageSize, self.plantedBug) = (history, pageSize, plantedBug)
+  }
+
+  /// Every object.
+  var all: ArchiveMap { currentMaps().all }
+  /// What there is to restore from: all objects but those that a collector has announced to delete.
+  var map: ArchiveMap { currentMaps().open }
+  private func currentMaps() -> (all: ArchiveMap, open: ArchiveMap) {
+    if let maps { return maps }
+    var all = ArchiveMap(sizes)
+    all.plantedBug = plantedBug
+    maps = (all, all.without(announced))
+    return currentMaps()
+  }
+  var announced: Set<String> { Set(trash.values.flatMap(\.names)) }
+  /// The snapshots and holds, in the order of their names.
+  var pins: [(name: String, pin: ArchivePin)] { pinned.sorted { $0.key < $1.key }.map { ($0.key, $0.value) } }
   func has(_ name: String) -> Bool { sizes[name] != nil }
   func layer(_ name: String) -> WholeLayer? { layers[name] }
 
   /// Stores a layer, or the list of a base, which has no bytes here.
-  mutating func store(_ name: String, _ bytes: [UInt8]) throws(DecodeError) {
+  func store(_ name: String, _ bytes: [UInt8]) throws(DecodeError) {
     sizes[name] = bytes.count
     if !bytes.isEmpty { layers[name] = try WholeLayer(bytes) }
   }
-  mutating func delete(_ name: String) { (sizes[name], layers[name]) = (nil, nil) }
+  func store(_ name: String, _ list: TrashList) { (trash[name], sizes[name]) = (list, 0) }
+  func store(_ name: String, _ pin: ArchivePin) { pinned[name] = pin }
+  func delete(_ name: String) { (sizes[name], layers[name], trash[name], pinned[name]) = (nil, nil, nil, nil) }
+}
+
+/// The sinks of a volume and all its clones, by the numbers of their histories.
+final class SimulatedSinks {
+  private var sinks: [SimulatedSink] = []
+
+  subscript(history: UInt64) -> SimulatedSink { sinks[Int(history)] }
+  func add(pageSize: Int, plantedBug: PlantedBug?) -> SimulatedSink {
+    sinks.append(SimulatedSink(history: UInt64(sinks.count), pageSize: pageSize, plantedBug: plantedBug))
+    return sinks[sinks.count - 1]
+  }
+  /// Ends a snapshot or a hold, and what it holds in other histories.
+  func release(_ name: String) {
+    for sink in sinks {
+      for (object, pin) in sink.pins where pin.owner == name { sink.delete(object) }
+    }
+  }
 }
 
 /// The archiver in a writer's process, with what its host remembers of one run.
@@ -43,6 +87,10 @@ final class SimulatedArchiver {
   var storing: LogLayer?
   var nextLayer = Instant.zero
   var base: BaseUnderWay?
+  /// Whether the commit is made with which a run begins, so that it gets a layer.
+  var isNoted = false
+  /// The collection under way, and where its window begins.
+  var collection: (machine: ArchiveCollection, start: UInt64)?
 
   init(peer: PeerID, run: UInt32, machine: LogArchiver, archived: ArchivePosition, isRestorable: Bool) {
     (self.peer, self.run, self.machine) = (peer, run, machine)

@@ -53,6 +53,12 @@ final class SimulatedWriter {
   var recovery: RecoveryProcess?
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
+  /// What the volume inherits, or has inherited during this writer's time.
+  var heir: SimulatedHeir?
+  /// The state that it has to make the volume show before clients may commit.
+  var destination: Destination?
+  /// Read points from here on are those that an engine could have.
+  var servesFrom = LSN.zero
   var effects = VolumeEffects()
   /// VDL and first LSN at the opening.
   var base = LSN.zero
@@ -77,6 +83,8 @@ final class SimulatedWriter {
     self.peer = peer
     self.zone = zone
   }
+  /// Its head.
+  var view: Oracle.View { .head(base: base, epoch: epoch) }
   /// Whether clients can use it.
   var isOpen: Bool {
     guard let writer, !isFenced, !isDead else { return false }

@@ -3,16 +3,17 @@ import BorealisCore
 import BorealisVolume
 import BorealisWire
 
-// Each writer archives into one sink, which is late and sometimes away. The archiver, the layers and the map are those
-// of production; this file does for them what `LogArchiverHost` does.
+// Each writer archives into one sink, which is late and sometimes away. The archiver, the layers, the map and the
+// collector are those of production; this file does for them what `LogArchiverHost` does.
 extension Simulation {
   private static let archiveTickInterval: UInt64 = 10_000_000
   /// The window of the backup, in nanoseconds.
-  private static let window: UInt64 = 300_000_000
+  static let window: UInt64 = 300_000_000
 
   /// Goes on from where the sink ends, or begins at VDL where it is empty or after a gap.
   func beginRun(on writer: SimulatedWriter, isAfterGap: Bool = false) {
-    guard options.isBackedUp, let process = writer.writer else { return }
+    guard let process = writer.writer else { return }
+    sink.collectingEpoch = max(sink.collectingEpoch, writer.epoch)
     _ = process.machine.takeDurableBatches()
     process.machine.holdLog(after: writer.vdl)
     let map = sink.map
@@ -39,10 +40,12 @@ extension Simulation {
     for put in sink.underWay where put.due <= now { store(put.name, put.bytes) }
     sink.underWay.removeAll { $0.due <= now }
     for writer in writers {
+      tickHeir(of: writer)
+      if let archiver = writer.archiver { note(archiver, on: writer) }
       guard let archiver = writer.archiver, let process = writer.writer else { continue }
       follow(archiver, of: writer, process)
       continueBase(archiver, of: writer)
-      if archiveChance.chance(1, in: 20) { tidy(archiver) }
+      if writer.epoch == sink.collectingEpoch { collect(archiver) }
       guard archiver.machine.isLost else { continue }
       counts.backupGaps += 1
       verdicts.require(
@@ -51,6 +54,9 @@ extension Simulation {
       beginRun(on: writer, isAfterGap: true)
     }
     if archiveChance.chance(1, in: 10) { restoreAny() }
+    if archiveChance.chance(1, in: 6) { beginHold() }
+    continueHolds()
+    runClones(until: now)
     queue.push(.archive, at: now.advanced(byNanoseconds: Self.archiveTickInterval))
   }
 
@@ -59,13 +65,20 @@ extension Simulation {
     guard let writer = newestWriter, let archiver = writer.archiver else { return false }
     liveness.waitingFor =
       "the backup is at \(archiver.archived.lsn) of \(writer.vdl)\(archiver.isRestorable ? "" : ", without a base")"
-    if archiver.archived.lsn == writer.vdl, archiver.archived.run != archiver.run, writer.waiters.isEmpty {
-      // In production a run begins with a commit of its own, which gives it a layer.
-      _ = database == nil ? commit([drawWrite(0, bytes: 16)], on: writer) : commitDatabase([0], on: writer)
-    }
     guard archiver.archived.lsn == writer.vdl, archiver.isRestorable else { return false }
-    restore(archiver.archived, in: plantedMap)
+    restore(archiver.archived, isHeld: true)
+    for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }
     return true
+  }
+  /// Whether a commit of that time is in the window for every collector, though the clocks of clones lag a little.
+  func isInWindow(_ time: UInt64) -> Bool { time >= wallClock - Self.window + 5 * Self.archiveTickInterval }
+
+  /// Makes the commit with which a run begins.
+  private func note(_ archiver: SimulatedArchiver, on writer: SimulatedWriter) {
+    guard !archiver.isNoted, writer.isOpen, !isQuiet, let page = oracle.index(of: VolumeLineage.page) else { return }
+    var lineage = VolumeLineage(history: sink.history)
+    lineage.runs = [archiver.run]
+    archiver.isNoted = commitRaw([Oracle.Write(page: page, offset: 0, bytes: lineage.encoded)], on: writer)
   }
 
   private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
@@ -105,31 +118,58 @@ extension Simulation {
       archiver.base = .init(base: base, images: LayerWriter(pageSize: options.pageSize))
     }
     guard var copy = archiver.base else { return }
-    for index in copy.nextPage..<min(oracle.pageCount, copy.nextPage + 3) {
-      oracle.contents(index, at: writer.vdl).withUnsafeBytes {
-        copy.images.add(oracle.page(index), lsn: .zero, kind: .image, payload: $0)
+    for index in copy.nextPage..<min(oracle.indices.count, copy.nextPage + 4) {
+      let bytes = oracle.contents(index, at: writer.vdl)
+      if bytes.contains(where: { $0 != 0 }) {
+        bytes.withUnsafeBytes { copy.images.add(oracle.page(index), lsn: .zero, kind: .image, payload: $0) }
       }
       copy.nextPage += 1
       (copy.base.end, copy.base.time) = (writer.vdl, wallClock)
     }
     archiver.base = copy
-    guard copy.nextPage == oracle.pageCount, archiver.archived.lsn >= copy.base.end else { return }
+    guard copy.nextPage == oracle.indices.count, archiver.archived.lsn >= copy.base.end else { return }
     store(copy.base.partName(0), copy.images.finish(commits: []))
     store(copy.base.name, [])
     (archiver.base, archiver.isRestorable) = (nil, true)
   }
 
-  /// Deletes what the window does not need, and joins small layers.
-  private func tidy(_ archiver: SimulatedArchiver) {
-    guard archiver.archived.run != 0 else { return }
-    let (map, head, start) = (plantedMap, archiver.archived, wallClock - Self.window)
-    let before = archives.offers(in: sink, map, upTo: map.head)
-    var needed = map.needed(upTo: head, since: start, budget: .max)
-    needed.formUnion(map.names.filter { map.isBeyond(head, $0) })
-    for name in map.objects(of: Set(1..<nextInstance)) where !needed.contains(name) { sink.delete(name) }
-    let left = sink.map
-    archives.collected(before: before, after: archives.offers(in: sink, left, upTo: left.head), since: start, &verdicts)
-    let small = left.joinable(in: archiver.run)
+  /// Begins a collection now and then, and takes its steps: holds come in between.
+  private func collect(_ archiver: SimulatedArchiver) {
+    guard archiver.archived.run != 0, archiveChance.chance(1, in: archiver.collection == nil ? 8 : 3) else { return }
+    guard let (begun, start) = archiver.collection else {
+      let start = wallClock - Self.window
+      let machine = ArchiveCollection(
+        of: sink.all, upTo: archiver.archived, keeping: .window(since: start, budget: .max),
+        runs: Array(1..<nextInstance), underWay: [], number: archiveChance.next())
+      return archiver.collection = (machine, start)
+    }
+    var machine = begun
+    let before = archives.offers(in: sink, sink.map, upTo: archiver.archived)
+    let goesOn = step(&machine)
+    let after = archives.offers(in: sink, sink.map, upTo: archiver.archived)
+    archives.collected(before: before, after: after, since: start, &verdicts)
+    archiver.collection = goesOn ? (machine, start) : nil
+    if !goesOn { join(in: archiver.run) }
+  }
+  /// Takes one step, or some that delete; whether there are more.
+  private func step(_ collection: inout ArchiveCollection) -> Bool {
+    while let step = collection.next() {
+      switch step {
+      case .readPins:
+        collection.spare(sink.pins, now: wallClock)
+        if collection.freedBytes > 0, archiveChance.chance(1, in: 2) { beginHold(isOld: true) }
+      case .announce(let name, let list): sink.store(name, list)
+      case .delete(let name):
+        story.detail(now, "the sink deletes \(name)")
+        sink.delete(name)
+        if archiveChance.chance(9, in: 10) { continue }
+      }
+      return true
+    }
+    return false
+  }
+  private func join(in run: UInt32) {
+    let small = sink.map.joinable(in: run)
     guard let first = small.first, let last = small.last else { return }
     let joined = LogLayer(
       after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
@@ -137,18 +177,26 @@ extension Simulation {
   }
 
   private func restoreAny() {
-    let map = plantedMap
-    let offers = archives.offers(in: sink, map, upTo: map.head)
-    if !offers.isEmpty { restore(offers[archiveChance.index(offers.count)].position, in: map) }
+    let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
+    guard !offers.isEmpty else { return }
+    let offer = offers[archiveChance.index(offers.count)]
+    restore(offer.position, isHeld: isInWindow(offer.time))
   }
-  private func restore(_ position: ArchivePosition, in map: ArchiveMap) {
+  /// Compares every page of a state with the oracles.
+  ///
+  /// - Parameter isHeld: the window or a snapshot keeps what the volume inherited there, too.
+  func restore(_ position: ArchivePosition, isHeld: Bool) {
     counts.restores += 1
-    archives.restored(position, from: sink, map, oracle: oracle, &verdicts)
-  }
-  private var plantedMap: ArchiveMap {
-    var map = sink.map
-    map.plantedBug = options.plantedBug
-    return map
+    let view = Oracle.View.at(position.lsn)
+    reading("a restore") { () throws(VolumeError) in
+      let past = try SimulatedPast(sink, at: position, travel.sinks)
+      for index in oracle.indices {
+        let page = oracle.page(index)
+        archives.shows(index, try past.own(page), as: "a restore", view, shown: oracle, .i13, &verdicts)
+        guard isHeld, index < shown.pageCount, !isBeingDeleted(page.object, view) else { continue }
+        archives.shows(index, try past.page(page), as: "a restore", view, shown: shown, .i13, &verdicts)
+      }
+    }
   }
   private func store(_ name: String, _ bytes: [UInt8]) {
     story.detail(now, "the sink stores \(name)")

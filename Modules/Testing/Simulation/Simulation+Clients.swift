@@ -13,7 +13,7 @@ extension Simulation {
     let writer = open[clientChance.index(open.count)]
     switch clientChance.below(100) {
     case 0..<53: commit(on: writer)
-    case 53..<55: discardExtents(on: writer)
+    case 53..<55: deleteObject(on: writer)
     case 55..<63: glance(writer)
     case 63..<73: readHead(writer)
     case 73..<83: readAtPoint(writer)
@@ -68,12 +68,24 @@ extension Simulation {
     _ writes: [Oracle.Write], on writer: SimulatedWriter, isAwaited: Bool = true,
     taken: (Int, LSN) -> Void = { _, _ in }
   ) -> Bool {
-    guard let process = writer.writer else { return false }
+    guard let raw = owning(writes, on: writer) else { return false }
+    return commitRaw(raw, showing: writes, on: writer, isAwaited: isAwaited, taken: taken)
+  }
+  /// Makes `mtr` the mini-transaction of `writes`.
+  func fill(with writes: [Oracle.Write]) {
     mtr.removeAll()
     for write in writes {
       let page = oracle.page(write.page)
       if write.isDiscard { mtr.discard(page) } else { mtr.write(page, at: write.offset, write.bytes) }
     }
+  }
+  /// Commits `writes` as the nodes are to get them; `showing` is what clients are to see of that.
+  func commitRaw(
+    _ writes: [Oracle.Write], showing: [Oracle.Write] = [], on writer: SimulatedWriter, isAwaited: Bool = true,
+    taken: (Int, LSN) -> Void = { _, _ in }
+  ) -> Bool {
+    guard let process = writer.writer else { return false }
+    fill(with: writes)
     let first = process.machine.nextLSN
     writer.effects.removeAll()
     var committed: LSN?
@@ -84,7 +96,7 @@ extension Simulation {
       noteRefusal(error, by: writer)
     }
     if let lsn = committed {
-      let number = noteCommit(writes, first: first, last: lsn, by: writer)
+      let number = noteCommit(writes, showing: showing, first: first, last: lsn, by: writer)
       taken(number, lsn)
       story.detail(
         now,
@@ -104,7 +116,10 @@ extension Simulation {
   var wallClock: UInt64 { 1_700_000_000_000_000_000 + now.nanoseconds }
 
   /// A writer took a mini-transaction; returns the oracle's number of it.
-  func noteCommit(_ writes: [Oracle.Write], first: LSN, last: LSN, by writer: SimulatedWriter) -> Int {
+  func noteCommit(_ writes: [Oracle.Write], showing: [Oracle.Write], first: LSN, last: LSN, by writer: SimulatedWriter)
+    -> Int
+  {
+    if options.isBackedUp { _ = shown.commit(first: first, lsn: last, epoch: writer.epoch, writes: showing) }
     counts.transactions += 1
     digest.event(now.nanoseconds, 130, writer.peer.value, last.value)
     writer.taken += 1

@@ -52,6 +52,7 @@ extension Simulation {
       }
     case .liveness:
       advanceStages()
+      if liveness.isMinimal { bringBackForGrowth() }
       if now > liveness.deadline {
         verdicts.report(.liveness, "stage \(liveness.stage) is not over: \(liveness.waitingFor)")
       }
@@ -116,7 +117,7 @@ extension Simulation {
       }
     case .probing: if probesDone() { enter(.reading) }
     case .reading: if readsDone() { enter(options.isBackedUp ? .archiving : .done) }
-    case .archiving: if isArchived() { enter(.done) }
+    case .archiving: if hasArrived(), isArchived() { enter(.done) }
     case .done:
       for node in nodes {
         guard let process = node.process else { continue }

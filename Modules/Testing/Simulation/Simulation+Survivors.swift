@@ -74,6 +74,23 @@ extension Simulation {
     for writer in writers { end(writer) }
   }
 
+  /// Starts the members that a new group cannot do without, where commits have waited for that group for a second.
+  ///
+  /// Where a writer places it depends on the nodes that were lost, and it may make more groups than were foreseen.
+  func bringBackForGrowth() {
+    guard now.nanoseconds(since: liveness.stageSince) > 1_000_000_000, let writer = newestWriter,
+      let next = writer.writer?.machine.configurations.count,
+      let proposal = quorums.configurations.last(where: { Int($0.group.value) == next })
+    else { return }
+    for member in proposal.members {
+      let (i, kept) = (Int(member.node.value) - 1, nodes.indices.filter { !nodes[$0].isLost && !nodes[$0].isKeptDown })
+      guard nodes[i].isKeptDown, !suffices(kept, for: proposal) else { continue }
+      story.note(now, "\(member.node) comes back for the new group \(proposal.group)")
+      nodes[i].isKeptDown = false
+      queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 1))
+    }
+  }
+
   /// The survivors have opened the volume and committed: the others come back.
   func bringBackOthers() {
     liveness.isMinimal = false

@@ -164,7 +164,7 @@ extension Simulation {
         opened: opened, configuration: writerConfiguration(), instance: writer.peer, now: now,
         surviving: survivingCache(at: opened.epoch)))
     stepWriter(writer) { machine, effects, now in machine.start(now: now, into: &effects) }
-    beginRun(on: writer)
+    if options.isBackedUp { beginTime(on: writer) }
   }
 
   /// Now and then the cache of a former writer: of the last one, of one before that, or of one that still runs.

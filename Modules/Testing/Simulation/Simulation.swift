@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisCore
 import BorealisReplicationPolicy
 import BorealisStorageBackend
@@ -33,7 +34,7 @@ public final class Simulation {
 
   var network: SimulatedNetwork
   var metadata = MetadataService()
-  var sink = SimulatedSink()
+  let sink: SimulatedSink
   var nodes: [SimulatedNode] = []
   var writers: [SimulatedWriter] = []
   /// The machine of one that has ended in a process that goes on, with its cache.
@@ -47,6 +48,8 @@ public final class Simulation {
   // The truth, and what it is compared with.
   let ledger = RecordLedger()
   let oracle: Oracle
+  /// What clients have to see, whatever of it the volume inherits; the oracle above has what the nodes hold.
+  let shown: Oracle
   let fleet = FleetTruth()
   var durability = DurabilityChecker()
   var monotony = MonotonyChecker()
@@ -69,6 +72,7 @@ public final class Simulation {
   // Load.
   /// With `SimulationOptions.Workload.sql`.
   var database: DatabaseWorkload?
+  var travel = TimeTravel()
   var mtr: MiniTransaction
   var nextRead: ReadID = 1
   var nextInstance: UInt32 = 1
@@ -84,8 +88,11 @@ public final class Simulation {
   /// What the run is at.
   enum Phase { case safety, liveness, ended }
 
-  private init(_ options: SimulationOptions) {
+  /// - Parameter sinks: those of the volumes that this one may inherit from; its own is added.
+  init(_ options: SimulationOptions, sinks: SimulatedSinks = SimulatedSinks()) {
     self.options = options
+    travel.sinks = sinks
+    sink = sinks.add(pageSize: options.pageSize, plantedBug: options.plantedBug)
     digest = TraceDigest(seed: options.seed)
     story = Story(capacity: 200, isVerbose: options.isVerbose)
     verdicts = Verdicts(ignored: options.ignoredInvariants)
@@ -97,8 +104,13 @@ public final class Simulation {
     archiveChance = root.fork()
     metadataChance = DeterministicGenerator(seed: options.seed ^ 0x0F0D_5EED_0DD5_EED5)
     network = SimulatedNetwork(quality: options.network.limited(to: options.faults))
+    let maps = (0..<options.objects).map { Inheritance.map(of: ObjectID(UInt64($0 + 1)), 0) }
     oracle = Oracle(
-      objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize)
+      objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize,
+      reserved: [Inheritance.headerPage, Inheritance.cursorPage] + maps + [VolumeLineage.page])
+    // In place of its map, each object has a page that is not zero while the object is being deleted.
+    shown = Oracle(
+      objects: options.objects, pagesPerObject: options.pagesPerObject, pageSize: options.pageSize, reserved: maps)
     allocation = AllocationLimitChecker(allocationLimit: options.allocationLimit)
     mtr = MiniTransaction(pageSize: options.pageSize)
     buffer = [UInt8](repeating: 0, count: options.pageSize)
@@ -110,10 +122,11 @@ public final class Simulation {
     let simulation = Simulation(options)
     simulation.begin()
     simulation.loop()
+    simulation.finishClones()
     return simulation.report()
   }
 
-  private func begin() {
+  func begin() {
     makeFleet()
     for i in nodes.indices { queue.push(.nodeStart(i), at: now) }
     queue.push(.supervise, at: now.advanced(byMilliseconds: 1))
@@ -128,15 +141,16 @@ public final class Simulation {
     queue.push(.liveness, at: now.advanced(byMilliseconds: 20))
   }
 
-  private func loop() {
-    while phase != .ended, verdicts.isEmpty, let (time, event) = queue.pop() {
+  /// Runs to the end, or to the first event at or after `limit`.
+  func loop(until limit: Instant? = nil) {
+    while phase != .ended, verdicts.isEmpty, limit.map({ now < $0 }) ?? true {
+      guard let (time, event) = queue.pop() else { return verdicts.report(.liveness, "nothing is left to happen") }
       precondition(time >= now, "time went back")
       now = time
       verdicts.now = now
       counts.events += 1
       handle(event)
     }
-    if phase != .ended, verdicts.isEmpty { verdicts.report(.liveness, "nothing is left to happen") }
   }
 
   private func handle(_ event: SimulationEvent) {
@@ -172,7 +186,7 @@ public final class Simulation {
     report.counts = counts
     report.virtualNanoseconds = now.nanoseconds
     report.violations = verdicts.violations
-    report.story = story.lines
+    report.story = story.lines + travel.storyOfClone
     return report
   }
 

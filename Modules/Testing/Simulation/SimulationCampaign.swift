@@ -31,8 +31,7 @@ public enum SimulationCampaign {
       counts.reads += c.reads
       counts.readsFailed += c.readsFailed
       counts.snapshots += c.snapshots
-      counts.restores += c.restores
-      counts.backupGaps += c.backupGaps
+      counts.addTime(of: c)
       counts.nodeCrashes += c.nodeCrashes
       counts.writerCrashes += c.writerCrashes
       counts.recoveriesBegun += c.recoveriesBegun
@@ -49,6 +48,9 @@ public enum SimulationCampaign {
       "\(runs) runs, \(failures.count) failed; \(counts.transactions) commits (\(counts.acknowledged) acknowledged),"
         + (counts.snapshots > 0 ? " \(counts.snapshots) snapshots judged," : "")
         + (counts.restores > 0 ? " \(counts.restores) restores compared, \(counts.backupGaps) gaps," : "")
+        + (counts.holds > 0
+          ? " \(counts.holds) holds, \(counts.clones) clones (\(counts.clonesOfClones) of clones), \(counts.backtracks)"
+            + " backtracks (\(counts.backtracksForth) forth)," : "")
         + " \(counts.discards) extents discarded, \(counts.reads) reads compared, \(counts.faults) faults,"
         + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) recoveries of \(counts.recoveriesBegun) begun,"
         + " \(counts.membershipChanges) membership changes, \(counts.messages) messages (\(counts.messagesLost) lost),"

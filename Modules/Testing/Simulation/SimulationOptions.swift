@@ -55,7 +55,7 @@ public struct SimulationOptions: Sendable {
   public var commitsLater: Bool
   /// What clients do.
   public var workload = Workload.pages
-  /// Whether writers archive their log and commits are restored from it; no seed draws this.
+  /// Whether the volume is backed up, and restored, cloned and backtracked from there; no seed draws this.
   public var isBackedUp = false
   /// What trouble there is.
   public var faults: FaultClass

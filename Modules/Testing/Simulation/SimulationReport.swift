@@ -16,6 +16,16 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var snapshots = 0
     /// Commits that were restored from the backup and compared with the oracle.
     public var restores = 0
+    /// Snapshots and holds that were made in a backup.
+    public var holds = 0
+    /// Clones that were started, each a whole cluster.
+    public var clones = 0
+    /// Those of them whose parent is a clone.
+    public var clonesOfClones = 0
+    /// Backtracks that became durable.
+    public var backtracks = 0
+    /// Those of them that went forth, to a commit that an earlier one had undone.
+    public var backtracksForth = 0
     /// Times that records were lost to the backup, which said so.
     public var backupGaps = 0
     /// Page reads that ended with an error that may be retried.
@@ -40,6 +50,17 @@ public struct SimulationReport: Sendable, CustomStringConvertible {
     public var events = 0
     /// Protection groups at the end.
     public var groups = 0
+
+    /// Adds what another run has done with its backup.
+    mutating func addTime(of other: Counts) {
+      restores += other.restores
+      holds += other.holds
+      clones += other.clones
+      clonesOfClones += other.clonesOfClones
+      backtracks += other.backtracks
+      backtracksForth += other.backtracksForth
+      backupGaps += other.backupGaps
+    }
   }
   /// The seed.
   public var seed: UInt64

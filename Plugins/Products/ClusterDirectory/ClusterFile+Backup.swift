@@ -1,5 +1,6 @@
 import Borealis
 import BorealisS3
+import BorealisSystem
 
 extension ClusterFile {
   /// What `backupTo` says where there is to be no backup.
@@ -15,6 +16,21 @@ extension ClusterFile {
     }
     backup.sources = [.ofAnyKind]
     return backup
+  }
+  /// Puts the spool in front of the backup's place, where one is described.
+  ///
+  /// It begins to forward at once, so only the process that runs the cluster calls this.
+  public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
+    guard backupSpool == true, let place = configuration.backup.place else { return }
+    configuration.backup.place = place.spooled(in: Self.spool(in: directory))
+  }
+  /// Whether the spool has objects that the backup's place lacks; blocks.
+  public static func hasSpooled(in directory: String) -> Bool {
+    Files.names(in: directory + "/spool").contains { !$0.hasPrefix(".") && !$0.hasPrefix("zz.") }
+  }
+  private static func spool(in directory: String) -> any BackupSink {
+    let tenth = DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) }
+    return BackupPlace.directory(directory + "/spool", capacity: tenth).sink
   }
 }
 

@@ -44,6 +44,7 @@ extension ClusterFile {
     take(\.isBegun)
     take(\.backupTo)
     take(\.backupDays)
+    take(\.backupSpool)
     if let ports {
       var known = found.ports ?? [:]
       for (name, port) in ports where port != before.ports?[name] { known[name] = port }

@@ -7,7 +7,7 @@ import Foundation
 extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun", "backupTo", "backupDays",
+    "isBegun", "backupTo", "backupDays", "backupSpool",
   ]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]

@@ -56,6 +56,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var backupTo: String?
   /// How many days back any commit can be restored, 1 to 35; nil for 1.
   public var backupDays: Int?
+  /// Whether the backup is written to the folder `spool` beside it, and forwarded from there; nil for no.
+  public var backupSpool: Bool?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
   /// What stands for the name server among the ports: no endpoint can have that name.

@@ -101,8 +101,9 @@ struct SQLCommand: ParsableCommand {
         "the cluster in \(directory) does not run; start it: borealis up \(ShellWord.quoted(directory))", .notRunning)
     }
     try ClusterDirectory.prepare(directory)
-    let configuration = try file.configuration(in: directory)
-    let cluster = try wait { try await Cluster.start(configuration) }
+    var configuration = try file.configuration(in: directory)
+    file.addSpool(to: &configuration, in: directory)
+    let cluster = try wait { [configuration] in try await Cluster.start(configuration) }
     defer { try? wait { await cluster.stop() } }
     let chosen: ClusterEndpoint =
       switch endpoint {

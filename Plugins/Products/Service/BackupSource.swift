@@ -38,6 +38,8 @@ package struct BackupSource: Sendable {
       }
     } else if case .left = ClusterLease.state(of: written) {
       tell("note: the cluster was killed; its last seconds reach the backup when it is started again")
+    } else if name == nil, ClusterFile.hasSpooled(in: written) {
+      tell("note: the last commits are still in the cluster's spool; they reach the backup when it is started again")
     }
     let wanted = name ?? running ?? file.identifier
     (history, self.end) = (try wait { try await BackupHistory.find(wanted, in: place) }, end)

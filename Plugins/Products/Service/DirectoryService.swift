@@ -54,7 +54,8 @@ package struct DirectoryService: Sendable {
   private func run(_ described: ClusterFile, _ stopping: StopSignal) async throws {
     var file = described
     let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog)
-    let configuration = try file.configuration(in: directory, engine: engine?.engine)
+    var configuration = try file.configuration(in: directory, engine: engine?.engine)
+    file.addSpool(to: &configuration, in: directory)
     try PortCheck.check(file, in: directory)
     let keeper = FileKeeper(file, directory: directory)
     try configuration.validate()

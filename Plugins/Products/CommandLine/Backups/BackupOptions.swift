@@ -12,11 +12,26 @@ struct BackupOptions: ParsableArguments {
   var backupTo: String?
   @Option(help: ArgumentHelp("How far back any commit can be restored, 1d to 35d. Default: 1d.", valueName: "days"))
   var backupWindow: String?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "Write to DIRECTORY/spool and forward from there, for a place that is slow or sometimes away.")
+  var backupSpool: Bool?
 
-  func applied(to described: ClusterFile) throws(ControlError) -> ClusterFile {
+  func applied(to described: ClusterFile, in directory: String) throws(ControlError) -> ClusterFile {
     var file = described
     if let backupTo {
       file.backupTo = backupTo == ClusterFile.noBackup ? backupTo : try BackupPlace(written: backupTo).address
+    }
+    if let backupSpool { file.backupSpool = backupSpool ? true : nil }
+    if backupSpool == true, file.backupTo == nil || file.backupTo == ClusterFile.noBackup {
+      throw ControlError("--backup-spool needs a place to forward to: give --backup-to")
+    }
+    if file.backupTo != described.backupTo || file.backupSpool == nil, described.backupSpool == true,
+      ClusterFile.hasSpooled(in: directory)
+    {
+      throw ControlError(
+        "\(directory)/spool has commits that \(described.backupTo ?? "the backup") lacks: start the cluster as it is until"
+          + " `status` shows no backlog, or remove that folder to give them up")
     }
     guard let backupWindow else { return file }
     let days = Double(backupWindow) ?? WrittenMoment.span(backupWindow).map { $0 / .days(1) }

@@ -41,7 +41,7 @@ struct UpCommand: AsyncParsableCommand {
     do {
       try await service.run {
         let known = try first.cluster(in: directory)
-        let file = try backup.applied(to: known)
+        let file = try backup.applied(to: known, in: directory)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if file.engine == "sqlite" { tellUnused(forServers, file) }
         return file

@@ -26,7 +26,7 @@ struct SimulateCommand: ParsableCommand {
   var faults: String?
   @Option(help: "What clients do: \(SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
-  @Flag(help: "Writers archive their log, and commits are restored from it.") var backup = false
+  @Flag(help: "The volume is backed up, and restored, cloned and backtracked from there.") var backup = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
   @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false

@@ -1,0 +1,101 @@
+import BorealisCore
+
+/// One round of deleting what no state of the window, no snapshot and no hold needs (invariant I20).
+///
+/// A pure machine, which gives its host one step after the other.
+///
+/// It announces the names, looks at snapshots and holds again, deletes what is still not needed, and ends the
+/// announcement. Whoever reads writes a hold first and then looks for announcements. So either the second look has seen
+/// the hold, or its owner has seen the announcement. The next collection ends the work of one that was killed.
+package struct ArchiveCollection: Sendable {
+  /// What stays besides that which snapshots and holds need.
+  package enum Kept: Sendable {
+    /// Every state from a time on; the window begins later where it would take more bytes than `budget`.
+    case window(since: UInt64, budget: UInt64)
+    /// The state at the end of the newest base.
+    case newestBase
+    case nothing
+  }
+  package enum Step: Sendable {
+    /// The host reads all snapshots and holds, and gives them to `spare`.
+    case readPins
+    case announce(String, TrashList)
+    case delete(String)
+  }
+  private enum Stage { case firstLook, announcing, deleting }
+  /// Names in one announcement: a full sink takes a small object only.
+  private static let namesMax = 400
+
+  private let all: ArchiveMap
+  private let announcement: String
+  private var announcements: [String]
+  private var doomed: Set<String>
+  private var stage = Stage.firstLook
+  private var steps: ArraySlice<Step> = [.readPins]
+
+  /// Plans a collection.
+  ///
+  /// - Parameters:
+  ///   - all: every object of the history, also those that are announced.
+  ///   - runs: those of this volume; what another copy of it has written is left alone.
+  ///   - underWay: what the names of the parts begin with, of bases that were being written while `all` was listed.
+  ///   - number: tells this collection's announcements from all others.
+  package init(
+    of all: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
+    number: UInt64
+  ) {
+    self.all = all
+    announcement = ArchiveName.trash + hexadecimal(number, digits: 16)
+    announcements = Array(all.names(in: ArchiveName.trash))
+    let stretches = all.stretches(upTo: head)
+    doomed = Set(all.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
+    switch kept {
+    case .window(let start, let budget): doomed.subtract(all.needed(upTo: head, since: start, budget: budget))
+    case .newestBase:
+      let base = stretches.lazy.compactMap(\.bases.last).first
+      if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) { doomed.subtract(all.names(of: plan)) }
+    case .nothing: break
+    }
+    // The archiver goes on meanwhile.
+    doomed = doomed.filter { name in !underWay.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
+  }
+
+  /// What is left when it has ended.
+  package var left: ArchiveMap { all.without(doomed) }
+  /// The bytes that it deletes, as far as it has seen snapshots and holds.
+  package var freedBytes: UInt64 { all.bytes(of: doomed) }
+
+  /// What the host does next, once the step before is complete; nil at the end.
+  package mutating func next() -> Step? {
+    while steps.isEmpty {
+      switch stage {
+      case .firstLook:
+        announce()
+        stage = .announcing
+      case .announcing:
+        // In the order of names the list of a base goes before its parts, so that no base is ever there in part.
+        steps += (doomed.sorted() + announcements).map(Step.delete)
+        stage = .deleting
+      case .deleting: return nil
+      }
+    }
+    return steps.popFirst()
+  }
+  private mutating func announce() {
+    let names = doomed.sorted()
+    for (part, first) in stride(from: 0, to: names.count, by: Self.namesMax).enumerated() {
+      announcements.append("\(announcement)-\(part)")
+      steps.append(.announce("\(announcement)-\(part)", TrashList(Array(names[first...].prefix(Self.namesMax)))))
+    }
+    if !names.isEmpty, all.plantedBug != .collectWithoutSecondLook { steps.append(.readPins) }
+  }
+
+  /// Takes the snapshots and holds by their whole names: what they need stays, and holds that have expired go.
+  package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
+    steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
+    for position in Set(pins.filter { $0.pin.expires >= now }.map(\.pin.position)) {
+      guard let plan = all.plan(to: position) else { continue }
+      doomed.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
+    }
+  }
+}

@@ -1,0 +1,77 @@
+import BorealisCore
+
+/// Finds the last commit at or before a moment.
+///
+/// A pure machine: its host reads the commits of the layers that it wants.
+package struct CommitSearch: Sendable {
+  package enum Moment: Sendable {
+    case latest
+    case lsn(LSN)
+    /// - Parameter complete: the time up to which nothing more was committed than is archived, where that is known.
+    case time(UInt64, complete: UInt64?)
+  }
+  /// Steps in which one commit is looked for, from the last one backwards, and the first LSN that can be restored.
+  private struct Trail: Sendable {
+    var steps: ArraySlice<ArchiveMap.Step>
+    let earliest: LSN
+  }
+  private let moment: Moment
+  private let plantedBug: PlantedBug?
+  private var trails: [Trail] = []
+  /// The stretches that have a base, the newest first.
+  package let stretches: [ArchiveMap.Stretch]
+  /// The commits, each with its run: none where the moment cannot be restored, several where the clock was set back.
+  package private(set) var found: [(commit: ArchivedCommit, run: UInt32)] = []
+
+  package init(for moment: Moment, in map: ArchiveMap, upTo head: ArchivePosition?) {
+    let all = map.stretches(upTo: head)
+    (self.moment, plantedBug, stretches) = (moment, map.plantedBug, all.filter { !$0.bases.isEmpty })
+    for (number, stretch) in stretches.enumerated() {
+      let places: [Int] =
+        switch moment {
+        case .latest: number == 0 ? [stretch.steps.count - 1] : []
+        case .lsn(let lsn):
+          stretch.steps.indices.filter { stretch.steps[$0].layer.after.lsn < lsn && lsn <= stretch.steps[$0].upTo }
+        case .time(let time, let complete):
+          stretch.steps(at: time, until: stretch.steps.last == all.first?.steps.last ? complete : nil)
+        }
+      let earliest = stretch.bases[0].end
+      trails += places.map { Trail(steps: stretch.steps[...$0].drop { $0.upTo < earliest }, earliest: earliest) }
+    }
+    trails.removeAll(where: \.steps.isEmpty)
+  }
+
+  /// The layer whose commits `take` is to get; nil when the search has ended.
+  package var wanted: LogLayer? { trails.first?.steps.last?.layer }
+
+  package mutating func take(_ commits: [ArchivedCommit]) {
+    guard let step = trails.first?.steps.last else { return }
+    trails[0].steps.removeLast()
+    let onTheWay = commits.filter { $0.lsn <= step.upTo }
+    var commit = onTheWay.last(where: isEarly)
+    if plantedBug == .timeRoundsUp, case .time = moment { commit = onTheWay.first { !isEarly($0) } ?? commit }
+    if let commit, commit.lsn >= trails[0].earliest { found.append((commit, step.layer.through.run)) }
+    if commit != nil || trails[0].steps.isEmpty { trails.removeFirst() }
+  }
+  private func isEarly(_ commit: ArchivedCommit) -> Bool {
+    switch moment {
+    case .latest: true
+    case .lsn(let lsn): commit.lsn <= lsn
+    case .time(let time, _): commit.time <= time
+    }
+  }
+}
+
+extension ArchiveMap.Stretch {
+  /// The steps in which the clock has shown `time`: several where it was set back.
+  fileprivate func steps(at time: UInt64, until complete: UInt64?) -> [Int] {
+    steps.indices.filter { i in
+      guard steps[i].layer.firstTime <= time else { return false }
+      guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete ?? 0) }
+      let (last, next) = (steps[i].layer.lastTime, steps[i + 1].layer.firstTime)
+      // A layer that the next writer has archived again from within ends later than the next one begins.
+      let isSetBack = next < last && steps[i].upTo == steps[i].layer.through.lsn
+      return time < next || isSetBack && time <= last
+    }
+  }
+}

@@ -1,0 +1,115 @@
+import BorealisCore
+import BorealisVolume
+
+// The mini-transactions of a volume that inherits pages. Whoever asks for one commits it before any other.
+//
+// Invariant I21: a page is the volume's own or the inherited one. A discard is never undone, and copying never covers a
+// later write.
+extension Inheritance {
+  /// The mini-transaction that also makes its pages the volume's own; nil where they all are.
+  ///
+  /// - Parameter inherited: gives an inherited page; nil where it is absent.
+  package func owning(
+    _ transaction: borrowing MiniTransaction, _ read: RawRead, inherited: (PageID) throws(VolumeError) -> [UInt8]?
+  ) throws(VolumeError) -> MiniTransaction? {
+    var maps = ChangedMaps(self)
+    var whole = MiniTransaction(pageSize: pageSize)
+    try transaction.forEach { page, _, bytes throws(VolumeError) in
+      if plantedBug == .discardFallsThrough, bytes == nil { return }
+      guard try maps.own(page, read), let bytes, plantedBug != .deltaOnInheritedPage else { return }
+      // Whatever the nodes have of the page goes first. So its LSN rises also where the bytes happen to be the same.
+      whole.discard(page)
+      if bytes.count < pageSize, let image = try inherited(page) { whole.write(page, at: 0, image) }
+    }
+    guard maps.write(into: &whole) else { return nil }
+    transaction.forEach { page, offset, bytes in
+      if let bytes { whole.write(page, at: offset, bytes) } else { whole.discard(page) }
+    }
+    return whole
+  }
+  /// Makes all pages of an object the volume's own, so that no inherited one is seen where the nodes have none.
+  package func ownAll(of object: ObjectID, into transaction: inout MiniTransaction, _ read: RawRead) throws(VolumeError)
+  {
+    var maps = ChangedMaps(self)
+    try maps.ownAll(of: object, read)
+    _ = maps.write(into: &transaction)
+  }
+
+  /// The page with which copying goes on.
+  package func cursor(_ read: RawRead) throws(VolumeError) -> PageID {
+    try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes { raw in
+      let n = (0..<3).map { UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
+      return n[0] == generation ? PageID(object: ObjectID(n[1]), index: n[2]) : PageID(object: ObjectID(1), index: 0)
+    }
+  }
+  /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
+  ///
+  /// No bit is set: nobody sees a difference before the inheritance ends.
+  package func copy(
+    _ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, into transaction: inout MiniTransaction,
+    _ read: RawRead
+  ) throws(VolumeError) {
+    var maps = ChangedMaps(self)
+    transaction.reserve(pages: pages.count + 1)
+    for (page, bytes) in pages where try !maps.isOwn(page, read) || plantedBug == .hydrateOverNewer {
+      if let bytes {
+        transaction.write(page, at: 0, bytes)
+      } else if plantedBug != .ghostShows {
+        transaction.discard(page)
+      }
+    }
+    var cursor: [UInt8] = []
+    for number in [generation, next.object.value, next.index] { cursor.appendInteger(number) }
+    transaction.write(Self.cursorPage, at: 0, cursor)
+  }
+  /// Ends the inheritance, after every page that differs was copied.
+  package func end(into transaction: inout MiniTransaction) {
+    transaction.write(Self.headerPage, at: 0, [UInt8](repeating: 0, count: pageSize))
+  }
+}
+
+/// The pages of maps that one mini-transaction looks at and changes.
+private struct ChangedMaps {
+  private let inheritance: Inheritance
+  private var maps: [PageID: [UInt8]] = [:]
+  private var changed: Set<PageID> = []
+
+  init(_ inheritance: Inheritance) { self.inheritance = inheritance }
+
+  private mutating func load(_ map: PageID, _ read: Inheritance.RawRead) throws(VolumeError) {
+    guard maps[map] == nil else { return }
+    var bytes = try Inheritance.whole(map, size: inheritance.pageSize, read).bytes
+    if !bytes.withUnsafeBytes(inheritance.isCurrent) {
+      bytes = [UInt8](repeating: 0, count: inheritance.pageSize)
+      bytes.storeInteger(inheritance.generation, at: 0)
+    }
+    maps[map] = bytes
+  }
+  mutating func isOwn(_ page: PageID, _ read: Inheritance.RawRead) throws(VolumeError) -> Bool {
+    guard page.object < Inheritance.firstReserved else { return true }
+    let ((map, byte, mask), first) = (inheritance.bit(of: page), Inheritance.map(of: page.object, 0))
+    try load(first, read)
+    try load(map, read)
+    return maps[first]?[8] != 0 || (maps[map]?[byte] ?? 0) & mask != 0
+  }
+  /// Sets a page's bit; whether the page was inherited until now.
+  mutating func own(_ page: PageID, _ read: Inheritance.RawRead) throws(VolumeError) -> Bool {
+    guard try !isOwn(page, read) else { return false }
+    let (map, byte, mask) = inheritance.bit(of: page)
+    maps[map]?[byte] |= mask
+    changed.insert(map)
+    return true
+  }
+  /// Makes all pages of an object the volume's own.
+  mutating func ownAll(of object: ObjectID, _ read: Inheritance.RawRead) throws(VolumeError) {
+    let first = Inheritance.map(of: object, 0)
+    try load(first, read)
+    maps[first]?[8] = 1
+    changed.insert(first)
+  }
+  /// Adds the pages that have changed to a mini-transaction; whether there are any.
+  func write(into transaction: inout MiniTransaction) -> Bool {
+    for map in changed.sorted() { transaction.write(map, at: 0, maps[map] ?? []) }
+    return !changed.isEmpty
+  }
+}

@@ -1,0 +1,112 @@
+import BorealisCore
+import BorealisVolume
+
+/// How a clone, a restored volume and one that was backtracked tell their own pages from inherited ones.
+///
+/// All of it stands in ordinary pages, so that the writer, the nodes and the readers need no rule for it. A header says
+/// what is inherited. Each object has a map with a bit for each page, which the mini-transaction that first changes the
+/// page sets. A map counts only with the header's generation, so one commit makes a volume inherit everything.
+/// Documentation/Formats-Archive.md has the bytes.
+package struct Inheritance: Sendable {
+  /// Reads a page as the nodes have it, and gives the LSN of its last change.
+  package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
+
+  /// Objects from this number on are never inherited: the header, the maps, and the archiver's own.
+  package static let firstReserved = ObjectID(1 << 63)
+  package static let headerPage = PageID(object: firstReserved, index: 0)
+  /// Says how far the pages have been copied.
+  package static let cursorPage = PageID(object: firstReserved, index: 1)
+  private static let magic: UInt64 = 0x5449_5245_484E_4942
+  /// Bytes of a map's page before its bits: the generation, and whether the whole object was discarded.
+  static let mapHead = 16
+
+  package let generation: UInt64
+  /// What is inherited, in the words of whoever opens that.
+  package let origin: [UInt8]
+  package let pageSize: Int
+  package var plantedBug: PlantedBug?
+
+  package init(generation: UInt64, origin: [UInt8], pageSize: Int) {
+    (self.generation, self.origin, self.pageSize) = (generation, origin, pageSize)
+  }
+  /// Reads the header; nil where nothing is inherited.
+  package init?(header page: [UInt8]) throws(VolumeError) {
+    let fields: (version: UInt32, generation: UInt64, origin: [UInt8])? = page.withUnsafeBytes { raw in
+      var r = ByteReader(raw, structure: "inheritance")
+      guard (try? r.u64()) == Self.magic else { return nil }
+      return (try? (r.u32(), r.u64(), r.array(r.count(itemSize: 1)))) ?? (0, 0, [])
+    }
+    guard let fields else { return nil }
+    guard fields.version == 1 else {
+      throw VolumeError(.damaged, operation: "open", detail: "what the volume inherits is written in a later version")
+    }
+    self.init(generation: fields.generation, origin: fields.origin, pageSize: page.count)
+  }
+  package var header: [UInt8] {
+    var b: [UInt8] = []
+    b.appendInteger(Self.magic)
+    b.appendInteger(UInt32(1))
+    b.appendInteger(generation)
+    b.appendInteger(UInt32(origin.count))
+    return b + origin
+  }
+
+  /// Where a page's bit stands.
+  package func bit(of page: PageID) -> (map: PageID, byte: Int, mask: UInt8) {
+    let (number, bit) = page.index.quotientAndRemainder(dividingBy: UInt64(pageSize - Self.mapHead) * 8)
+    return (Self.map(of: page.object, number), Self.mapHead + Int(bit / 8), 1 << UInt8(bit % 8))
+  }
+  package static func map(of object: ObjectID, _ number: UInt64) -> PageID {
+    PageID(object: ObjectID(object.value | firstReserved.value), index: number)
+  }
+  func isCurrent(_ map: UnsafeRawBufferPointer) -> Bool {
+    UInt64(littleEndian: map.loadUnaligned(as: UInt64.self)) == generation || plantedBug == .rewindKeepsMaps
+  }
+
+  /// Whether the volume has its own version of a page.
+  ///
+  /// `scratch` is a page's room.
+  package func isOwn(_ page: PageID, scratch: UnsafeMutableRawBufferPointer, _ read: RawRead) throws(VolumeError)
+    -> Bool
+  {
+    guard page.object < Self.firstReserved else { return true }
+    let (map, byte, mask) = bit(of: page)
+    _ = try read(map, scratch)
+    if isCurrent(UnsafeRawBufferPointer(scratch)), scratch[byte] & mask != 0 { return true }
+    if map.index > 0 { _ = try read(Self.map(of: page.object, 0), scratch) }
+    return isCurrent(UnsafeRawBufferPointer(scratch)) && scratch[8] != 0
+  }
+
+  /// Where a page is to be read from.
+  package enum Source: Sendable {
+    case own
+    case inherited
+    /// From the nodes, too: the inheritance has ended at this LSN.
+    case ended(LSN)
+  }
+  /// Where a page is to be read from, for whoever has found this header at the LSN `since`.
+  package func source(of page: PageID, since: LSN, scratch: UnsafeMutableRawBufferPointer, _ read: RawRead)
+    throws(VolumeError) -> Source
+  {
+    if try isOwn(page, scratch: scratch, read) { return .own }
+    // The header is read after the map: maps are no longer kept once everything is copied.
+    let lsn = try read(Self.headerPage, scratch)
+    return lsn == since ? .inherited : .ended(lsn)
+  }
+  /// Whether pages may be inherited at a read point, or at the head where that is nil.
+  ///
+  /// - Parameter end: the LSN from which nothing is inherited any more; nil while there is none.
+  package func isActive(at readPoint: LSN?, end: LSN?) -> Bool {
+    guard let end else { return true }
+    return plantedBug != .hydratedForOldReadPoint && readPoint.map { $0 < end } ?? false
+  }
+  /// Reads a whole page into memory of its own.
+  package static func whole(_ page: PageID, size: Int, _ read: RawRead) throws(VolumeError) -> (
+    bytes: [UInt8], lsn: LSN
+  ) {
+    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
+    defer { buffer.deallocate() }
+    let lsn = try read(page, buffer)
+    return (Array(buffer), lsn)
+  }
+}

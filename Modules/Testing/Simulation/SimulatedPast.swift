@@ -1,0 +1,77 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+
+/// A volume as it was at one archived position, read from the objects that its sink has at each read.
+///
+/// It does for the simulator what `PastPages` and `PastVolume` do.
+final class SimulatedPast {
+  private let sink: SimulatedSink
+  private let position: ArchivePosition
+  private var plan: ArchiveMap.Plan?
+  /// What the volume inherited there.
+  private(set) var heritage: (inheritance: Inheritance, origin: VolumeOrigin)?
+  private var inherited: SimulatedPast?
+  private let sinks: SimulatedSinks
+
+  init(_ sink: SimulatedSink, at position: ArchivePosition, _ sinks: SimulatedSinks) throws(VolumeError) {
+    (self.sink, self.position, self.sinks) = (sink, position, sinks)
+    heritage = try own(Inheritance.headerPage).flatMap(Self.heritage)
+  }
+  /// What a header says.
+  static func heritage(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {
+    guard let inheritance = try Inheritance(header: header) else { return nil }
+    guard let origin = try? VolumeOrigin(decoding: inheritance.origin) else {
+      throw VolumeError(.damaged, operation: "read", detail: "the origin cannot be read")
+    }
+    return (inheritance, origin)
+  }
+
+  /// The layers of the log, the newest first, and last the base; there is a new plan where one of them has gone.
+  private func layers() throws(VolumeError) -> [(layer: WholeLayer, upTo: LSN)] {
+    func layers(of plan: ArchiveMap.Plan) -> [(layer: WholeLayer, upTo: LSN)]? {
+      let names = plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)]
+      let found = names.compactMap { name, upTo in sink.layer(name).map { ($0, upTo) } }
+      return found.count == names.count ? found : nil
+    }
+    if let found = plan.flatMap(layers) { return found }
+    // A reader waits for a collection that has announced what it then spares.
+    plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
+    if let found = plan.flatMap(layers) { return found }
+    throw VolumeError(.notFound, operation: "read", detail: "backup \(sink.history) no longer has \(position.lsn)")
+  }
+  /// A page as the nodes had it; nil where it is absent.
+  func own(_ page: PageID) throws(VolumeError) -> [UInt8]? {
+    let changes = try layers().flatMap { layer, upTo in layer.changes(of: page).reversed().filter { $0.lsn <= upTo } }
+    do { return try PageChange.page(from: changes, size: sink.pageSize) } catch {
+      throw VolumeError(.damaged, operation: "read", page: page, detail: "\(error)")
+    }
+  }
+  private func source(_ origin: VolumeOrigin) throws(VolumeError) -> SimulatedPast {
+    let found: SimulatedPast
+    if let inherited {
+      found = inherited
+    } else {
+      found = try SimulatedPast(sinks[origin.history], at: origin.position, sinks)
+    }
+    inherited = found
+    return found
+  }
+  /// A page as clients saw it; nil where it is absent.
+  func page(_ page: PageID) throws(VolumeError) -> [UInt8]? {
+    guard let (inheritance, origin) = heritage else { return try own(page) }
+    let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: sink.pageSize, alignment: 16)
+    defer { scratch.deallocate() }
+    let isOwn = try inheritance.isOwn(page, scratch: scratch) { map, buffer throws(VolumeError) in
+      buffer.copyBytes(from: try own(map) ?? [UInt8](repeating: 0, count: sink.pageSize))
+      return .zero
+    }
+    return try isOwn ? own(page) : source(origin).page(page)
+  }
+  /// Whether a page may hold something.
+  func mayHave(_ page: PageID) throws(VolumeError) -> Bool {
+    if try layers().contains(where: { $0.layer.index.entry(of: page) != nil }) { return true }
+    guard let origin = heritage?.origin else { return false }
+    return try source(origin).mayHave(page)
+  }
+}

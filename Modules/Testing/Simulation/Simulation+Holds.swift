@@ -1,0 +1,130 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+
+// Snapshots and holds are made step by step, between the steps of collectors. Once one is made it is kept as a
+// snapshot, or becomes a clone or a backtrack.
+extension Simulation {
+  private static let backtracksMax = 4
+
+  /// Names a moment as people do, and begins to hold its commit.
+  ///
+  /// - Parameter isOld: the moment is one that a collector may be about to delete.
+  func beginHold(isOld: Bool = false) {
+    guard phase == .safety else { return }
+    let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
+    let old = offers.filter { $0.time < wallClock - Self.window }
+    let undone = offers.filter { offer in travel.undone.contains { $0.contains(offer.position.lsn) } }
+    let purpose: HoldUnderWay.Purpose =
+      switch isOld ? 0 : archiveChance.below(4) {
+      case 1 where mayClone: .clone
+      case 2 where database == nil && counts.backtracks < Self.backtracksMax,
+        3 where database == nil && counts.backtracks == 1:
+        .backtrack
+      default: .snapshot
+      }
+    let choice = isOld ? old : !undone.isEmpty && archiveChance.chance(1, in: 2) ? undone : offers
+    guard !choice.isEmpty, let (commit, run) = resolve(choice[archiveChance.index(choice.count)], among: offers) else {
+      return
+    }
+    let origin = VolumeOrigin(address: "", history: sink.history, commit: commit, run: run, hold: "", isCopied: true)
+    beginHold(on: origin, for: purpose)
+  }
+  private func resolve(_ offer: ArchiveChecker.Offer, among offers: [ArchiveChecker.Offer])
+    -> (commit: ArchivedCommit, run: UInt32)?
+  {
+    let time = offer.time + archiveChance.below(2) * archiveChance.below(3_000_000)
+    let isByTime = archiveChance.chance(2, in: 3)
+    var search = CommitSearch(
+      for: isByTime ? .time(time, complete: nil) : .lsn(offer.position.lsn), in: sink.map, upTo: sink.map.head)
+    while let layer = search.wanted { search.take(sink.layer(layer.name)?.commits ?? []) }
+    archives.resolved(isByTime ? time : nil, near: offer, to: search.found.map(\.commit), among: offers, &verdicts)
+    return search.found.first
+  }
+  /// The volume no longer inherits `origin`, but the states of its window do.
+  func retire(_ origin: VolumeOrigin) {
+    beginHold(on: origin, for: .succeeding(origin.hold), expires: wallClock + Self.window)
+  }
+  private func beginHold(on origin: VolumeOrigin, for purpose: HoldUnderWay.Purpose, expires: UInt64 = .max) {
+    travel.holdsBegun += 1
+    let name = "\(sink.history)-\(travel.holdsBegun)"
+    story.detail(now, "hold \(name) on \(origin.commit.lsn) of backup \(origin.history) begins: \(purpose)")
+    travel.holdsUnderWay.append(
+      HoldUnderWay(name: name, purpose: purpose, origin: origin, expires: expires, current: origin, steps: stepsOfHold))
+  }
+  private var stepsOfHold: ArraySlice<HoldUnderWay.Step> {
+    options.plantedBug == .holdAfterPlan ? [.readAnnouncements, .plan, .write] : [.write, .readAnnouncements, .plan]
+  }
+
+  /// Takes a step of most holds that are under way, and now and then deletes a snapshot.
+  func continueHolds() {
+    let holds = travel.holdsUnderWay
+    travel.holdsUnderWay = []
+    for var hold in holds {
+      guard archiveChance.chance(2, in: 3) ? step(&hold) : true else { continue }
+      travel.holdsUnderWay.append(hold)
+    }
+    guard !travel.snapshots.isEmpty, archiveChance.chance(UInt64(travel.snapshots.count), in: 15) else { return }
+    let snapshot = travel.snapshots.remove(at: archiveChance.index(travel.snapshots.count))
+    restore(snapshot.position, isHeld: true)
+    travel.sinks.release(snapshot.name)
+  }
+  /// Whether the hold is still under way afterwards.
+  private func step(_ hold: inout HoldUnderWay) -> Bool {
+    let (sink, position) = (travel.sinks[hold.current.history], hold.current.position)
+    switch hold.steps.popFirst() {
+    case .write:
+      let pin = ArchivePin(position, time: hold.current.commit.time, expires: hold.expires, owner: hold.name)
+      var object = ArchiveName.hold(hold.name, at: position)
+      if case .snapshot = hold.purpose, hold.current == hold.origin { object = ArchiveName.snapshots + hold.name }
+      sink.store(object, pin)
+    case .readAnnouncements: hold.announced = sink.announced
+    case .plan:
+      guard sink.all.without(hold.announced).plan(to: position) == nil else { break }
+      guard !hold.hasWaited else { return refuse(hold) }
+      hold.hasWaited = true
+      hold.steps = [.settle(until: now.advanced(byMilliseconds: 300)), .readAnnouncements, .plan] + hold.steps
+    case .settle(let deadline):
+      guard !sink.announced.isEmpty else { break }
+      guard now < deadline else { return refuse(hold) }
+      hold.steps = [.settle(until: deadline)] + hold.steps
+    case nil:
+      let past = reading("hold \(hold.name)") { () throws(VolumeError) in
+        try SimulatedPast(sink, at: position, travel.sinks)
+      }
+      guard let inherited = past?.heritage?.origin else {
+        if past != nil { use(hold) }
+        return false
+      }
+      (hold.current, hold.steps, hold.hasWaited) = (inherited, stepsOfHold, false)
+    }
+    return true
+  }
+  private func refuse(_ hold: HoldUnderWay) -> Bool {
+    verdicts.require(
+      !isInWindow(hold.origin.commit.time) || hold.origin.history != sink.history, .i20,
+      "\(hold.origin.commit.lsn) is in the window, and backup \(hold.current.history) has not what it needs")
+    travel.sinks.release(hold.name)
+    return false
+  }
+
+  private func use(_ hold: HoldUnderWay) {
+    counts.holds += 1
+    var origin = hold.origin
+    origin.hold = hold.name
+    switch hold.purpose {
+    case .succeeding(let former): travel.sinks.release(former)
+    case .clone where mayClone:
+      origin.isCopied = archiveChance.chance(1, in: 2)
+      startClone(Destination(origin: origin, pages: shownPages(at: origin.commit.lsn), isBacktrack: false))
+    case .backtrack where phase == .safety && travel.backtrack == nil:
+      story.note(now, "the cluster is to go to \(origin.commit.lsn)")
+      travel.backtrack = Destination(origin: origin, pages: shownPages(at: origin.commit.lsn), isBacktrack: true)
+      for writer in writers where writer.writer != nil { end(writer) }
+    default: travel.snapshots.append((hold.name, origin.position))
+    }
+  }
+  private func shownPages(at lsn: LSN) -> [Oracle.Write] {
+    shown.indices.map { Oracle.Write(page: $0, offset: 0, bytes: shown.contents($0, at: lsn)) }
+  }
+}

@@ -1,0 +1,209 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+
+// The writer of a clone, or of a volume that was backtracked. `Inheritance` makes its mini-transactions, which the real
+// writer commits and the real archiver archives. Pages of the nodes are read from the oracle: that reads give the
+// oracle's pages is the matter of other checkers.
+extension Simulation {
+  /// A writer has opened the volume: it looks what that inherits, and whether it has to make it inherit something.
+  func beginTime(on writer: SimulatedWriter) {
+    _ = shown.open(epoch: writer.epoch, vdl: writer.base) { _ in false }
+    findHeir(of: writer)
+    let isBorn = travel.births.contains {
+      oracle.transactions[$0].lsn <= writer.base && !oracle.transactions[$0].isRemoved
+    }
+    if let birth = travel.birth, !isBorn { return writer.destination = birth }
+    writer.destination = travel.backtrack.take()
+    beginRun(on: writer)
+  }
+  private func findHeir(of writer: SimulatedWriter) {
+    writer.heir =
+      reading("what \(writer.peer) inherits") { () throws(VolumeError) -> SimulatedHeir? in
+        let header = try Inheritance.whole(Inheritance.headerPage, size: options.pageSize, rawRead(writer.view))
+        guard let (found, origin) = try SimulatedPast.heritage(header.bytes) else { return nil }
+        var inheritance = found
+        inheritance.plantedBug = options.plantedBug
+        let pages = try SimulatedPast(travel.sinks[origin.history], at: origin.position, travel.sinks)
+        return SimulatedHeir(inheritance, origin: origin, pages: pages, since: header.lsn)
+      } ?? nil
+  }
+
+  /// Does what a writer's host does beside its clients, and now and then compares what they would see.
+  func tickHeir(of writer: SimulatedWriter) {
+    guard writer.isOpen, !isQuiet else { return }
+    if let destination = writer.destination { return goOn(to: destination, on: writer) }
+    if let heir = writer.heir, heir.origin.isCopied, archiveChance.chance(1, in: 2) { copy(as: heir, on: writer) }
+    for object in (1...UInt64(options.objects)).map({ ObjectID($0) }) where isBeingDeleted(object, writer.view) {
+      delete(object, steps: 8, on: writer)
+    }
+    guard writer.heir != nil, archiveChance.chance(1, in: 3) else { return }
+    let points = writer.points.filter { $0 >= writer.servesFrom }
+    let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
+    compare(on: writer, at: isOld ? points[archiveChance.index(points.count)] : nil, .i21)
+  }
+  /// Whether the liveness phase is in a stage that needs VDL to stand still.
+  var isQuiet: Bool { phase == .liveness && [.agreeing, .probing, .reading].contains(liveness.stage) }
+  /// Whether no hold and no copy is under way any more; all pages are compared then.
+  func hasArrived() -> Bool {
+    guard let writer = newestWriter else { return false }
+    liveness.waitingFor = "\(travel.holdsUnderWay.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
+    let isCopying = writer.heir.map { $0.origin.isCopied && !$0.isRetired } ?? false
+    guard travel.holdsUnderWay.isEmpty, !isCopying else { return false }
+    compare(on: writer, at: nil, .i21)
+    return true
+  }
+
+  // MARK: Coming to inherit
+
+  private func goOn(to destination: Destination, on writer: SimulatedWriter) {
+    guard let (lsn, former) = destination.committed else { return inherit(destination, on: writer) }
+    guard writer.vdl >= lsn else { return }
+    (writer.destination, writer.servesFrom) = (nil, lsn)
+    findHeir(of: writer)
+    compare(on: writer, at: nil, destination.isBacktrack ? .i14 : .i12)
+    if let former { retire(former) }
+    guard destination.isBacktrack else { return beginRun(on: writer) }
+    let target = destination.origin.commit.lsn
+    counts.backtracks += 1
+    if travel.undone.contains(where: { $0.contains(target) }) { counts.backtracksForth += 1 }
+    travel.undone.append(LSN(target.value + 1)...max(LSN(lsn.value - 1), LSN(target.value + 1)))
+  }
+  private func inherit(_ destination: Destination, on writer: SimulatedWriter) {
+    var origin = destination.origin
+    if destination.isBacktrack {
+      // With the fewest nodes the log may not be had, and whoever waits for it gives up.
+      guard phase == .safety else { return writer.destination = nil }
+      // The state that is left is in the backup first.
+      guard let archiver = writer.archiver, archiver.isRestorable, archiver.archived.run == archiver.run,
+        archiver.archived.lsn >= writer.vdl
+      else { return }
+      origin.left = archiver.archived
+    }
+    let inheritance = Inheritance(
+      generation: archiveChance.next() | 1, origin: origin.encoded, pageSize: options.pageSize)
+    var transaction = MiniTransaction(pageSize: options.pageSize)
+    transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
+    _ = commitRaw(writes(of: transaction), showing: destination.pages, on: writer) { number, lsn in
+      story.note(now, "\(writer.peer) inherits \(origin.commit.lsn) of backup \(origin.history) from \(lsn) on")
+      writer.destination?.committed = (lsn, writer.heir?.origin)
+      if !destination.isBacktrack { travel.births.append(number) }
+    }
+  }
+
+  // MARK: Changing
+
+  /// What the nodes get of a client's writes; nil where the writer does not serve clients yet.
+  func owning(_ client: [Oracle.Write], on writer: SimulatedWriter) -> [Oracle.Write]? {
+    guard writer.destination == nil else { return nil }
+    guard let heir = writer.activeHeir else { return client }
+    fill(with: client)
+    return reading("a commit of \(writer.peer)") { [mtr] () throws(VolumeError) in
+      try heir.inheritance.owning(mtr, rawRead(writer.view), inherited: heir.pages.page).map { writes(of: $0) }
+        ?? client
+    }
+  }
+  /// Leaves no inherited page of an object to be seen; false where the writer refuses.
+  func ownAll(of object: ObjectID, showing: [Oracle.Write], as heir: SimulatedHeir, on writer: SimulatedWriter) -> Bool
+  {
+    var transaction = MiniTransaction(pageSize: options.pageSize)
+    let made: Void? = reading("a discard of \(writer.peer)") { () throws(VolumeError) in
+      try heir.inheritance.ownAll(of: object, into: &transaction, rawRead(writer.view))
+    }
+    guard made != nil, commitRaw(writes(of: transaction), showing: showing, on: writer) else { return false }
+    heir.owned.insert(object)
+    return true
+  }
+
+  /// Copies a few pages; after the last one it ends the inheritance, gives the maps back and retires the hold.
+  private func copy(as heir: SimulatedHeir, on writer: SimulatedWriter) {
+    if let end = heir.end {
+      guard writer.vdl >= end, !heir.isRetired else { return }
+      for map in shown.reserved where discardExtent(of: map.object, showing: [], on: writer) != .noneLeft { return }
+      heir.isRetired = true
+      return retire(heir.origin)
+    }
+    var transaction = MiniTransaction(pageSize: options.pageSize)
+    let rest: [PageID]?? = reading("the copy of \(writer.peer)") { () throws(VolumeError) -> [PageID]? in
+      if heir.toCopy == nil { heir.toCopy = try differing(from: heir, on: writer) }
+      let left = heir.toCopy ?? []
+      guard !left.isEmpty else {
+        heir.inheritance.end(into: &transaction)
+        return nil
+      }
+      let some = left.prefix(1 + archiveChance.index(6))
+      let (rest, beyond) = (Array(left[some.count...]), PageID(object: Inheritance.firstReserved, index: 0))
+      var pages: [(page: PageID, bytes: [UInt8]?)] = []
+      for page in some { pages.append((page, try heir.pages.page(page))) }
+      try heir.inheritance.copy(pages, goingOnAt: rest.first ?? beyond, into: &transaction, rawRead(writer.view))
+      return rest
+    }
+    guard let rest else { return }
+    _ = commitRaw(writes(of: transaction), on: writer) { _, lsn in
+      if let rest { heir.toCopy = rest } else { heir.end = lsn }
+    }
+  }
+  /// The pages from the cursor on in which the nodes may differ from what the volume inherits.
+  private func differing(from heir: SimulatedHeir, on writer: SimulatedWriter) throws(VolumeError) -> [PageID] {
+    let cursor = try heir.inheritance.cursor(rawRead(writer.view))
+    let pages = (0..<oracle.pageCount).map(oracle.page).filter { $0 >= cursor }
+    guard let left = heir.origin.left else {
+      var found: [PageID] = []
+      for page in pages where try heir.pages.mayHave(page) { found.append(page) }
+      return found
+    }
+    guard heir.pages.heritage == nil, let steps = sink.map.steps(backFrom: left, to: heir.origin.commit.lsn) else {
+      return pages
+    }
+    return pages.filter { page in steps.contains { sink.layer($0.layer.name)?.index.entry(of: page) != nil } }
+  }
+
+  // MARK: Reading
+
+  /// Compares every page with what clients have to see, at a read point or at the head where that is nil.
+  private func compare(on writer: SimulatedWriter, at point: LSN?, _ invariant: Invariant) {
+    let view = point.map { .at($0) } ?? writer.view
+    for index in 0..<shown.pageCount where !isBeingDeleted(shown.page(index).object, view) {
+      guard point != nil || !isUndecided(index, on: writer) else { continue }
+      let found = reading("\(writer.peer)") { () throws(VolumeError) in try read(index, on: writer, at: point) }
+      guard let found else { return }
+      let who = "\(writer.peer) at \(point?.description ?? "its head")"
+      archives.shows(index, found, as: who, view, shown: shown, invariant, &verdicts)
+    }
+  }
+  private func read(_ index: Int, on writer: SimulatedWriter, at point: LSN?) throws(VolumeError) -> [UInt8]? {
+    let (view, page) = (point.map { .at($0) } ?? writer.view, oracle.page(index))
+    if let heir = writer.heir, heir.inheritance.isActive(at: point, end: heir.end) {
+      let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: options.pageSize, alignment: 16)
+      defer { scratch.deallocate() }
+      let source = try heir.inheritance.source(of: page, since: heir.since, scratch: scratch, rawRead(view))
+      if case .inherited = source { return try heir.pages.page(page) }
+    }
+    return oracle.version(index, view).bytes
+  }
+  private func rawRead(_ view: Oracle.View) -> Inheritance.RawRead {
+    { [oracle] page, buffer throws(VolumeError) in
+      guard let index = oracle.index(of: page) else { throw VolumeError(.damaged, operation: "read", page: page) }
+      let version = oracle.version(index, view)
+      buffer.copyBytes(from: version.bytes)
+      return version.lsn
+    }
+  }
+  private func writes(of transaction: MiniTransaction) -> [Oracle.Write] {
+    var writes: [Oracle.Write] = []
+    transaction.forEach { page, offset, bytes in
+      guard let index = oracle.index(of: page) else { return verdicts.report(.machine, "\(page) is written") }
+      writes.append(
+        Oracle.Write(page: index, offset: offset, bytes: bytes.map(Array.init) ?? [], isDiscard: bytes == nil))
+    }
+    return writes
+  }
+  /// What `body` gives, which reads a state that is held; nil, and a violation, where that fails.
+  @discardableResult
+  func reading<T>(_ who: String, _ body: () throws(VolumeError) -> T) -> T? {
+    do { return try body() } catch {
+      verdicts.report(error.code == .notFound ? .i20 : .machine, "\(who): \(error.detail)")
+      return nil
+    }
+  }
+}

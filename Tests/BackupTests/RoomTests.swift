@@ -1,0 +1,96 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+import Testing
+
+/// Places that are too small, and spools in front of places that are away.
+@Suite struct RoomTests {
+  /// A cluster whose database has so many megabytes, all of them in a base.
+  private func shop(megabytes: Int, in place: BackupPlace) async throws -> Cluster {
+    var backup = Backup(to: place)
+    backup.interval = .milliseconds(20)
+    backup.adjust = { $0.collectionInterval = .milliseconds(20) }
+    let cluster = try await Cluster.start(
+      ClusterConfiguration("shop") {
+        Storage(.inMemory, replication: .single)
+        backup
+      })
+    try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
+    try await cluster.snapshot("empty")
+    for id in 0..<(4 * megabytes) { try await rewrite(id, of: cluster) }
+    return cluster
+  }
+  private func rewrite(_ id: Int, of cluster: Cluster) async throws {
+    try await cluster.writer.execute("REPLACE INTO t VALUES ($1, randomblob(250000))", id)
+    // The log is not to be lost for being written faster than it is archived.
+    try await eventually("the backup has taken it, or is full") {
+      await cluster.status().backup.map { $0.trouble != nil || $0.backlogBytes < 500_000 } ?? false
+    }
+  }
+  private func expectRestorable(_ cluster: Cluster) async throws {
+    try await eventually("the backup goes on") { (try? await cluster.archive()) != nil }
+    let last = "SELECT sum(unicode(hex(v)) * id) + count(*) FROM t"
+    let clone = try await cluster.clone("last")
+    #expect(try await clone.writer.number(last) == cluster.writer.number(last))
+    await clone.stop()
+  }
+
+  @Test("a place without room for two full copies goes on, and keeps its snapshots", arguments: [4, 5])
+  func startingOver(megabytes: Int) async throws {
+    let sink = InMemoryBackupSink(capacity: 8 << 20)
+    let cluster = try await shop(megabytes: megabytes, in: BackupPlace("small", sink: sink))
+    for round in 0..<40 { try await rewrite(round % 16, of: cluster) }
+    try await expectRestorable(cluster)
+    #expect(await cluster.hasTold(.startedOver))
+    let view = try await cluster.at(.snapshot("empty"))
+    #expect(try await view.endpoint.number("SELECT count(*) FROM t") == 0)
+    await view.close()
+    await cluster.stop()
+  }
+
+  @Test func anOldBackupStaysUntilANewOneWouldFit() async throws {
+    let place = BackupPlace("small", sink: InMemoryBackupSink(capacity: 4 << 20))
+    let cluster = try await shop(megabytes: 1, in: place)
+    try await cluster.archive()
+    try await cluster.writer.execute("INSERT INTO t VALUES (100, randomblob(6000000))")
+    await #expect(throws: BackupError.self) { try await cluster.archive() }
+    #expect(await !cluster.hasTold(.startedOver))
+    let old = try await Cluster.restore(ClusterConfiguration("old") { Backup.off }, from: place)
+    #expect(try await old.writer.number("SELECT count(*) FROM t") == 4)
+    await old.stop()
+    try await cluster.writer.execute("DELETE FROM t WHERE id > 0; VACUUM")
+    try await expectRestorable(cluster)
+    await cluster.stop()
+  }
+
+  @Test func whatIsArchivedThroughASpoolIsInThePlaceBehindIt() async throws {
+    let far = FaultyBackupSink(InMemoryBackupSink())
+    let place = BackupPlace("far", sink: far)
+    let cluster = try await shop(megabytes: 1, in: place.spooled(in: InMemoryBackupSink()))
+    far.fault = .away
+    try await cluster.writer.execute("INSERT INTO t VALUES (100, 1)")
+    await #expect(throws: BackupError.self) { try await cluster.archive() }
+    let status = await cluster.status().backup
+    #expect(status?.trouble != nil && status?.backlogBytes ?? 0 > 0)
+    far.fault = nil
+    try await cluster.archive()
+    let restored = try await Cluster.restore(ClusterConfiguration("b") { Backup.off }, from: place)
+    #expect(try await restored.writer.number("SELECT count(*) FROM t") == 5)
+    await restored.stop()
+    await cluster.stop()
+  }
+
+  @Test func theSpoolStaysInTheClustersFile() async throws {
+    try await withTemporaryDirectory { directory in
+      try ClusterDirectory.prepare(directory)
+      var file = ClusterFile(identifier: "shop", readers: 0, size: InstanceClass.localSmall.name)
+      (file.backupTo, file.backupSpool) = (directory + "/far", true)
+      try file.save(in: directory)
+      let found = try #require(try ClusterFile.load(from: directory))
+      var configuration = try found.configuration(in: directory)
+      #expect(configuration.backup.place?.sink is DirectoryBackupSink, "other processes keep out of the spool")
+      found.addSpool(to: &configuration, in: directory)
+      #expect(configuration.backup.place?.sink is SpoolingBackupSink)
+    }
+  }
+}
