@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisControl
+import BorealisPostgreSQL
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -9,17 +10,25 @@ import Foundation
 struct BenchTimeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "time",
-    abstract: "Measure what the backup costs, and snapshots, clones, restores and backtracks (SQLite).")
+    abstract: "Measure what the backup costs, and snapshots, clones, restores and backtracks.")
 
   @Flag(help: "Print one JSON object a line.") var json = false
   @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
   @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
     String?
   @Option(help: "The size of the database, in megabytes.") var megabytes = 1000
+  @Option(help: "PostgreSQL: pgbench's scale, 15 MB each.") var scale = 20
+  @Option(help: "PostgreSQL: seconds for each run of pgbench, four with a backup and four without.") var seconds = 10
   @OptionGroup var trial: TrialOption
 
+  func validate() throws {
+    guard megabytes > 0, scale > 0, seconds > 0 else {
+      throw ValidationError("--megabytes, --scale and --seconds must be 1 or more")
+    }
+  }
   func run() throws {
-    let megabytes = megabytes
+    let (megabytes, scale, seconds) = (megabytes, trial.effort(scale), trial.effort(seconds))
+    let wanted = only?.split(separator: ",").map(String.init)
     let benchmarks = [
       Benchmark(names: ["backup-commits", "backup-p99", "backup-behind"]) { directory, effort in
         try wait { try await TimeBenchmarks.cost(in: directory, effort) }
@@ -28,7 +37,21 @@ struct BenchTimeCommand: ParsableCommand {
         directory, effort in
         try wait { try await TimeBenchmarks.travel(effort(megabytes), in: directory) }
       },
+      Benchmark(names: ["sparse-snapshot", "sparse-clone-answer"]) { directory, effort in
+        try wait { try await SparseBenchmark.run(gibibytes: effort(1024), in: directory) }
+      },
+      Benchmark(names: PostgreSQLTimeBenchmarks.names) { directory, effort in
+        guard wanted != nil || (try? PostgreSQLInstallation.find()) != nil else {
+          tell("note: PostgreSQL is not installed, and is left out")
+          return []
+        }
+        let options = PGBenchOptions(
+          seconds: seconds, scale: scale, runs: effort(4), effort: effort, interruption: Interruption()
+        ) { name in wanted?.contains { name.hasPrefix($0) } ?? true }
+        return try wait { try await PostgreSQLTimeBenchmarks.run(options, in: directory + "/postgresql") }
+      }.stating(scale: scale),
     ]
+    let directory = URL(fileURLWithPath: directory).standardizedFileURL.path
     try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
   }
 }

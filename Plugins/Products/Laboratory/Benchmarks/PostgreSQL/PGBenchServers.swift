@@ -27,7 +27,7 @@ struct BenchCluster: Sendable {
   static func with<T: Sendable>(
     _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .aurora, spares: Int = 0,
     readers: Int = 0, size: InstanceClass = size, nodes: StorageNodeConfiguration = Storage.defaultNodes,
-    parameters: [String: String] = [:],
+    parameters: [String: String] = [:], backup: Backup = Backup(),
     _ body: (BenchCluster) async throws -> T
   ) async throws -> T {
     try interruption.check()
@@ -42,6 +42,7 @@ struct BenchCluster: Sendable {
       Engine(engine)
       Writer(.provisioned(size))
       Readers(readers, .provisioned(size))
+      backup
     }
     let result: Result<T, any Error>
     do {
