@@ -87,6 +87,8 @@ final class SimulatedArchiver {
   var storing: LogLayer?
   var nextLayer = Instant.zero
   var base: BaseUnderWay?
+  /// One in so many batches of the writer does not reach it; some runs have to pull all of their first layer.
+  var batchesPerLoss: UInt64 = 30
   /// Whether the commit is made with which a run begins, so that it gets a layer.
   var isNoted = false
   /// The collection under way, and where its window begins.

@@ -17,6 +17,7 @@ final class SimulatedPast {
   init(_ sink: SimulatedSink, at position: ArchivePosition, _ sinks: SimulatedSinks) throws(VolumeError) {
     (self.sink, self.position, self.sinks) = (sink, position, sinks)
     heritage = try own(Inheritance.headerPage).flatMap(Self.heritage)
+    heritage?.inheritance.plantedBug = sink.plantedBug
   }
   /// What a header says.
   static func heritage(_ header: [UInt8]) throws(VolumeError) -> (inheritance: Inheritance, origin: VolumeOrigin)? {

@@ -32,6 +32,7 @@ extension Simulation {
     machine.plantedBug = options.plantedBug
     writer.archiver = SimulatedArchiver(
       peer: peer, run: run, machine: machine, archived: start, isRestorable: map.plan(to: start) != nil)
+    if !options.faults.isEmpty, archiveChance.chance(1, in: 3) { writer.archiver?.batchesPerLoss = 1 }
     story.note(now, "\(peer) archives for \(writer.peer) after \(start.lsn)")
   }
 
@@ -83,9 +84,10 @@ extension Simulation {
 
   private func follow(_ archiver: SimulatedArchiver, of writer: SimulatedWriter, _ process: WriterProcess) {
     // The writer keeps only so many batches.
-    for batch in process.machine.takeDurableBatches() where !archiveChance.chance(1, in: 30) {
+    for batch in process.machine.takeDurableBatches() where !archiveChance.chance(1, in: archiver.batchesPerLoss) {
       archiver.machine.add(batch)
     }
+    if archiver.archived.run == archiver.run { archiver.batchesPerLoss = 30 }
     if let layer = archiver.storing {
       guard sink.has(layer.name) else { return }
       (archiver.archived, archiver.storing) = (layer.through, nil)

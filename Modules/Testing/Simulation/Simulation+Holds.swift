@@ -56,12 +56,15 @@ extension Simulation {
     options.plantedBug == .holdAfterPlan ? [.readAnnouncements, .plan, .write] : [.write, .readAnnouncements, .plan]
   }
 
-  /// Takes a step of most holds that are under way, and now and then deletes a snapshot.
+  /// Takes a step of the holds that are under way, unless their sink is slow, and now and then deletes a snapshot.
   func continueHolds() {
     let holds = travel.holdsUnderWay
     travel.holdsUnderWay = []
     for var hold in holds {
-      guard archiveChance.chance(2, in: 3) ? step(&hold) : true else { continue }
+      if hold.due <= now {
+        guard step(&hold) else { continue }
+        if archiveChance.chance(1, in: 6) { hold.due = now.advanced(byMilliseconds: archiveChance.below(150)) }
+      }
       travel.holdsUnderWay.append(hold)
     }
     guard !travel.snapshots.isEmpty, archiveChance.chance(UInt64(travel.snapshots.count), in: 15) else { return }

@@ -37,8 +37,10 @@ extension Simulation {
     for object in (1...UInt64(options.objects)).map({ ObjectID($0) }) where isBeingDeleted(object, writer.view) {
       delete(object, steps: 8, on: writer)
     }
-    guard writer.heir != nil, archiveChance.chance(1, in: 3) else { return }
-    let points = writer.points.filter { $0 >= writer.servesFrom }
+    guard let heir = writer.heir, archiveChance.chance(1, in: 3) else { return }
+    // Here a read point may outlast the window, and so the hold of what it inherits.
+    let first = heir.retiredAt.map(isInWindow) == false ? heir.end ?? .max : writer.servesFrom
+    let points = writer.points.filter { $0 >= first }
     let isOld = !points.isEmpty && archiveChance.chance(1, in: 2)
     compare(on: writer, at: isOld ? points[archiveChance.index(points.count)] : nil, .i21)
   }
@@ -48,7 +50,7 @@ extension Simulation {
   func hasArrived() -> Bool {
     guard let writer = newestWriter else { return false }
     liveness.waitingFor = "\(travel.holdsUnderWay.count) holds, and pages to copy: \(writer.heir?.toCopy ?? [])"
-    let isCopying = writer.heir.map { $0.origin.isCopied && !$0.isRetired } ?? false
+    let isCopying = writer.heir.map { $0.origin.isCopied && $0.retiredAt == nil } ?? false
     guard travel.holdsUnderWay.isEmpty, !isCopying else { return false }
     compare(on: writer, at: nil, .i21)
     return true
@@ -118,9 +120,9 @@ extension Simulation {
   /// Copies a few pages; after the last one it ends the inheritance, gives the maps back and retires the hold.
   private func copy(as heir: SimulatedHeir, on writer: SimulatedWriter) {
     if let end = heir.end {
-      guard writer.vdl >= end, !heir.isRetired else { return }
+      guard writer.vdl >= end, heir.retiredAt == nil else { return }
       for map in shown.reserved where discardExtent(of: map.object, showing: [], on: writer) != .noneLeft { return }
-      heir.isRetired = true
+      heir.retiredAt = wallClock
       return retire(heir.origin)
     }
     var transaction = MiniTransaction(pageSize: options.pageSize)

@@ -53,6 +53,8 @@ struct HoldUnderWay {
   /// What is being held now: that commit, or what the volume inherited there.
   var current: VolumeOrigin
   var steps: ArraySlice<Step> = []
+  /// When it takes its next step.
+  var due = Instant.zero
   var announced: Set<String> = []
   var hasWaited = false
 }
@@ -70,7 +72,8 @@ final class SimulatedHeir {
   var owned: Set<ObjectID> = []
   /// The pages that are still to be copied; nil before that has begun.
   var toCopy: [PageID]?
-  var isRetired = false
+  /// When its hold began to be one that ends with the window, by the wall clock.
+  var retiredAt: UInt64?
 
   init(_ inheritance: Inheritance, origin: VolumeOrigin, pages: SimulatedPast, since: LSN) {
     (self.inheritance, self.origin, self.pages, self.since) = (inheritance, origin, pages, since)
