@@ -26,7 +26,7 @@ struct SimulateCommand: ParsableCommand {
   var faults: String?
   @Option(help: "What clients do: \(SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
-  @Flag(help: "Writers archive their log, and commits are restored from it.") var backup = false
+  @Flag(help: "The volume is backed up, and restored, cloned and backtracked from there.") var backup = false
   @Flag(help: "Run large commits of the file system instead, with a crash after each of their steps.")
   var largeCommits = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
