@@ -419,7 +419,7 @@ let package = Package(
     .testTarget(
       name: "StorageNodeTests",
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisWire"],
-      path: "Tests/StorageNodeTests"),
+      path: "Tests/StorageNodeTests", resources: [.copy("Fixtures")]),
     .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
     .testTarget(
       name: "VolumeHostTests",

@@ -16,6 +16,8 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case trustUnsyncedOnRestart
   case keepNoVersionsAhead
   case useStaleBytes
+  case freeKeptChunk
+  case forgetKeptChunks
   // Writer
   case quorumThreeOfSix
   case lostCommitWakeUp

@@ -6,7 +6,10 @@ struct InstalledPage: Hashable, Sendable {
   var group: ProtectionGroupID
   var page: PageID
   var lsn: LSN
+  /// Its number in the page table, and its place in the page file unless it has a `record`.
   var slot: UInt32
+  /// The record in the log that is this version.
+  var record: RecordPlace?
 
   static let encodedSize = 32
 }
@@ -34,6 +37,8 @@ enum JournalEntry: Hashable, Sendable {
     case pagesInstalled = 10
     case slotsFreed = 11
     case disks = 12
+    /// `pagesInstalled` where any of them is a record in the log.
+    case pagesKept = 13
   }
 
   /// Appends the entry: tag, three zero bytes, length of the rest, the rest.
@@ -78,8 +83,8 @@ enum JournalEntry: Hashable, Sendable {
       tag = .lastSealed
       b.appendInteger(sequence)
     case .pagesInstalled(let pages):
-      tag = .pagesInstalled
-      for page in pages { page.encode(into: &b) }
+      tag = pages.contains { $0.record != nil } ? .pagesKept : .pagesInstalled
+      for page in pages { page.encode(into: &b, withRecord: tag == .pagesKept) }
     case .slotsFreed(let slots):
       tag = .slotsFreed
       for slot in slots { b.appendInteger(slot) }
@@ -117,10 +122,10 @@ enum JournalEntry: Hashable, Sendable {
     case .chunkSealed: entry = .chunkSealed(try SealedChunk(from: &e))
     case .chunkRetired: entry = .chunkRetired(try e.u64())
     case .lastSealed: entry = .lastSealed(try e.u64())
-    case .pagesInstalled:
+    case .pagesInstalled, .pagesKept:
       var pages: [InstalledPage] = []
       pages.reserveCapacity(e.remaining / InstalledPage.encodedSize)
-      while e.remaining > 0 { pages.append(try InstalledPage(from: &e)) }
+      while e.remaining > 0 { pages.append(try InstalledPage(from: &e, withRecord: tag == .pagesKept)) }
       entry = .pagesInstalled(pages)
     case .slotsFreed:
       var slots: [UInt32] = []
@@ -133,20 +138,25 @@ enum JournalEntry: Hashable, Sendable {
 }
 
 extension InstalledPage {
-  func encode(into b: inout [UInt8]) {
+  func encode(into b: inout [UInt8], withRecord: Bool) {
     b.appendInteger(page.object.value)
     b.appendInteger(page.index)
     b.append(lsn)
     b.appendInteger(slot)
     b.appendInteger(group.value)
+    if withRecord { b.appendInteger(record?.packed ?? 0) }
   }
-  init(from r: inout ByteReader) throws(DecodeError) {
+  init(from r: inout ByteReader, withRecord: Bool) throws(DecodeError) {
     page = PageID(object: ObjectID(try r.u64()), index: try r.u64())
     lsn = try r.lsn()
     let at = r.offset
     slot = try r.u32()
     group = ProtectionGroupID(try r.u32())
-    guard slot <= PageTable.slotMax else { throw DecodeError(.invalidField, "journal.slot", offset: at) }
+    let packed = withRecord ? try r.u64() : 0
+    record = RecordPlace(packed: packed)
+    guard slot <= PageTable.slotMax, record != nil || packed == 0 else {
+      throw DecodeError(.invalidField, "journal.slot", offset: at)
+    }
   }
 }
 

@@ -138,14 +138,19 @@ extension LogStore {
 
   private mutating func beginBlock(knownVDL: LSN) -> [StorageOperation]? {
     guard hasBlock else { return nil }
-    if active != nil, fitting().records == 0 { closeActive() }
+    if let full = active, fitting().records == 0 {
+      noteFull(full)
+      closeActive()
+    }
+    if leavesColdSlot { closeActive() }
     if active == nil {
-      guard let slot = takeSlot() else {
+      let cold = takeColdSlot()
+      guard let slot = cold ?? takeSlot() else {
         isBlocked = true
         return nil
       }
       slotSequence[Int(slot)] = nextSequence
-      active = Active(sequence: nextSequence, slot: slot, previousFlushes: lastFlushCount)
+      active = Active(sequence: nextSequence, slot: slot, previousFlushes: lastFlushCount, isCold: cold != nil)
       nextSequence += 1
     }
     guard let active else { return nil }
@@ -218,7 +223,7 @@ extension LogStore {
     chunks.append(
       Chunk(
         sequence: old.sequence, slot: old.slot, used: old.used, flushes: old.flushes, groups: groups,
-        recordCount: open.count, open: open))
+        recordCount: open.count, open: open, isCold: old.isCold))
     active = nil
   }
 
@@ -234,6 +239,7 @@ extension LogStore {
       active?.used += FlushBlock.size(block.end - FlushBlock.headerSize)
       active?.flushes += 1
       active?.written += block.count
+      loads.recent = (loads.recent.bytes + block.end, loads.recent.flushes + 1)
     }
     return block
   }

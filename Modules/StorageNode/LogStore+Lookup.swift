@@ -78,15 +78,19 @@ extension LogStore {
     into entries: inout [RecordEntry], _ answers: inout IndexAnswers
   ) throws(StorageBackendError) {
     let start = entries.count
+    let hash = pageHash(group, page)
     for i in chunks.indices where chunks[i].sequence != excluding {
-      guard let part = chunks[i].group(group), part.minLSN <= through, part.maxLSN > after else { continue }
+      // The filter goes first: it turns nearly every chunk away, with one or two looks at memory.
+      guard chunks[i].filter?.mayContain(hash: hash) ?? true, let part = chunks[i].group(group), part.minLSN <= through,
+        part.maxLSN > after
+      else { continue }
       let before = entries.count
       if let open = chunks[i].open {
         open.collect(group, page: page, after: after, through: through, void: void, into: &entries)
       } else if chunks[i].loaded != nil {
         touch(i)
         chunks[i].loaded?.collect(group, page: page, after: after, through: through, void: void, into: &entries)
-      } else if chunks[i].filter?.mayContain(group, page) ?? true {
+      } else {
         for entry in try ask(.page(group, page), of: i, &answers) ?? []
         where entry.lsn > after && entry.lsn <= through && !void.isVoid(entry.lsn) {
           entries.append(entry)
@@ -143,7 +147,7 @@ extension LogStore {
 
   /// Replaces `entries` by the records of the next page in a sealed chunk, ascending by LSN; false at the end.
   ///
-  /// Begin with `cursor` 0. Pages come in no meaningful, but always the same, order.
+  /// Begin with `cursor` 0. Pages come in runs of neighbours, always in the same order.
   ///
   /// The records are those of this chunk only: ask `records(of:page:...)` for all there are of the page.
   package mutating func nextPage(

@@ -7,11 +7,13 @@ extension LogStore {
   ///
   /// Only chunks that are not sealed are read through. What is lost for certain stays to be seen at every opening until
   /// the chunks are sealed, which new facts of the segments come before.
-  mutating func open(_ state: JournalState, report: inout OpeningReport) throws(StorageBackendError) {
+  mutating func open(_ state: JournalState, _ kept: KeptChunks, report: inout OpeningReport) throws(StorageBackendError)
+  {
     truncation = state.truncation
     let fileSize = try backend.size(of: .log).value
     slotCount = Int(clamping: (fileSize + UInt64(chunkSize) - 1) / UInt64(chunkSize))
     for sealed in state.chunks { slotCount = max(slotCount, Int(sealed.slot) + 1) }
+    slotCount = max(slotCount, kept.slotCount)
     reservedSlots = Int(clamping: fileSize / UInt64(chunkSize))
     slotSequence = [UInt64](repeating: 0, count: slotCount)
     for sealed in state.chunks {
@@ -20,9 +22,13 @@ extension LogStore {
       chunks.append(
         Chunk(
           sequence: sealed.sequence, slot: sealed.slot, used: Int(sealed.usedBytes), flushes: sealed.flushCount,
-          groups: sealed.groups, recordCount: Int(sealed.recordCount)))
+          groups: sealed.groups, recordCount: Int(sealed.recordCount),
+          isCold: isOfLoad(used: Int(sealed.usedBytes), flushes: sealed.flushCount, records: Int(sealed.recordCount))))
     }
-    var found = try findUnsealed(above: state.lastSealed)
+    for slot in 0..<UInt32(kept.slotCount) where kept.bytes(in: slot) > 0 && slotSequence[Int(slot)] == 0 {
+      if configuration.plantedBug != .forgetKeptChunks { keep(slot) }
+    }
+    var (found, blank) = try findUnsealed(above: state.lastSealed)
     found.sort { $0.sequence < $1.sequence }
     // What segments' facts rest on was durable: where it is missing at the log's end the tail is not torn but damaged.
     let stated = state.segments.map(\.logEnd).max() ?? LogEnd()
@@ -55,9 +61,17 @@ extension LogStore {
       if !isWhole || scanned.used + IndexBlock.size(max(scanned.written, index.count)) > chunkSize { closeActive() }
     }
     nextSequence = newest + 1
-    for slot in stride(from: slotCount - 1, through: 0, by: -1) where slotSequence[slot] == 0 {
-      freeSlots.append(UInt32(slot))
-    }
+    sortUnused(blank: blank)
+  }
+
+  /// Lists the slots that hold nothing. A blank one has no space, unless it was reserved at the end of the file.
+  private mutating func sortUnused(blank: [UInt32]) {
+    loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
+    let hollow = Set(loads.hollow)
+    let unused = (0..<UInt32(slotCount)).filter { slotSequence[Int($0)] == 0 && !hollow.contains($0) }
+    // More than the log needs are of kept chunks whose space had not been given back yet.
+    let needed = max(0, slotsMax - chunks.count - (active == nil ? 0 : 1))
+    (freeSlots, loads.vacated) = (unused.prefix(needed).reversed(), Array(unused.dropFirst(needed)))
   }
 
   private func fileRange(_ slot: UInt32, _ from: Int, _ to: Int) -> Range<UInt64> {
@@ -106,8 +120,10 @@ extension LogStore {
     return sector
   }
 
-  /// Slots that hold a chunk that is not sealed.
-  private func findUnsealed(above floor: UInt64) throws(StorageBackendError) -> [(sequence: UInt64, slot: UInt32)] {
+  /// Slots that hold a chunk that is not sealed, and those that begin with zeros.
+  private func findUnsealed(above floor: UInt64) throws(StorageBackendError) -> (
+    found: [(sequence: UInt64, slot: UInt32)], blank: [UInt32]
+  ) {
     var found: [(sequence: UInt64, slot: UInt32)] = []
     var blank: [UInt32] = []
     var suspicious: [UInt32] = []
@@ -139,6 +155,6 @@ extension LogStore {
     try search(suspicious)
     let highest = found.map(\.sequence).max() ?? floor
     if highest - floor != UInt64(found.count) { try search(blank) }
-    return found
+    return (found, blank)
   }
 }

@@ -72,11 +72,17 @@ extension LogStore {
     touch(i)
     evict(keeping: i)
   }
-  /// The journal entry is durable: the slot is free.
-  mutating func endRetire(_ sequence: UInt64) {
+  /// The journal entry is durable: the slot is free, unless page versions stand in it.
+  mutating func endRetire(_ sequence: UInt64, _ kept: KeptChunks) {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { return }
-    giveSlot(chunks[i].slot)
-    chunks.remove(at: i)
+    let chunk = chunks.remove(at: i)
+    if kept.bytes(in: chunk.slot) > 0, configuration.plantedBug != .freeKeptChunk {
+      keep(chunk.slot)
+    } else if chunk.isCold {
+      vacate(chunk.slot)
+    } else {
+      giveSlot(chunk.slot)
+    }
     isBlocked = false
   }
   /// Whether the chunk is there and sealed.

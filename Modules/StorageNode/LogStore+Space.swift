@@ -58,6 +58,6 @@ extension LogStore {
   var leavesRoom: Bool { diskRoom != .enough && isBeingFolded }
   /// How many slots appends may use: with little room all but one of those that have theirs, and four at least.
   var slotsForAppendsNow: Int {
-    leavesRoom ? min(slotsForAppends, max(4, slotCount - emptied.count - emptying.count - 1)) : slotsForAppends
+    leavesRoom ? min(slotsForAppends, max(4, ownSlots - emptied.count - emptying.count - 1)) : slotsForAppends
   }
 }

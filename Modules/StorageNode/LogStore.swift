@@ -20,7 +20,8 @@ package struct ChunkSummary: Hashable, Sendable {
 /// of a sealed chunk may have to be read first. Then `fetched` is lacking, and what the look-up has found is not all.
 ///
 /// A chunk is *active* (being filled; at most one), then *full* (waits to be sealed; its index is still in memory),
-/// then *sealed* (its index stands at its end), then retired: its slot is free and will hold another chunk.
+/// then *sealed* (its index stands at its end), then retired: its slot is free and will hold another chunk,
+/// unless page versions stand in it (`LogStore+Loads`).
 package struct LogStore: ~Copyable, Sendable {
   /// How far the sealing of a full chunk is.
   ///
@@ -61,6 +62,8 @@ package struct LogStore: ~Copyable, Sendable {
     /// Whether neither its index nor all of its records could be read: not tried again with each look-up, which would
     /// cost the whole chunk each time.
     var isUnreadable = false
+    /// Whether it is of a load: folding leaves its images where they are.
+    var isCold = false
 
     var isSealed: Bool { open == nil }
     func group(_ id: ProtectionGroupID) -> ChunkGroup? {
@@ -77,6 +80,8 @@ package struct LogStore: ~Copyable, Sendable {
     /// Records in its blocks, whether indexed or not: what its index may need room for.
     var written = 0
     var previousFlushes: UInt32
+    /// Whether its slot had no space before.
+    var isCold = false
   }
 
   let backend: any StorageBackend
@@ -110,6 +115,7 @@ package struct LogStore: ~Copyable, Sendable {
   var isBeingFolded = false
   /// Free slots whose room was given back, and those that are giving it back.
   var (emptied, emptying): ([UInt32], [UInt32]) = ([], [])
+  var loads = LoadSlots()
   /// Discards in the chunk being filled, as far as its records were looked through.
   var discards: (chunk: UInt64, looked: Int, count: Int) = (0, 0, 0)
   /// The chunk in each slot, 0 where free.
@@ -306,7 +312,7 @@ package struct LogStore: ~Copyable, Sendable {
       emptied.removeAll { $0 == slot }
       return slot
     }
-    guard slotCount < slotsMax else { return nil }
+    guard ownSlots < slotsMax else { return nil }
     slotCount += 1
     slotSequence.append(0)
     return UInt32(slotCount - 1)
@@ -321,7 +327,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// chunk's flushes would each move the file's end.
   var wantsReserve: Bool { reserving == nil && (wantsSlot || reservedSlots < slotCount) }
   private var wantsSlot: Bool {
-    freeSlots.isEmpty && emptying.isEmpty && slotCount < (leavesRoom ? min(slotsMax, 5) : slotsMax)
+    freeSlots.isEmpty && emptying.isEmpty && !loads.isLoading && ownSlots < (leavesRoom ? min(slotsMax, 5) : slotsMax)
   }
   /// The reservation of all slots, and of one more where none is free.
   mutating func beginReserve() -> [StorageOperation] {
@@ -337,7 +343,7 @@ package struct LogStore: ~Copyable, Sendable {
   mutating func endReserve() {
     if let slot = reserving { giveSlot(slot) }
     reserving = nil
-    reservedSlots = reservedSlotsToBe
+    reservedSlots = max(reservedSlots, reservedSlotsToBe)
     isBlocked = false
   }
 
@@ -362,7 +368,9 @@ package struct LogStore: ~Copyable, Sendable {
       if active.used + IndexBlock.size(index.count) > chunkSize { wrong.append("log: no room for the active index") }
       if index.count > active.written { wrong.append("log: more records indexed than written") }
     }
-    for slot in emptying + (reserving.map { [$0] } ?? []) {
+    let kept = (0..<UInt32(slotCount)).filter { isKept($0) }
+    if kept.count != loads.keptCount { wrong.append("log: \(kept.count) slots are kept, not \(loads.keptCount)") }
+    for slot in emptying + kept + loads.vacated + loads.releasing + loads.hollow + (reserving.map { [$0] } ?? []) {
       slots.insert(slot)
       count += 1
     }

@@ -36,7 +36,7 @@ extension NodeStore {
     if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil) { return .seal }
     if can(.pages, pages.hasStaged || !retires.isEmpty) { return .pages }
     if compacts { return .compaction }
-    if can(.release, pages.wantsRelease || log.wantsEmptying) { return .release }
+    if can(.release, pages.wantsRelease || log.wantsEmptying || log.wantsHollowing) { return .release }
     return nil
   }
 
@@ -75,7 +75,7 @@ extension NodeStore {
     case .compaction: operations = journal.beginCompactionStep(pages.table, pagesPerStep: Self.pagesPerStep)
     case .release:
       operations = log.beginEmptying()
-      if !journal.isFrameInDoubt, !journal.isHeaderInDoubt { operations += pages.beginRelease() }
+      if !journal.isFrameInDoubt, !journal.isHeaderInDoubt { operations += log.beginHollowing() + pages.beginRelease() }
       if operations.isEmpty { return nil }
     }
     job = new
@@ -113,9 +113,11 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       outcome.pages = pages.endJob(succeeded: succeeded)
       if succeeded {
+        for slot in pages.kept.vacated where log.isKept(slot) { log.vacate(slot) }
+        pages.kept.vacated.removeAll(keepingCapacity: true)
         for sequence in done.retired {
           journal.state.retire(sequence)
-          log.endRetire(sequence)
+          log.endRetire(sequence, pages.kept)
         }
         for fact in done.factsWithPages { journal.state.apply(fact) }
         outcome.retired = done.retired
@@ -124,7 +126,9 @@ extension NodeStore {
         retires.removeAll()
       }
     case .compaction: journal.endCompactionStep(succeeded: succeeded)
-    case .release: log.endEmptying(succeeded: succeeded)
+    case .release:
+      log.endEmptying(succeeded: succeeded)
+      log.endHollowing()
     }
     return outcome
   }

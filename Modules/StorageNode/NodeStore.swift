@@ -174,7 +174,8 @@ package struct NodeStore: ~Copyable, Sendable {
     }
     var log = LogStore(
       backend: backend, identity: identity, configuration: configuration, chunkSize: Int(journal.chunkSize))
-    try log.open(journal.state, report: &report)
+    pages.countKept(chunkSize: log.chunkSize)
+    try log.open(journal.state, pages.kept, report: &report)
     self.log = log
     self.pages = pages
     self.journal = journal
@@ -255,6 +256,13 @@ package struct NodeStore: ~Copyable, Sendable {
     var wrong = log.checkInvariants() + pages.table.checkInvariants()
     let sealed = log.chunks.filter(\.isSealed).map(\.sequence)
     if sealed != journal.state.chunks.map(\.sequence) { wrong.append("store: sealed chunks differ from the journal's") }
+    for slot in 0..<UInt32(max(log.slotCount, pages.kept.slotCount)) {
+      let holds = pages.kept.bytes(in: slot) > 0
+      guard Int(slot) < log.slotCount, holds ? log.slotSequence[Int(slot)] != 0 : !log.isKept(slot) else {
+        wrong.append("store: slot \(slot) of the log is \(holds ? "free under" : "kept without") page versions")
+        continue
+      }
+    }
     return wrong
   }
 }

@@ -6,16 +6,21 @@ extension PageStore {
   var hasStaged: Bool { !staged.isEmpty || !stagedFrees.isEmpty }
 
   /// See `NodeStore.stagePage`.
+  ///
+  /// - Parameter record: the version is this record in the log, and there is no `image`.
   mutating func stage(
-    _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?, pins: [LSN]
+    _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?,
+    record: RecordPlace? = nil, pins: [LSN]
   ) -> Bool {
     // While a job is under way the versions that it frees are not settled.
-    guard flight == nil, staged.isEmpty || staged.count * slotSize < Self.stagedBytesMax else { return false }
+    guard flight == nil, stagedBytes < Self.stagedBytesMax else { return false }
     let key = Key(group: group, page: page)
     let place = stagedPlaces[key]
     if let place {
       let earlier = staged[place].installed.lsn
       if lsn < earlier { return true }
+      // Its slot was chosen for where its bytes are.
+      guard record == nil, staged[place].installed.record == nil else { return false }
       // A pin between the two needs both: the earlier one must be installed first.
       for pin in pins where earlier <= pin && pin < lsn { return false }
       for slot in staged[place].freed { freeing.remove(slot) }
@@ -50,10 +55,12 @@ extension PageStore {
       return true
     }
     stagedPlaces[key] = staged.count
+    let slot = table.allocate(isHollow: record != nil)
     staged.append(
       Staged(
-        installed: InstalledPage(group: group, page: page, lsn: lsn, slot: table.allocate()),
-        bytes: encoded(group, page, lsn, image), freed: freed))
+        installed: InstalledPage(group: group, page: page, lsn: lsn, slot: slot, record: record),
+        bytes: record == nil ? encoded(group, page, lsn, image) : [], freed: freed))
+    if record == nil { stagedBytes += slotSize }
     return true
   }
   private func encoded(_ group: ProtectionGroupID, _ page: PageID, _ lsn: LSN, _ image: UnsafeRawBufferPointer?)
@@ -119,16 +126,16 @@ extension PageStore {
 
   /// What to write and sync before the journal entries, and the entries.
   mutating func beginJob() -> (operations: [StorageOperation], entries: [JournalEntry]) {
-    var operations: [StorageOperation] = []
+    var operations = writes()
     var frees = stagedFrees
     var installs: [InstalledPage] = []
     for version in staged {
-      operations.append(.write(.pages, at: position(version.installed.slot), version.bytes))
       installs.append(version.installed)
       frees += version.freed
     }
     if !operations.isEmpty { operations.append(.sync(.pages)) }
     staged.removeAll(keepingCapacity: true)
+    stagedBytes = 0
     stagedPlaces.removeAll(keepingCapacity: true)
     stagedFrees.removeAll(keepingCapacity: true)
     freeing.removeAll(keepingCapacity: true)
@@ -139,19 +146,40 @@ extension PageStore {
     if !installs.isEmpty { entries.append(.pagesInstalled(installs)) }
     return (operations, entries)
   }
+  /// The writes of the staged versions, in the order of the file; neighbours are one.
+  private func writes() -> [StorageOperation] {
+    let order = staged.indices.filter { staged[$0].installed.record == nil }
+      .sorted { staged[$0].installed.slot < staged[$1].installed.slot }
+    var (operations, first): ([StorageOperation], Int) = ([], 0)
+    while first < order.count {
+      let slot = staged[order[first]].installed.slot
+      var end = first + 1
+      while end < order.count, staged[order[end]].installed.slot == slot + UInt32(end - first) { end += 1 }
+      var bytes = staged[order[first]].bytes
+      if end > first + 1 { bytes.reserveCapacity((end - first) * slotSize) }
+      for k in order[(first + 1)..<end] { bytes += staged[k].bytes }
+      operations.append(.write(.pages, at: position(slot), bytes))
+      first = end
+    }
+    return operations
+  }
   /// The entries are durable (or not); returns the number of versions installed and freed.
   mutating func endJob(succeeded: Bool) -> Int {
     guard let (installs, frees) = flight else { return 0 }
     flight = nil
     if succeeded {
-      for slot in frees {
+      for page in installs { if let place = page.record { kept.add(page.slot, at: place) } }
+      // The lowest one last: it is taken first, so that the next job writes neighbours side by side.
+      for slot in frees.sorted(by: >) {
+        let place = table.record(slot)
+        if let place { kept.remove(at: place) }
         table.remove(slot)
-        table.giveBack(slot)
+        table.giveBack(slot, isHollow: place != nil)
       }
       for page in installs { table.install(page) }
       return installs.count + frees.count
     }
-    for page in installs { table.giveBack(page.slot) }
+    for page in installs { table.giveBack(page.slot, isHollow: page.record != nil) }
     return 0
   }
 

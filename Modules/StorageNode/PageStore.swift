@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisStorageBackend
+import BorealisWire
 
 /// A version of a page that the page store gave.
 package struct StoredPage: Hashable, Sendable {
@@ -24,11 +25,13 @@ package enum ScrubResult: Hashable, Sendable {
 /// Only installed versions are seen.
 ///
 /// A version is written to a free slot, synced, and only then installed by a journal frame, which also frees what it
-/// supersedes; a freed slot is used again only after that frame is durable.
+/// supersedes; a freed slot is used again only after that frame is durable. A version may also be a record in the log,
+/// which a frame installs where it is (`LogStore+Loads`).
 package struct PageStore: ~Copyable, Sendable {
   /// A version waiting for the next job.
   struct Staged: Sendable {
     var installed: InstalledPage
+    /// Empty for a record in the log.
     var bytes: [UInt8]
     /// Slots that it supersedes.
     var freed: [UInt32]
@@ -42,7 +45,10 @@ package struct PageStore: ~Copyable, Sendable {
   let identity: StoreIdentity
   let pageSize: Int
   var table = PageTable()
+  var kept = KeptChunks(chunkSize: 1)
   var staged: [Staged] = []
+  /// Bytes that they write.
+  var stagedBytes = 0
   /// Place in `staged`; only looked up in, never iterated.
   var stagedPlaces: [Key: Int] = [:]
   /// Slots to free besides those that staged versions supersede.
@@ -69,6 +75,12 @@ package struct PageStore: ~Copyable, Sendable {
     self.pageSize = pageSize
   }
 
+  /// Counts the versions that stand in the log, once the journal was replayed.
+  mutating func countKept(chunkSize: Int) {
+    kept = KeptChunks(chunkSize: chunkSize)
+    for slot in 0..<UInt32(table.slotCount) { if let place = table.record(slot) { kept.add(slot, at: place) } }
+  }
+
   var slotSize: Int { pageSize + PageSlot.headerSize }
   func position(_ slot: UInt32) -> UInt64 { UInt64(slot) * UInt64(slotSize) }
 
@@ -93,7 +105,7 @@ package struct PageStore: ~Copyable, Sendable {
   /// Whether the slot at a position of the file holds no version.
   func isFree(at position: UInt64) -> Bool {
     let slot = position / UInt64(slotSize)
-    return slot >= UInt64(table.slotCount) || table.contents(UInt32(slot)) == nil
+    return slot >= UInt64(table.slotCount) || table.contents(UInt32(slot)).map { $0.record != nil } ?? true
   }
 
   /// Reads that version into `buffer` (of the page size), verified; nil when there is none, and `buffer` is untouched.
@@ -113,19 +125,38 @@ package struct PageStore: ~Copyable, Sendable {
   private func read(
     _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?, from fetched: inout FetchedBytes
   ) -> Result<StoredPage, StoreReadError> {
-    switch fetched.find(DiskRange(file: .pages, offset: position(slot), length: slotSize)) {
-    case .bytes(let range):
-      return fetched.bytes.withUnsafeBytes { verify(UnsafeRawBufferPointer(rebasing: $0[range]), wanted, into: buffer) }
+    let place =
+      table.record(slot).map { DiskRange(file: .log, offset: $0.position, length: $0.length) }
+      ?? DiskRange(file: .pages, offset: position(slot), length: slotSize)
+    func check(_ raw: UnsafeRawBufferPointer) -> Result<StoredPage, StoreReadError> {
+      place.file == .log ? verify(record: raw, wanted, into: buffer) : verify(raw, wanted, into: buffer)
+    }
+    switch fetched.find(place) {
+    case .bytes(let range): return fetched.bytes.withUnsafeBytes { check(UnsafeRawBufferPointer(rebasing: $0[range])) }
     case .failure(let error): return .failure(StoreReadError(error))
     case .lacking: return .success(StoredPage(lsn: wanted.lsn, isAbsent: false))
     case .noRoom:
-      return withUnsafeTemporaryAllocation(byteCount: slotSize, alignment: 8) { raw in
-        do throws(StorageBackendError) { try backend.read(.pages, at: position(slot), into: raw) } catch {
+      return withUnsafeTemporaryAllocation(byteCount: place.length, alignment: 8) { raw in
+        do throws(StorageBackendError) { try backend.read(place.file, at: place.offset, into: raw) } catch {
           return .failure(StoreReadError(error))
         }
-        return verify(UnsafeRawBufferPointer(raw), wanted, into: buffer)
+        return check(UnsafeRawBufferPointer(raw))
       }
     }
+  }
+
+  private func verify(
+    record raw: UnsafeRawBufferPointer, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?
+  ) -> Result<StoredPage, StoreReadError> {
+    guard let found = try? RecordHeader.decode(raw, at: 0), found.encodedSize == raw.count, found.kind == .image,
+      found.payloadSize <= pageSize, (found.group, found.page, found.lsn) == (wanted.group, wanted.page, wanted.lsn)
+    else { return .failure(.damaged) }
+    if let buffer {
+      buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: raw[RecordHeader.encodedSize...]))
+      UnsafeMutableRawBufferPointer(rebasing: buffer[found.payloadSize...]).initializeMemory(
+        as: UInt8.self, repeating: 0)
+    }
+    return .success(StoredPage(lsn: found.lsn, isAbsent: false))
   }
 
   private func verify(

@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// The index from page versions to slots, in memory: 24 bytes a slot and about 6 for the hash.
+/// The index from page versions to slots, in memory: 32 bytes a slot and about 6 for the hash.
 ///
 /// Versions of a page form a list from the newest to the oldest; nearly always there is one. The hash holds the number
 /// of the slot of the newest version and nothing else; keys are compared in the slot table.
@@ -12,12 +12,14 @@ struct PageTable: Sendable {
 
   private struct Slot: Sendable {
     var lsn = LSN.zero
-    /// The page's index in its object; of a free slot, 1 when its space was given back.
+    /// The page's index in its object; of a free slot, 1 when it takes no space.
     var index: UInt64 = 0
     /// Group and object, as a number; or `free` or `taken`.
     var space: UInt32 = PageTable.free
     /// The next older version.
     var older: UInt32 = PageTable.none
+    /// `RecordPlace.packed` of a version that stands in the log, and so not in this slot of the page file; else 0.
+    var record: UInt64 = 0
   }
   /// The slots, in pieces: an array that doubles would hold half as much again for nothing, and copy itself.
   private struct SlotList: Sendable {
@@ -71,6 +73,8 @@ struct PageTable: Sendable {
   private var spaceNumbers: [Space: UInt32] = [:]
   private var totals: [GroupTotal] = []
   private var freeSlots: [UInt32] = []
+  /// Free slots that take no space: these are given to versions that stand in the log.
+  private var hollowSlots: [UInt32] = []
   private(set) var pageCount = 0
   /// Slots of versions ahead of read points, of all groups.
   private(set) var aheadSlots = 0
@@ -107,6 +111,8 @@ struct PageTable: Sendable {
   }
   /// LSN of the version in a slot.
   func lsn(_ slot: UInt32) -> LSN { slots[Int(slot)].lsn }
+  /// The record in the log that is the version of a slot; nil where that is in the page file.
+  func record(_ slot: UInt32) -> RecordPlace? { RecordPlace(packed: slots[Int(slot)].record) }
   /// The next older version.
   func older(_ slot: UInt32) -> UInt32? {
     let next = slots[Int(slot)].older
@@ -114,11 +120,13 @@ struct PageTable: Sendable {
   }
   /// What is installed in a slot.
   func contents(_ slot: UInt32) -> InstalledPage? {
+    guard Int(slot) < slots.count else { return nil }
     let entry = slots[Int(slot)]
     guard entry.space < Self.taken else { return nil }
     let space = spaces[Int(entry.space)]
     return InstalledPage(
-      group: space.group, page: PageID(object: space.object, index: entry.index), lsn: entry.lsn, slot: slot)
+      group: space.group, page: PageID(object: space.object, index: entry.index), lsn: entry.lsn, slot: slot,
+      record: RecordPlace(packed: entry.record))
   }
   /// The installed slots from a number on, at most `limit`, and where to go on.
   func installed(from slot: Int, limit: Int) -> ([InstalledPage], Int) {
@@ -152,8 +160,10 @@ struct PageTable: Sendable {
   // MARK: Changes
 
   /// Takes a free slot, or one more.
-  mutating func allocate() -> UInt32 {
-    if let slot = freeSlots.popLast() {
+  ///
+  /// - Parameter isHollow: nothing is going to be written there.
+  mutating func allocate(isHollow: Bool = false) -> UInt32 {
+    if let slot = (isHollow ? nil : freeSlots.popLast()) ?? hollowSlots.popLast() {
       slots[Int(slot)] = Slot(space: Self.taken)
       return slot
     }
@@ -161,7 +171,13 @@ struct PageTable: Sendable {
     return UInt32(slots.count - 1)
   }
   /// Returns a slot that was taken and not installed.
-  mutating func giveBack(_ slot: UInt32) {
+  ///
+  /// - Parameter isHollow: nothing was written there.
+  mutating func giveBack(_ slot: UInt32, isHollow: Bool = false) {
+    guard !isHollow else {
+      slots[Int(slot)] = Slot(index: 1)
+      return hollowSlots.append(slot)
+    }
     slots[Int(slot)] = Slot()
     freeSlots.append(slot)
     freedSlots += 1
@@ -201,7 +217,7 @@ struct PageTable: Sendable {
     if contents(page.slot) == page { return }
     remove(page.slot)
     let space = spaceNumber(Space(group: page.group, object: page.page.object))
-    slots[number] = Slot(lsn: page.lsn, index: page.page.index, space: space)
+    slots[number] = Slot(lsn: page.lsn, index: page.page.index, space: space, record: page.record?.packed ?? 0)
     spaceSlots[Int(space)] += 1
     if (pageCount + 1) * 4 > table.count * 3 { grow() }
     let place = find(space, page.page.index)
@@ -300,6 +316,7 @@ struct PageTable: Sendable {
     guard slots.count - end >= max(1, least) else { return false }
     while slots.count > end { slots.removeLast() }
     freeSlots.removeAll { Int($0) >= end }
+    hollowSlots.removeAll { Int($0) >= end }
     return true
   }
   /// Counts all free slots as freed just now: what was not worth giving back may be, now that there is little room.
@@ -329,6 +346,10 @@ struct PageTable: Sendable {
       start = end
     }
     releaseCursor = runs.count < limit ? 0 : start
+    if releaseCursor == 0 {
+      hollowSlots += freeSlots.filter { slots[Int($0)].index == 1 }
+      freeSlots = freeSlots.filter { slots[Int($0)].index == 0 }
+    }
     return runs
   }
 
@@ -357,7 +378,8 @@ struct PageTable: Sendable {
     }
     if heads != pageCount { wrong.append("pages: \(heads) heads of \(pageCount)") }
     if linked != used { wrong.append("pages: \(linked) versions linked of \(used)") }
-    if free != freeSlots.count { wrong.append("pages: \(free) free slots, \(freeSlots.count) listed") }
+    let listed = freeSlots.count + hollowSlots.count
+    if free != listed { wrong.append("pages: \(free) free slots, \(listed) listed") }
     return wrong
   }
 }

@@ -26,9 +26,9 @@ struct PageFilter: Sendable, Hashable {
     return Int((UInt64(mixed) &* UInt64(words.count * 64)) >> 32)
   }
   /// Whether the page may have records in the chunk.
-  func mayContain(_ group: ProtectionGroupID, _ page: PageID) -> Bool {
+  func mayContain(_ group: ProtectionGroupID, _ page: PageID) -> Bool { mayContain(hash: pageHash(group, page)) }
+  func mayContain(hash: UInt64) -> Bool {
     if words.isEmpty { return false }
-    let hash = pageHash(group, page)
     for i in 0..<Self.tests {
       let bit = place(hash, i)
       if words[bit >> 6] >> UInt64(bit & 63) & 1 == 0 { return false }
@@ -72,7 +72,8 @@ struct SealedIndex: Sendable {
   }
 
   private func bucket(_ group: ProtectionGroupID, _ page: PageID) -> Int {
-    Int(truncatingIfNeeded: pageHash(group, page) >> shift)
+    // Neighbours share a bucket, so that folding meets them one after the other, and writes them side by side.
+    Int(truncatingIfNeeded: pageHash(group, PageID(object: page.object, index: page.index >> 5)) >> shift)
   }
   private func isOrdered(_ a: UInt32, _ b: UInt32) -> Bool {
     let (x, y) = (entries[Int(a)], entries[Int(b)])

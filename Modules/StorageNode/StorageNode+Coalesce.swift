@@ -26,6 +26,8 @@ struct Fold: Sendable {
   var isRetiring = false
   /// Whether all pages are staged, of a chunk that stays.
   var isStaged = false
+  /// Whether the chunk is of a load, so that an image may follow whatever record a page has in it.
+  var isOfLoad = false
 }
 
 extension StorageNode {
@@ -103,6 +105,8 @@ extension StorageNode {
   mutating func foldStep(now: Instant) {
     canFold = false
     guard !letsCommitsGoFirst else { return }
+    if fold == nil, !reads.isReading(for: .folding) { beginCleaning(isFoldDue: true) }
+    guard cleaning == nil else { return cleanStep() }
     if fold == nil {
       attempt(.folding) { $0.beginFold(now: now) }
       canFold = fold == nil && reads.isReading(for: .folding)
@@ -131,7 +135,7 @@ extension StorageNode {
   /// Stages the next pages of the fold, and its end where none is left.
   private mutating func stageFold(now: Instant) {
     guard var current = fold else { return }
-    var budget = StorageNodeLimits.coalescePages
+    var budget = StorageNodeLimits.coalescePages * (mayFoldLater ? 1 : StorageNodeLimits.coalesceHaste)
     let start = current.cursor
     var progress = foldChunk(&current, &budget, now: now)
     foldCredit = max(foldCredit - (current.cursor - start), -StorageNodeLimits.foldCreditMax)
@@ -173,7 +177,9 @@ extension StorageNode {
         continue
       }
       let newest = max(point.through, min(point.reach, coalescePoint(i, now: now), horizon))
-      switch foldPage(i, first.page, through: newest, chunk: current.sequence) {
+      let isWhole = foldEntries.last?.kind != .delta || current.isOfLoad
+      switch foldPage(i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole) {
+      case .noted: passes -= StorageNodeLimits.foldedPages / StorageNodeLimits.notedPages
       case .done: budget -= 1 + entries.count / StorageNodeLimits.recordsPerPage
       case .noRoom: return .paused
       case .failed: return .failed
@@ -241,7 +247,9 @@ extension StorageNode {
       let through = max(last?.lsn ?? .zero, segments[i].gcPoint)
       points.append((span.group, through, store.log.reach(of: span.group, from: chunk.sequence)))
     }
-    if !fetched.isLacking { fold = Fold(sequence: chunk.sequence, points: points, retires: retires) }
+    guard !fetched.isLacking else { return }
+    let isOfLoad = store.log.chunks.contains { $0.sequence == chunk.sequence && $0.isCold }
+    fold = Fold(sequence: chunk.sequence, points: points, retires: retires, isOfLoad: isOfLoad)
   }
 
   /// Folds the pages of records at or below the fold's points that stand in other chunks.
@@ -261,8 +269,8 @@ extension StorageNode {
           let entry = foldEntries[k]
           if !store.log.isIn(entry, chunk: current.sequence), !isFolded(entry) {
             guard budget > 0 else { return .paused }
-            switch foldPage(i, entry.page, through: through, chunk: current.sequence) {
-            case .done: budget -= 1
+            switch foldPage(i, entry.page, through: through, chunk: current.sequence, mayBeWhole: false) {
+            case .done, .noted: budget -= 1
             case .noRoom: return .paused
             case .failed: return .failed
             }
@@ -291,98 +299,6 @@ extension StorageNode {
   private func isFolded(_ records: [RecordEntry]) -> Bool {
     guard let last = records.last, isFolded(last) else { return false }
     return !records.contains { $0.kind == .discard }
-  }
-
-  private enum FoldOutcome { case done, noRoom, failed }
-
-  /// Brings one page up to `through`: its version there, and those visible at pins on the way.
-  ///
-  /// Where bytes are lacking it stages nothing, and says `done` when it has named its places.
-  private mutating func foldPage(_ i: Int, _ id: PageID, through: LSN, chunk: UInt64) -> FoldOutcome {
-    if configuration.plantedBug == .collectIgnoringReadPoint, through > segments[i].minReadPoint { return .done }
-    let group = segments[i].group
-    let pins = retention.pins
-    let key = PageStore.Key(group: group, page: id)
-    guard let base = readFolded(i, id, through: through) else { return .failed }
-    var (lsn, isAbsent) = (base.page.lsn, base.page.isAbsent)
-    var isChanged = base.isAhead
-    let wasRemoved = isAbsent && lsn > .zero && !isChanged
-    let from = max(lsn, segments[i].gcPoint)
-    entries.removeAll(keepingCapacity: true)
-    if from < through {
-      do throws(StorageBackendError) {
-        try store.log.records(of: group, page: id, after: from, through: through, into: &entries, from: &fetched)
-      } catch {
-        return .failed
-      }
-    }
-    if pins.isEmpty {
-      var state = isAbsent ? PageState.absent : .present(lsn: lsn)
-      guard applyEntries(&state) else { return .failed }
-      if let last = entries.last { (lsn, isAbsent, isChanged) = (last.lsn, last.kind == .discard, true) }
-    } else {
-      for k in entries.indices {
-        let entry = entries[k]
-        guard shows(entry) else { continue }
-        if isChanged, !fetched.isLacking, pins.contains(where: { lsn <= $0 && $0 < entry.lsn }) {
-          guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins) else { return .noRoom }
-        }
-        guard apply(entry) else { return .failed }
-        (lsn, isAbsent, isChanged) = (entry.lsn, entry.kind == .discard, true)
-      }
-    }
-    guard isChanged || wasRemoved, !fetched.isLacking else { return .done }
-    if isAbsent, pins.isEmpty {
-      let others: Bool
-      do throws(StorageBackendError) {
-        others = try store.log.hasRecords(
-          of: group, page: id, after: .zero, through: through, excluding: chunk, from: &fetched)
-      } catch {
-        return .failed
-      }
-      guard !fetched.isLacking else { return .done }
-      if !others {
-        if !discarding.contains(group) { discarding.append(group) }
-        // It can be read, so that nothing of it is missing; what a peer still sends would bring it back.
-        damages.repaired { $0.kind == .page && $0.group == group && $0.page == id && !$0.isStaged }
-        guard store.stageDrop(group, id) else { return .noRoom }
-        store.pages.stageAheadDrop(key, .zero...through)
-        return .done
-      }
-    }
-    guard isChanged else { return .done }
-    guard stageVersion(group, id, lsn, isAbsent: isAbsent, pins) else { return .noRoom }
-    store.pages.stageAheadDrop(key, .zero...lsn)
-    return .done
-  }
-
-  /// Puts the version that folding begins at into `page`; nil where it is damaged.
-  ///
-  /// One ahead of the read points that were, if there is one now at or below `through`. (Not with pins, which may need
-  /// what is between.)
-  private mutating func readFolded(
-    _ i: Int, _ id: PageID, through: LSN
-  ) -> (page: StoredPage, isAhead: Bool)? {
-    let group = segments[i].group
-    let newest = store.pages.version(group, id) ?? .zero
-    if retention.pins.isEmpty, let ahead = readAhead(i, id, after: newest, atOrBelow: through) { return (ahead, true) }
-    do throws(StoreReadError) {
-      let base = try readVersion(group, id, atOrBelow: .max)
-      return (base ?? StoredPage(lsn: .zero, isAbsent: true), false)
-    } catch {
-      if case .damaged = error { foundDamage(page: id, lsn: newest, group: group) }
-      return nil
-    }
-  }
-
-  private mutating func stageVersion(
-    _ group: ProtectionGroupID, _ id: PageID, _ lsn: LSN, isAbsent: Bool, _ pins: [LSN]
-  ) -> Bool {
-    let isStaged = page.withUnsafeBytes {
-      store.stagePage(group, id, lsn: lsn, image: isAbsent ? nil : $0, pins: pins)
-    }
-    if isStaged { counters.pagesCoalesced += 1 }
-    return isStaged
   }
 
   /// What a fold has brought into pages is no longer needed from the log; of a chunk that stays, the tail segments' is.

@@ -171,11 +171,12 @@ extension StorageNode {
   }
 
   /// The first of `entries` that matters: what came before a whole new page does not.
-  private var firstNeeded: Int {
-    // (One that is too long cannot be applied, and changes nothing.)
-    entries.lastIndex {
-      $0.kind != .delta && Int($0.length) <= RecordHeader.encodedSize + ($0.kind == .image ? page.count : 0)
-    } ?? 0
+  private var firstNeeded: Int { entries.lastIndex { replacesPage($0) } ?? 0 }
+  /// Whether a record leaves nothing of what the page was.
+  ///
+  /// (One that is too long cannot be applied, and changes nothing.)
+  func replacesPage(_ entry: RecordEntry) -> Bool {
+    entry.kind != .delta && Int(entry.length) <= RecordHeader.encodedSize + (entry.kind == .image ? page.count : 0)
   }
 
   /// The end of those of `entries` from `first` on that the node reads at once, where no job may bring them.

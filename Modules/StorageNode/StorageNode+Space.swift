@@ -39,6 +39,8 @@ extension StorageNode {
     let isNone = free < chunk || (store.log.diskRoom == .none && free < 2 * chunk)
     store.log.diskRoom = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
     store.pages.hasLittleRoom = store.log.diskRoom != .enough
+    store.log.lookAtLoad()
+    mayClean = true
     // Under a load it is full soon.
     if appendPressure + appendedBytes <= configuration.busyBytes { store.log.endChunkForDiscards() }
   }

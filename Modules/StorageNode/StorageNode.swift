@@ -17,6 +17,7 @@ import BorealisWire
 ///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §5.9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §5.8, §5.12
 ///     folding, garbage collection                 StorageNode+Coalesce     protocol §5.11
+///     chunks of loads, which keep their pages     LogStore+Loads, StorageNode+Cleaning
 ///     pages that are changed all the time         StorageNode+Ahead
 ///     damage                                      StorageNode+Damage, StorageNode+Scrub
 ///
@@ -96,6 +97,9 @@ public struct StorageNode: ~Copyable, Sendable {
   var hasFactsForSealing = false
   var fold: Fold?
   var canFold = false
+  var cleaning: Cleaning?
+  /// Whether a kept chunk may be worth cleaning; false until the next look at the disk where none was.
+  var mayClean = true
   /// Groups of which folding has staged the removal of pages, until the job with it has ended.
   var discarding: [ProtectionGroupID] = []
   var incoming: IncomingBaseline?
@@ -223,7 +227,7 @@ public struct StorageNode: ~Copyable, Sendable {
     if store.hasBackgroundWork { return true }
     // After a failure everything that would be staged waits for the next try.
     guard backgroundTrouble == nil else { return false }
-    let folds = (canFold || fold?.isRetiring == false) && !reads.isReading(for: .folding)
+    let folds = (canFold || fold?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
     return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || damages.hasFetched || !dropping.isEmpty
       || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
@@ -321,6 +325,7 @@ public struct StorageNode: ~Copyable, Sendable {
     }
     if space.isDue(now) { watchSpace(now: now) }
     canFold = fold == nil && !letsCommitsGoFirst && chunkToFold(now: now) != nil
+    if fold == nil, !letsCommitsGoFirst { beginCleaning(isFoldDue: canFold) }
     store.log.isBeingFolded = canFold || fold != nil
     flushReplies(into: &out)
   }

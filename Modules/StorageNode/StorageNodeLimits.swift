@@ -11,6 +11,10 @@ enum StorageNodeLimits {
   static let baselineBytes = 1 << 20
   /// Pages folded by one job: bounds what the step that prepares it may delay a commit by, and the job the journal.
   static let coalescePages = 48
+  /// Times as many where the log is filling up: each job costs two flushes.
+  static let coalesceHaste = 4
+  /// Pages in one job that are neither read nor written, but kept where they are or removed.
+  static let notedPages = 512
   /// Records applied to pages that count as one page folded: reading a record costs a part of what a page does.
   static let recordsPerPage = 16
   /// Bytes appended between two ticks above which there is a load at all: some hundred small commits a second, of one

@@ -40,6 +40,8 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var baselinesFinished: UInt64 = 0
   /// Pages written by coalescing.
   public var pagesCoalesced: UInt64 = 0
+  /// Those of them that came whole with a load, and stay where they were written.
+  public var pagesKept: UInt64 = 0
   /// Indexes of the log's chunks read again because memory did not hold them all.
   public var indexesRead: UInt64 = 0
   /// Chunks of the log retired.

@@ -53,6 +53,17 @@ struct DeltaEncoder: Sendable {
       at = DeltaEncoder.difference(old, new, from: end, limit: count)
     }
   }
+  /// Whether two pages differ nearly everywhere, by 16 samples of 16 bytes: then no delta is worth looking for.
+  static func areUnlike(_ old: UnsafeRawPointer, _ new: UnsafeRawPointer, count: Int) -> Bool {
+    var equal = 0
+    for sample in 0..<16 {
+      // Not at the same place of each row, where rows have a power of two as their length.
+      let at = sample * (count / 16) + sample * 40 % (count / 16 - 15)
+      if difference(old, new, from: at, limit: at + 16) == at + 16 { equal += 1 }
+      if equal > 1 { return false }
+    }
+    return true
+  }
   /// The first place from `from` on where the bytes differ, `limit` where there is none.
   private static func difference(_ old: UnsafeRawPointer, _ new: UnsafeRawPointer, from: Int, limit: Int) -> Int {
     var at = from

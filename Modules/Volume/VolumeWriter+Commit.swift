@@ -260,12 +260,16 @@ extension VolumeWriter {
       emitImage(page, UnsafeRawBufferPointer(pages.cache.bytes(frame)), entry: entry, frame: frame, now: now, into: &e)
       return
     }
+    if isWhole, DeltaEncoder.areUnlike(old, new, count: bytes.count) {
+      return emitImage(page, bytes, entry: entry, frame: frame, now: now, into: &e)
+    }
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
       return
     }
-    if isWhole, delta.payloadSize >= DeltaEncoder.trimmedCount(bytes) {
+    // An image that is a third longer is still the better record: nodes need nothing else to know the page.
+    if isWhole, 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes) {
       emitImage(page, bytes, entry: entry, frame: frame, now: now, into: &e)
     } else {
       emitDelta(page, at: offset, bytes, entry: entry, frame: frame, now: now, into: &e)

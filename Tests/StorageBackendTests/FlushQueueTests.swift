@@ -223,7 +223,7 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
     defer { room.deallocate() }
     try descriptor.read(at: 0, into: room)
     let file = try DataFile(.log, descriptor, flush: .device, direct: directWrites(to: path))
-    #expect(!file.isWritten(upTo: 4096))
+    #expect(!file.isWritten(0..<4096))
     file.close()
   }
   @Test("what changes more than bytes is flushed with its file")
@@ -236,26 +236,27 @@ func flush(_ id: Int, at offset: Int, _ bytes: [UInt8]) -> StorageJob {
     }
     let file = try open()
     guard directWrites(to: path)?.unflushed != nil else {
-      #expect(!file.isWritten(upTo: 1), "this file system does not tell of direct writes")
+      #expect(!file.isWritten(0..<1), "this file system does not tell of direct writes")
       return
     }
-    #expect(!file.isWritten(upTo: 512))
+    #expect(!file.isWritten(0..<512))
     try file.reserve(upTo: 1 << 20)
-    #expect(file.isWritten(upTo: 1 << 20) && !file.isWritten(upTo: 1 << 20 + 1))
+    #expect(file.isWritten(0..<(1 << 20)) && !file.isWritten(0..<(1 << 20 + 1)))
     // A hole, and what is behind it.
     try [UInt8](repeating: 1, count: 4096).withUnsafeBytes { bytes throws in try file.write(at: 2 << 20, bytes) }
-    #expect(file.isWritten(upTo: 1 << 20) && !file.isWritten(upTo: 2 << 20 + 4096))
+    #expect(file.isWritten(0..<(1 << 20)) && !file.isWritten(0..<(2 << 20 + 4096)))
     try file.reserve(upTo: 3 << 20)
-    #expect(!file.isWritten(upTo: 3 << 20))
+    #expect(!file.isWritten(0..<(3 << 20)) && file.isWritten((2 << 20 + 4096)..<(3 << 20)))
     try file.sync()
     file.close()
     let again = try open()
-    #expect(again.isWritten(upTo: 1 << 20) && !again.isWritten(upTo: 1 << 20 + 4096), "seen in the file itself")
+    #expect(again.isWritten(0..<(1 << 20)) && !again.isWritten(0..<(1 << 20 + 4096)), "seen in the file itself")
+    #expect(again.isWritten((2 << 20)..<(3 << 20)) && !again.isWritten((2 << 20 - 512)..<(3 << 20)))
     try again.release(from: 64 << 10, length: 64 << 10)
-    #expect(again.isWritten(upTo: 64 << 10) && !again.isWritten(upTo: 64 << 10 + 1))
+    #expect(again.isWritten(0..<(64 << 10)) && !again.isWritten(0..<(64 << 10 + 1)))
     try again.truncate(to: 4096)
     try again.truncate(to: 1 << 20)
-    #expect(again.isWritten(upTo: 4096) && !again.isWritten(upTo: 8192))
+    #expect(again.isWritten(0..<4096) && !again.isWritten(0..<8192))
     again.close()
   }
   @Test("a full device loses nothing: the same write may be tried again")

@@ -20,9 +20,9 @@ import Testing
     #expect(world.problems.isEmpty, "\(world.problems.prefix(3))")
     #expect(world.sealings > 12, "sealed \(world.sealings)")
     #expect(world.retirements > 10, "retired \(world.retirements)")
-    // Eight chunks and the two kept for repairs.
+    // Eight chunks and the two kept for repairs; and as many slots again, without space, for what looks like a load.
     let size = try world.disk.size(of: .log).value
-    #expect(size <= 10 * UInt64(world.store.log.chunkSize), "the log has grown to \(size)")
+    #expect(size <= 20 * UInt64(world.store.log.chunkSize), "the log has grown to \(size)")
     try world.crash(.dropAll)
     #expect(world.problems.isEmpty, "\(world.problems.prefix(3))")
   }

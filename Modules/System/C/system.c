@@ -234,11 +234,11 @@ uint32_t borealis_direct_alignment(int descriptor) {
 #endif
 }
 
-int64_t borealis_first_unwritten(int descriptor) {
+int64_t borealis_next_written(int descriptor, int64_t *start) {
 #if defined(__linux__)
   struct stat status;
   if (fstat(descriptor, &status) != 0) return -1;
-  uint64_t size = (uint64_t)status.st_size, at = 0;
+  uint64_t size = (uint64_t)status.st_size, at = (uint64_t)*start;
   enum { extents = 64 };
   union {
     struct fiemap map;
@@ -251,17 +251,22 @@ int64_t borealis_first_unwritten(int descriptor) {
     answer.map.fm_flags = FIEMAP_FLAG_SYNC;
     answer.map.fm_extent_count = extents;
     if (ioctl(descriptor, FS_IOC_FIEMAP, &answer.map) != 0) return -1;
-    if (answer.map.fm_mapped_extents == 0) return (int64_t)at;
+    if (answer.map.fm_mapped_extents == 0) break;
     for (uint32_t i = 0; i < answer.map.fm_mapped_extents; i++) {
       const struct fiemap_extent *extent = &answer.map.fm_extents[i];
       const uint32_t not_there = FIEMAP_EXTENT_UNWRITTEN | FIEMAP_EXTENT_DELALLOC | FIEMAP_EXTENT_UNKNOWN;
-      if (extent->fe_logical > at || extent->fe_flags & not_there) return (int64_t)at;
-      at = extent->fe_logical + extent->fe_length;
+      const uint64_t end = extent->fe_logical + extent->fe_length;
+      if (extent->fe_logical > at || extent->fe_flags & not_there) {
+        if (at > (uint64_t)*start) return (int64_t)at;
+        *start = (int64_t)(extent->fe_flags & not_there ? end : extent->fe_logical);
+      }
+      at = end;
     }
   }
-  return (int64_t)size;
+  if (at == (uint64_t)*start || (uint64_t)*start >= size) return *start = (int64_t)size;
+  return (int64_t)(at < size ? at : size);
 #else
-  (void)descriptor;
+  (void)descriptor; (void)start;
   errno = ENOTSUP;
   return -1;
 #endif

@@ -43,6 +43,7 @@ public enum PlantedBugCampaign {
     case .keepNoVersionsAhead: [.i19]
     // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
     case .useStaleBytes: [.machine]
+    case .freeKeptChunk, .forgetKeptChunks: [.machine]
     case .quorumThreeOfSix: [.i1]
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
@@ -87,6 +88,9 @@ public enum PlantedBugCampaign {
     switch bug {
     case .quorumThreeOfSix: options.policy = AuroraPolicy()
     case .useStaleBytes: options.faults = [.slowDisk]
+    case .freeKeptChunk, .forgetKeptChunks:
+      options.policy = MirroredPagesPolicy()
+      options.faults.formUnion([.nodeCrash])
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .ackBeforeFlush, .forgetEpochOnRestart, .tornTailAccepted, .trustUnsyncedOnRestart:
       options.faults.formUnion([.nodeCrash, .zoneOutage, .writerCrash])

@@ -132,7 +132,24 @@ package struct DirectoryService: Sendable {
     await report.finish()
   }
   private func advice(_ file: ClusterFile) -> String {
-    file.backupTo == nil ? "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n" : ""
+    let backup = "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n"
+    return (file.backupTo == nil ? backup : "") + adviceOnCopies(file)
+  }
+  /// What several copies cost where they share a disk; the nodes' folders may be links to others.
+  private func adviceOnCopies(_ file: ClusterFile) -> String {
+    guard let copies = BuiltInPolicies.named(file.replication)?.copies, copies > 1 else { return "" }
+    func folders(in path: String, _ prefix: String) -> [String] {
+      let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
+      return names.filter { $0.hasPrefix(prefix) }.map { path + "/" + $0 }
+    }
+    let logs = folders(in: directory, "zone-").flatMap { folders(in: $0, "node-") }.map { $0 + "/log" }
+    let devices = logs.compactMap { log in
+      let path = URL(filePath: log).resolvingSymlinksInPath().path
+      return (try? FileManager.default.attributesOfItem(atPath: path))?[.systemNumber] as? NSNumber
+    }
+    guard devices.count >= copies, Set(devices).count == 1 else { return "" }
+    return "  All \(copies) copies are on one disk, which takes each write \(copies) times; "
+      + "`--replication single` fits a single disk.\n"
   }
   private func greeting(_ listening: ListeningEndpoints?) -> String {
     let word = ShellWord.quoted(directory)

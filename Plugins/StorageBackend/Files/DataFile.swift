@@ -38,11 +38,10 @@ final class DataFile: Sendable {
   /// Relaxed: it guards no other memory.
   private let wasCut = Atomic(false)
 
-  /// Below it every block was written before: another write there changes bytes and nothing else.
+  /// Blocks that were written before: another write there changes bytes and nothing else.
   ///
-  /// Changed by what holds `growth`. Relaxed: it guards no other memory, and its metadata are durable once `changes`
-  /// are.
-  private let writtenEnd: Atomic<UInt64>
+  /// Changed by what holds `growth`; their metadata are durable once `changes` are. It need not name all of them.
+  private let written: Mutex<ByteRanges>
 
   /// For the log: how a commit's flush is written; nil: as all else.
   private let direct: DirectWrites?
@@ -64,7 +63,7 @@ final class DataFile: Sendable {
     self.direct = direct
     isInMemory = descriptor.isInMemory
     settledEnd = Atomic(try descriptor.size())
-    writtenEnd = Atomic(direct?.unflushed == nil ? 0 : descriptor.firstUnwritten())
+    written = Mutex(direct?.unflushed == nil ? ByteRanges() : descriptor.writtenBlocks())
   }
 
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError) {
@@ -100,7 +99,7 @@ final class DataFile: Sendable {
     defer { noteChange() }
     try growing("write") { () throws(SystemFailure) in
       try descriptor.write(at: offset, bytes)
-      noteWritten(from: offset, to: end)
+      written.withLock { if offset == 0 || $0.contains(offset - 1) { $0.insert(offset..<end) } }
       settledEnd.max(end, ordering: .relaxed)
     }
   }
@@ -131,8 +130,8 @@ final class DataFile: Sendable {
     let (end, overflow) = offset.addingReportingOverflow(UInt64(length))
     return !overflow && end <= settledEnd.load(ordering: .relaxed) ? direct : nil
   }
-  /// Whether a write up to `end` changes nothing but bytes.
-  func isWritten(upTo end: UInt64) -> Bool { end <= writtenEnd.load(ordering: .relaxed) }
+  /// Whether a write there changes nothing but bytes.
+  func isWritten(_ range: Range<UInt64>) -> Bool { written.withLock { $0.covers(range) } }
   /// The change that a flush would make durable last; nil where all are.
   var unflushed: UInt64? {
     // Changes that are counted later may or may not be in this flush: they want another one.
@@ -146,9 +145,6 @@ final class DataFile: Sendable {
     rememberFailure(failure)
     // Whatever the number: a flush that failed for lack of space has lost its pages, too.
     return StorageBackendError(.inputOutput, operation: "sync", file: file, detail: failure.detail)
-  }
-  private func noteWritten(from start: UInt64, to end: UInt64) {
-    if start <= writtenEnd.load(ordering: .relaxed) { writtenEnd.max(end, ordering: .relaxed) }
   }
   private func noteChange() { changes.wrappingAdd(1, ordering: .acquiringAndReleasing) }
 
@@ -174,7 +170,7 @@ final class DataFile: Sendable {
         try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in
           try flushData(reserving)
         }
-        noteWritten(from: old, to: end)
+        written.withLock { $0.insert(old..<end) }
       }
       if try descriptor.size() < end { try descriptor.truncate(to: end) }
       settledEnd.store(end, ordering: .relaxed)
@@ -189,7 +185,7 @@ final class DataFile: Sendable {
       let (sum, overflow) = offset.addingReportingOverflow(length)
       let end = overflow ? size : min(sum, size)
       if offset >= end { return }
-      writtenEnd.min(offset, ordering: .relaxed)
+      written.withLock { $0.remove(offset..<end) }
       if try descriptor.punchHole(from: offset, length: end - offset) { return }
       // No holes on this file system: keep the promise of zeros, without giving space back.
       try descriptor.writeZeros(from: offset, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in }
@@ -201,7 +197,7 @@ final class DataFile: Sendable {
     defer { noteChange() }
     let end = try end(of: 0, size, "truncate")
     try growing("truncate") { () throws(SystemFailure) in
-      writtenEnd.min(end, ordering: .relaxed)
+      written.withLock { $0.remove(end..<UInt64.max) }
       try descriptor.truncate(to: end)
       settledEnd.store(end, ordering: .relaxed)
     }

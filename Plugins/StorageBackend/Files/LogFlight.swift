@@ -49,7 +49,7 @@ final class LogFlight: @unchecked Sendable {
     if isTaken.exchange(true, ordering: .acquiring) { return false }
     bytes.withUnsafeBytes { buffer.copyMemory(from: $0) }
     direct.emptyCache(offset)
-    let unflushed = file.isWritten(upTo: offset + UInt64(bytes.count)) ? direct.unflushed : nil
+    let unflushed = file.isWritten(offset..<(offset + UInt64(bytes.count))) ? direct.unflushed : nil
     trip = Trip(
       file: file, direct: direct, job: job, lane: lane, offset: offset, length: bytes.count,
       wantsFlush: unflushed != nil)

@@ -76,8 +76,15 @@ struct Descriptor: Sendable {
   }
   /// What the offsets of writes around the page cache must be multiples of; 0 where none is known to go around it.
   var directAlignment: UInt64 { UInt64(borealis_direct_alignment(number)) }
-  /// The first offset without a written block; 0 where the file system does not tell.
-  func firstUnwritten() -> UInt64 { UInt64(max(0, borealis_first_unwritten(number))) }
+  /// The runs of written blocks; none where the file system does not tell.
+  func writtenBlocks() -> ByteRanges {
+    var (found, start) = (ByteRanges(), Int64(0))
+    while case let end = borealis_next_written(number, &start), end > start {
+      found.insert(UInt64(start)..<UInt64(end))
+      start = end
+    }
+    return found
+  }
   /// Fills `buffer`, with zeros from the end of the file on.
   func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(SystemFailure) {
     var rest = buffer[...]

@@ -36,10 +36,11 @@ int borealis_is_linux(unsigned version, unsigned patch_level);
 /// writes go through the page cache, and where the system does not tell (Linux before 6.1).
 uint32_t borealis_direct_alignment(int descriptor);
 
-/// The first offset of an open file that has no written block: the end of the file at the latest. -1 with errno.
+/// Finds the first run of written blocks of an open file from `*start` on, and gives its end; `*start` becomes its
+/// beginning. Both are the end of the file where there is none. -1 with errno.
 ///
 /// By the file system's own map: SEEK_HOLE takes allocated blocks for written ones once they have been read.
-int64_t borealis_first_unwritten(int descriptor);
+int64_t borealis_next_written(int descriptor, int64_t *start);
 
 /// What a thread has under way of messages that are delivered by calls.
 typedef struct {

@@ -23,12 +23,14 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       more they count nearly in full.
       """) var seconds = 30
   @Option(help: "pgbench's scale: 15 MB each. The servers' shared_buffers are 256 MB.") var scale = 10
+  @Option(help: "The scale of load-pg, rewrite-pg, index-pg and scan-after-load-pg; the disk needs 0.6 GB for each.")
+  var loadScale = 60
   @Option(help: "Failovers of failover-pg and failover-planned-pg.") var runs = 5
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
-    guard seconds > 0, scale > 0, runs > 0 else {
-      throw ValidationError("--seconds, --scale and --runs must be 1 or more")
+    guard seconds > 0, scale > 0, loadScale > 0, runs > 0 else {
+      throw ValidationError("--seconds, --scale, --load-scale and --runs must be 1 or more")
     }
   }
   func run() throws {
@@ -40,7 +42,10 @@ struct BenchPostgreSQLCommand: ParsableCommand {
     ) { name in
       wanted?.contains { name.hasPrefix($0) } ?? true
     }
-    try Benchmark.run(Benchmark.postgresql(options), only: only, leavingOut: [], in: path, json: json, effort)
+    let loads = Benchmark(names: PostgreSQLBenchmarks.loadNames) { [loadScale] directory, _ in
+      try PostgreSQLBenchmarks.loads(options, scale: effort(loadScale), in: directory + "/loads")
+    }
+    try Benchmark.run(Benchmark.postgresql(options) + [loads], only: only, leavingOut: [], in: path, json: json, effort)
   }
 }
 
