@@ -135,14 +135,17 @@ struct HeldCommitTests {
     // Less cache than one of them changes.
     let one = try Instance(cache: .mebibytes(4))
     defer { one.fleet.stop() }
-    let (vfs, volume, files) = (one.vfs, one.volume, one.files)
+    // Each is one mini-transaction, and takes all the room that there is.
+    var options = SQLiteVFSOptions()
+    options.memoryBytesMax = 64 << 20
+    let (vfs, volume, files) = (try SQLiteVFS(writer: one.files, options: options), one.volume, one.files)
     let fill = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2500) "
-    let first = try one.session()
+    let first = try SQLiteSession(vfs, "/test.db")
     try first.execute(
       "CREATE TABLE small (v); INSERT INTO small VALUES (1); CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
     try first.execute(fill + "INSERT INTO t SELECT i, zeroblob(7000) FROM n")
     for path in ["/other.db", "/idle.db"] {
-      try one.session(path).execute("CREATE TABLE u (v); INSERT INTO u VALUES (1)")
+      try SQLiteSession(vfs, path).execute("CREATE TABLE u (v); INSERT INTO u VALUES (1)")
     }
     try files.syncAll()
     for node in HeldCommitTests.half { one.fleet.stop(node) }

@@ -125,6 +125,30 @@ struct LargeTransactionTests {
     for read in reads { #expect(try read.query(Self.summary) == after) }
   }
 
+  @Test(
+    "while it waits for a write quorum the state before can be read, and then it goes on", arguments: changes.prefix(3))
+  func held(sql: String) throws {
+    let one = try Small()
+    defer { one.fleet.stop() }
+    try one.session().execute(Self.fill)
+    #expect(comesTrue { one.isSettled })
+    try one.files.syncAll()
+    let (vfs, before, code) = (one.vfs, one.volume.statistics.commits, Mutex<Int32?>(nil))
+    let half = one.fleet.topology.prefix(3).map(\.node)
+    for node in half { one.fleet.stop(node) }
+    let writer = WorkerThread {
+      let result = codeOf { try SQLiteSession(vfs, "/test.db").execute(sql) }
+      code.withLock { $0 = result }
+    }
+    #expect(comesTrue { one.volume.statistics.commits > before })
+    #expect(try RawConnection("/test.db", vfs: vfs.name).query(Self.summary) == Self.expected(after: []))
+    #expect(code.withLock { $0 } == nil)
+    for node in half { try one.fleet.start(node) }
+    writer.join()
+    #expect(code.withLock { $0 } == SQLITE_OK)
+    #expect(try RawConnection("/test.db", vfs: vfs.name).query(Self.summary) == Self.expected(after: [sql]))
+  }
+
   @Test("attached databases are committed together, or rolled back together", arguments: ["COMMIT", "ROLLBACK"])
   func attached(end: String) throws {
     let one = try Small()
