@@ -1,7 +1,15 @@
 import Foundation
 import Testing
 
-/// The harnesses are `borealis crash` and `borealis crash --sql`; CI runs all 200 rounds of each here.
+/// Whether this process may mount a file system: root may, but not in every container.
+private let mayMount: Bool = {
+  let place = FileManager.default.temporaryDirectory.appendingPathComponent("crash-tests-\(UUID().uuidString)").path
+  mkdir(place, 0o700)
+  defer { rmdir(place) }
+  return mount("none", place, "tmpfs", 0, "size=4096") == 0 && umount2(place, Int32(MNT_DETACH)) == 0
+}()
+
+/// The harnesses are `borealis crash` and `borealis crash --sql`; CI runs 200 rounds of each, and all accidents.
 @Suite("Kill -9", .serialized)
 struct CrashTests {
   @Test(
@@ -33,6 +41,28 @@ struct CrashTests {
     let (status, text) = try crash("--sql", "--times", "200", "--life", "120", "--lie", lie)
     #expect(status == 1, "\(text)")
     #expect(text.contains("PROBLEM"))
+  }
+
+  @Test(
+    "a cluster has an accident under load and is killed: it does not stand still, and loses nothing",
+    arguments: ["hot-page", "lost-files", "hung-server"])
+  func accident(name: String) throws { try expectSurvived(name) }
+
+  @Test("a cluster names a full disk at its start, and has lost nothing when there is room", .enabled(if: mayMount))
+  func fullDisk() throws { try expectSurvived("full-disk") }
+
+  @Test("the accident with a hot page sees nodes that make a page from all its records")
+  func slowPagesAreSeen() throws {
+    let (status, text) = try crash("--accident", "hot-page", "--changes", "2048", "--lie", "versions")
+    #expect(status == 1, "\(text)")
+    #expect(text.contains("for a new reader one node has applied"), "\(text)")
+  }
+
+  private func expectSurvived(_ accident: String) throws {
+    let (status, text) = try crash("--accident", accident)
+    print(text)
+    #expect(status == 0, "\(text)")
+    #expect(text.contains("\(accident), then kill -9"))
   }
 
   /// Runs the harness; its exit code and what it printed.

@@ -24,6 +24,18 @@ final class ChildOfTool {
       pending.append(more)
     }
   }
+  /// The next line that the child printed; nil at its end, and where none has come by `deadline`.
+  func readLine(until deadline: ContinuousClock.Instant) -> String? {
+    while ContinuousClock.now < deadline {
+      if let line = takeLine() { return line }
+      var descriptor = pollfd(fd: output.fileHandleForReading.fileDescriptor, events: Int16(POLLIN), revents: 0)
+      guard poll(&descriptor, 1, 100) > 0 else { continue }
+      let more = output.fileHandleForReading.availableData
+      if more.isEmpty { break }
+      pending.append(more)
+    }
+    return nil
+  }
   /// Takes in what the child prints during that time, so that a full pipe does not hold it up.
   func listen(microseconds: UInt64) {
     let end = ContinuousClock.now + .microseconds(Int64(microseconds))
@@ -48,7 +60,7 @@ final class ChildOfTool {
   ///
   /// What it printed before stays readable.
   func kill() {
-    Foundation.kill(process.processIdentifier, SIGKILL)
+    if process.isRunning { Foundation.kill(process.processIdentifier, SIGKILL) }
     process.waitUntilExit()
   }
 

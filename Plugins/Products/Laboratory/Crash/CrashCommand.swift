@@ -11,22 +11,42 @@ struct CrashCommand: ParsableCommand {
     discussion: """
       With --sql the process runs SQL transactions on two databases of the volume, and after each crash both databases,
       every transaction that was acknowledged and the file system are checked.
+
+      With --accident a whole cluster has that accident under load, and is then killed once and started again. It must
+      neither stand still nor lose what it has acknowledged. full-disk needs root, hung-server PostgreSQL.
       """)
 
   @Flag(help: "Run SQL transactions instead of mini-transactions.") var sql = false
+  @Option(help: "An accident for a cluster to have; may be given several times.") var accident: [Accident] = []
+  @Option(help: "How often the accident hot-page changes its row.") var changes = 4000
   @Option(help: "How many times.") var times = 200
   @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
   @Option(help: "Seed of the moments and of the nodes that are down.") var seed: UInt64 = 1
   @Option(help: "Longest life of a child in milliseconds, after it has opened.") var life: UInt64 = 250
   @Flag(help: "Print one JSON object at the end.") var json = false
-  @Option(help: ArgumentHelp("Do it wrong (with --sql): early, half or nodes.", visibility: .hidden))
+  @Option(help: ArgumentHelp("Do it wrong: early, half or nodes (--sql), versions (hot-page).", visibility: .hidden))
   var lie: String?
+
+  func validate() throws {
+    if sql, !accident.isEmpty { throw ValidationError("--sql and --accident are two harnesses: give one of them") }
+    // With fewer, the records that any read applies would count as a fault.
+    let least = 32 * AccidentChild.changesPerVersion
+    if changes < least { throw ValidationError("--changes must be at least \(least)") }
+  }
 
   func run() throws {
     if sql {
       var harness = try SQLCrash(times: times, directory: directory, seed: seed, life: life, lie: lie, isJSON: json)
       return try harness.run()
     }
+    if accident.isEmpty { return try killWriters() }
+    for one in accident {
+      var harness = try AccidentRun(one, directory: directory, changes: changes, lie: lie, isJSON: json)
+      guard try harness.run() else { throw ExitCode.failure }
+    }
+  }
+
+  private func killWriters() throws {
     let work = try makeWorkDirectory(in: directory, "borealis-crash")
     var generator = DeterministicGenerator(seed: seed)
     var acked = [UInt64](repeating: 0, count: CrashWorkload.slots)

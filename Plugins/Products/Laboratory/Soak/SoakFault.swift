@@ -1,5 +1,4 @@
 import Borealis
-import BorealisSystem
 import Foundation
 
 /// What is done to a cluster while it works.
@@ -46,11 +45,7 @@ enum SoakFault: String, CaseIterable, Sendable {
     switch self {
     case .killWriter: try await chaos.killWriter()
     case .isolateWriter: if let writer = cluster.writer.members.first?.instance { try await chaos.isolate(writer) }
-    case .hangWriter:
-      guard let writer = cluster.writer.members.first?.instance else { return }
-      guard let process = await onThread({ serverProcess(of: writer) }), kill(process, SIGSTOP) == 0 else {
-        throw BenchError("the server of \(writer) is not found among the processes")
-      }
+    case .hangWriter: if let writer = cluster.writer.members.first?.instance { try await HungServer(writer) }
     case .failover: try await cluster.failover()
     case .killReader: if !readers.isEmpty { try await chaos.kill(readers[random.index(readers.count)]) }
     case .addReader: try await cluster.addReader(.provisioned(Soak.size))
@@ -72,14 +67,5 @@ enum SoakFault: String, CaseIterable, Sendable {
       try await Task.sleep(for: some)
       try await chaos.restoreZone(zone)
     }
-  }
-}
-
-/// The first process of an instance's server, which has the instance's name among its arguments; nil: there is none.
-private func serverProcess(of instance: InstanceIdentifier) -> pid_t? {
-  let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-  return names.lazy.compactMap { pid_t($0) }.first { process in
-    guard let line = FileManager.default.contents(atPath: "/proc/\(process)/cmdline") else { return false }
-    return line.split(separator: 0).contains(Data("cluster_name=\(instance.name)".utf8))
   }
 }

@@ -1,0 +1,173 @@
+import ArgumentParser
+import Borealis
+import BorealisControl
+import BorealisMount
+import BorealisPostgreSQL
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// `borealis child accident-child`: a cluster on files, under load, that has an accident or is looked at after one.
+///
+/// It says each step before it takes it, and waits without a limit. The parent decides when that is a standstill.
+struct AccidentChild: ParsableCommand, Sendable {
+  enum Life: String, ExpressibleByArgument, Sendable {
+    /// Makes the cluster, has the accident, and works on until it is killed.
+    case first
+    /// Starts the cluster again on a full disk, and works until something hinders it.
+    case cramped
+    /// Starts the cluster again, says what it finds, commits, and stops.
+    case last
+  }
+
+  @Argument var directory: String
+  @Argument var accident: Accident
+  @Argument var life: Life
+  @Option var changes: Int
+  @Option var lie: String?
+
+  /// Far below the default, so that a few seconds of changes make many versions of a page.
+  static let changesPerVersion = 64
+
+  func run() throws {
+    do { try wait { try await live() } } catch { say("failed: \(error)") }
+  }
+
+  private func live() async throws {
+    say("step the start")
+    let cluster: Cluster
+    do { cluster = try await Cluster.start(try configuration()) } catch {
+      return say("hindered at the start: \(error)")
+    }
+    let load = AccidentLoad(cluster)
+    if life == .first { try await load.makeTables() } else { try await load.audit() }
+    load.start()
+    if life == .cramped { return try await awaitTrouble(cluster) }
+    try await load.goesOn("after the start")
+    guard life == .first else {
+      await load.pause()
+      await cluster.stop()
+      return say("stopped")
+    }
+    switch accident {
+    case .hotPage: try await heatPage(cluster, load)
+    case .lostFiles: try await loseFiles(cluster)
+    case .hungServer: try await hangServer(cluster, load)
+    case .fullDisk: break  // The parent fills it before the next life.
+    }
+    try await load.goesOn("after the accident")
+    try await awaitKill(saying: "survived")
+  }
+
+  /// Works on until the parent has heard the line and kills this process; not for ever, since the parent may have gone.
+  private func awaitKill(saying line: String) async throws {
+    say(line)
+    try await Task.sleep(for: .seconds(180))
+  }
+
+  private func configuration() throws -> ClusterConfiguration {
+    var nodes = Storage.defaultNodes
+    nodes.chunkSize = 1 << 20
+    nodes.changesPerVersion = Self.changesPerVersion
+    if lie == "versions" { nodes.plantedBug = .keepNoVersionsAhead }
+    var volume = VolumeOptions()
+    if accident == .lostFiles {
+      volume.repair?.checkEvery = 50_000_000
+      volume.repair?.downAfter = 3_000_000_000
+    }
+    var configuration = ClusterConfiguration("accident") {
+      Storage(.files(at: directory + "/volume"), spares: accident == .lostFiles ? 3 : 0, volume: volume, nodes: nodes)
+      Writer()
+      Readers(1)
+    }
+    if accident == .hungServer {
+      configuration.engine = try PostgreSQLEngine(at: directory + "/servers", mounter: FUSEMounter())
+    }
+    return configuration
+  }
+
+  // MARK: The accidents
+
+  /// Only the open transaction may pay for the changes that it holds back: not a new reader, nor a failover.
+  private func heatPage(_ cluster: Cluster, _ load: AccidentLoad) async throws {
+    let report = try await cluster.reader.with(consistency: .eventual).connect()
+    try await report.execute("BEGIN")
+    let seen = try await counter(on: report)
+    let end = load.count + changes
+    while load.count < end {
+      say("step change \(load.count) of the row")
+      let next = min(end, load.count + 1000)
+      while load.count < next { try await Task.sleep(for: .milliseconds(10)) }
+    }
+    await load.pause()
+    let before = try await recordsAppliedAtRest(cluster.fleet)
+    say("step a new reader")
+    let added = try await cluster.addReader()
+    let shown = try await cluster.instance(added).rows("SELECT n FROM counter")[0].get(0, as: Int.self)
+    guard shown == load.count else { throw BenchError("a new reader counts \(shown) of \(load.count) transactions") }
+    let applied = zip(recordsApplied(cluster.fleet), before).map { $0 - $1 }.max() ?? 0
+    guard applied < changes else {
+      throw BenchError("for a new reader one node has applied \(applied) records, after \(changes) changes of a row")
+    }
+    say("step the open transaction reads again")
+    guard try await counter(on: report) == seen else { throw BenchError("an open transaction sees later changes") }
+    load.start()
+    say("step a failover")
+    try await cluster.failover(to: added)
+  }
+  private func counter(on connection: any SQLConnection) async throws -> Int {
+    try await connection.rows("SELECT n FROM counter")[0].get(0, as: Int.self)
+  }
+  private func recordsApplied(_ fleet: StorageFleet) -> [UInt64] {
+    fleet.topology.map { fleet.host($0.node)?.statistics.recordsApplied ?? 0 }
+  }
+  /// The same, once the nodes have made the versions that were due.
+  private func recordsAppliedAtRest(_ fleet: StorageFleet) async throws -> [UInt64] {
+    say("step the nodes come to rest")
+    while true {
+      let before = recordsApplied(fleet)
+      try await Task.sleep(for: .milliseconds(500))
+      if recordsApplied(fleet) == before { return before }
+    }
+  }
+
+  /// With half of the copies gone, the next start succeeds only where spares have taken their place.
+  private func loseFiles(_ cluster: Cluster) async throws {
+    let lost = Array(cluster.fleet.topology.prefix(3))
+    let places = lost.map { "\(directory)/volume/zone-\($0.zone)/node-\($0.node.value)" }
+    try await onThread { Result { for place in places { try FileManager.default.removeItem(atPath: place) } } }.get()
+    say("step spares take the place of the nodes without files")
+    let names = lost.map { "\($0.node)" }
+    while await cluster.status().nodes.contains(where: { names.contains($0.identifier) && $0.segments > 0 }) {
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  /// Tells the parent what the status says first of a node's trouble.
+  private func awaitTrouble(_ cluster: Cluster) async throws {
+    say("step commits use up the reserved room, and the status says so")
+    while true {
+      for node in await cluster.status().nodes {
+        if let trouble = node.trouble {
+          return try await awaitKill(saying: "hindered at \(node.identifier): \(trouble)")
+        }
+      }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  /// The server's connections work on while it hangs, but nobody new is let in.
+  private func hangServer(_ cluster: Cluster, _ load: AccidentLoad) async throws {
+    guard let writer = cluster.writer.members.first?.instance else { throw BenchError("there is no writer") }
+    let failovers = await cluster.failoverReports.count
+    let server = try await HungServer(writer)
+    say("step another writer takes the place of the one that hangs")
+    while await cluster.failoverReports.count == failovers { try await Task.sleep(for: .milliseconds(20)) }
+    await server.wake()
+    try await load.goesOn("on the next writer")
+    say("step the instance that hung comes back as a reader")
+    while await !cluster.status().instances.allSatisfy({ $0.state == "available" }) {
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+}

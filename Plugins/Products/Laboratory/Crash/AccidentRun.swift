@@ -1,0 +1,133 @@
+import BorealisDemo
+import Foundation
+
+/// The parent of an accident: it watches a child go through it, kills that child, and has the next one look for all
+/// that was acknowledged.
+struct AccidentRun {
+  /// A child that takes longer for one step stands still: on a quiet machine each takes some seconds at most.
+  private static let patience = Duration.seconds(180)
+  /// The size of the file system that is filled.
+  private static let diskBytes = 256 << 20
+
+  private let accident: Accident
+  private let work: String
+  private let options: [String]
+  private let isJSON: Bool
+  /// The last transaction of each client that was acknowledged.
+  private var acknowledged = [Int](repeating: 0, count: AccidentLoad.clients)
+  private var problems: [String] = []
+
+  init(_ accident: Accident, directory: String, changes: Int, lie: String?, isJSON: Bool) throws {
+    if accident == .fullDisk, geteuid() != 0 {
+      throw BenchError("the accident full-disk mounts a small file system: run it as root")
+    }
+    self.accident = accident
+    self.isJSON = isJSON
+    work = try makeWorkDirectory(in: directory, "borealis-accident")
+    options = ["--changes", String(changes)] + (lie.map { ["--lie", $0] } ?? [])
+  }
+
+  /// Returns whether nothing was found.
+  mutating func run() throws -> Bool {
+    let start = ContinuousClock.now
+    if accident == .fullDisk { try mountSmallDisk() }
+    do {
+      defer { if accident == .fullDisk { unmountSmallDisk() } }
+      try live(.first, until: "survived")
+      if accident == .fullDisk, problems.isEmpty { try startOnFullDisk() }
+      if problems.isEmpty { try live(.last, until: "stopped") }
+    }
+    report(seconds: (ContinuousClock.now - start).seconds)
+    if problems.isEmpty { try? FileManager.default.removeItem(atPath: work) }
+    return problems.isEmpty
+  }
+
+  /// Runs a child until it says a word, and kills it then; returns that line.
+  @discardableResult private mutating func live(_ life: AccidentChild.Life, until word: String) throws -> String? {
+    let child = try ChildOfTool(["accident-child", work, accident.rawValue, life.rawValue] + options)
+    defer {
+      child.kill()
+      while let line = child.readLine(until: .now + .seconds(10)) { take(line) }
+    }
+    var (step, deadline) = ("its beginning", ContinuousClock.now + Self.patience)
+    while problems.isEmpty {
+      guard let line = child.readLine(until: deadline) else {
+        let hasEnded = ContinuousClock.now < deadline
+        problems.append("the cluster \(hasEnded ? "has ended" : "stands still") at: \(step)")
+        break
+      }
+      if line.hasPrefix(word) { return line }
+      if line.hasPrefix("step ") { (step, deadline) = (String(line.dropFirst(5)), .now + Self.patience) }
+      take(line)
+    }
+    return nil
+  }
+
+  private mutating func take(_ line: String) {
+    let words = line.split(separator: " ")
+    let numbers = words.dropFirst().compactMap { Int($0) }
+    switch words.first {
+    case "step": break
+    case "acked" where numbers.count == 2: acknowledged[numbers[0]] = max(acknowledged[numbers[0]], numbers[1])
+    case "found" where numbers.count == 2:
+      guard numbers[1] < acknowledged[numbers[0]] else { break }
+      problems.append(
+        "client \(numbers[0]): its last transaction is \(numbers[1]), but \(acknowledged[numbers[0]]) was acknowledged")
+    default: problems.append(line)
+    }
+  }
+
+  // MARK: A full disk
+
+  /// The cluster names the cause: it refuses to start, or works until the room that its logs had reserved is used up.
+  ///
+  /// It is started twice, since the second start finds that room gone.
+  private mutating func startOnFullDisk() throws {
+    let ballast = work + "/ballast"
+    for _ in 0..<2 where problems.isEmpty {
+      try fill(ballast)
+      guard let line = try live(.cramped, until: "hindered") else { break }
+      if !isJSON { print("  \(line)") }
+      let isNamed = ["no space left", "disk is full"].contains { line.lowercased().contains($0) }
+      if !isNamed { problems.append("the cluster does not name the full disk: \(line)") }
+    }
+    try FileManager.default.removeItem(atPath: ballast)
+  }
+
+  private func fill(_ path: String) throws {
+    let descriptor = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+    defer { close(descriptor) }
+    let zeros = [UInt8](repeating: 0, count: 1 << 20)
+    while write(descriptor, zeros, zeros.count) > 0 {}
+    guard errno == ENOSPC else {
+      throw BenchError("\(path) does not fill its disk: \(String(cString: strerror(errno)))")
+    }
+  }
+
+  private func mountSmallDisk() throws {
+    #if os(Linux)
+      if mount("borealis-accident", work, "tmpfs", 0, "size=\(Self.diskBytes),mode=0711") == 0 { return }
+    #endif
+    let reason = String(cString: strerror(errno))
+    rmdir(work)
+    throw BenchError("no tmpfs can be mounted on \(work) (\(reason)): the accident full-disk needs that right")
+  }
+  private func unmountSmallDisk() {
+    #if os(Linux)
+      umount2(work, Int32(MNT_DETACH))
+    #endif
+  }
+
+  private func report(seconds: Double) {
+    let count = acknowledged.reduce(0, +)
+    for problem in problems.prefix(20) { print("PROBLEM \(problem)") }
+    if isJSON {
+      print(#"{"accident":"\#(accident.rawValue)","acknowledged":\#(count),"problems":\#(problems.count)}"#)
+    } else {
+      print(
+        "\(accident.rawValue), then kill -9: \(count) transactions acknowledged, \(problems.count) problems"
+          + note(" in %.0f s", seconds))
+    }
+    if !problems.isEmpty, accident != .fullDisk { print("the files are kept in \(work)") }
+  }
+}
