@@ -123,6 +123,8 @@ public enum PlantedBugCampaign {
       options.faults.formUnion([.writerCrash, .twoWriters, .partition, .loss, .delay])
     default: break
     }
+    // How much work a node has with a read says nothing of the backup, and would end the hunt.
+    if options.isBackedUp { options.ignoredInvariants.insert(.i19) }
     return options
   }
 

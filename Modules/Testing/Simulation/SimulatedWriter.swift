@@ -53,6 +53,8 @@ final class SimulatedWriter {
   var recovery: RecoveryProcess?
   var writer: WriterProcess?
   var archiver: SimulatedArchiver?
+  /// The name that its first archiver is to have, where a cut has been made around that.
+  var archiverPeer: PeerID?
   /// What the volume inherits, or has inherited during this writer's time.
   var heir: SimulatedHeir?
   /// The state that it has to make the volume show before clients may commit.

@@ -24,7 +24,8 @@ extension Simulation {
       guard head.lsn <= writer.vdl else { return writer.archiver = nil }
       if !isAfterGap { (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0) }
     }
-    let (run, peer) = (nextInstance, PeerID.instance(nextInstance))
+    let isStranded = writer.archiverPeer != nil
+    let (run, peer) = (nextInstance, writer.archiverPeer.take() ?? .instance(nextInstance))
     nextInstance += 1
     var machine = LogArchiver(
       after: start, time: time, run: run, truncation: ledger.void,
@@ -32,8 +33,24 @@ extension Simulation {
     machine.plantedBug = options.plantedBug
     writer.archiver = SimulatedArchiver(
       peer: peer, run: run, machine: machine, archived: start, isRestorable: map.plan(to: start) != nil)
-    if !options.faults.isEmpty, archiveChance.chance(1, in: 3) { writer.archiver?.batchesPerLoss = 1 }
+    if isStranded || !options.faults.isEmpty && archiveChance.chance(1, in: 4) { writer.archiver?.batchesPerLoss = 1 }
     story.note(now, "\(peer) archives for \(writer.peer) after \(start.lsn)")
+  }
+
+  /// Now and then a node misses a writer's recovery, and is the only one that the writer's archiver can ask.
+  func strandArchiver(of writer: SimulatedWriter) {
+    let groups = latestConfigurations
+    guard phase == .safety, options.faults.contains(.partition), !groups.isEmpty, archiveChance.chance(1, in: 4) else {
+      return
+    }
+    let (node, peer) = (groups[archiveChance.index(groups.count)].members[0].node, PeerID.instance(nextInstance))
+    nextInstance += 1
+    writer.archiverPeer = peer
+    // Writers that still run are on its side, so that it gets records which the recovery makes void.
+    let side = [.node(node), peer] + writers.filter { $0 !== writer }.map(\.peer)
+    let cut = network.cut(side, oneWay: false)
+    queue.push(.heal(.mend(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
+    story.note(now, "cut \(cut) around \(side.map(\.description).joined(separator: " "))")
   }
 
   /// Lands what is due in the sink, steps each archiver, and now and then restores a commit.
@@ -159,7 +176,7 @@ extension Simulation {
       switch step {
       case .readPins:
         collection.spare(sink.pins, now: wallClock)
-        if collection.freedBytes > 0, archiveChance.chance(1, in: 2) { beginHold(isOld: true) }
+        if collection.freedBytes > 0, sink.announced.isEmpty { beginHold(missingIn: collection.left) }
       case .announce(let name, let list): sink.store(name, list)
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")

@@ -9,21 +9,21 @@ extension Simulation {
 
   /// Names a moment as people do, and begins to hold its commit.
   ///
-  /// - Parameter isOld: the moment is one that a collector may be about to delete.
-  func beginHold(isOld: Bool = false) {
+  /// - Parameter left: what a collector is about to leave; the commit is then one that it does not leave.
+  func beginHold(missingIn left: ArchiveMap? = nil) {
     guard phase == .safety else { return }
     let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
-    let old = offers.filter { $0.time < wallClock - Self.window }
+    let doomed = left.map { left in offers.filter { left.plan(to: $0.position) == nil } }
     let undone = offers.filter { offer in travel.undone.contains { $0.contains(offer.position.lsn) } }
     let purpose: HoldUnderWay.Purpose =
-      switch isOld ? 0 : archiveChance.below(4) {
+      switch doomed == nil ? archiveChance.below(4) : 0 {
       case 1 where mayClone: .clone
       case 2 where database == nil && counts.backtracks < Self.backtracksMax,
         3 where database == nil && counts.backtracks == 1:
         .backtrack
       default: .snapshot
       }
-    let choice = isOld ? old : !undone.isEmpty && archiveChance.chance(1, in: 2) ? undone : offers
+    let choice = doomed ?? (!undone.isEmpty && archiveChance.chance(1, in: 2) ? undone : offers)
     guard !choice.isEmpty, let (commit, run) = resolve(choice[archiveChance.index(choice.count)], among: offers) else {
       return
     }
@@ -63,7 +63,7 @@ extension Simulation {
     for var hold in holds {
       if hold.due <= now {
         guard step(&hold) else { continue }
-        if archiveChance.chance(1, in: 6) { hold.due = now.advanced(byMilliseconds: archiveChance.below(150)) }
+        if archiveChance.chance(1, in: 4) { hold.due = now.advanced(byMilliseconds: archiveChance.below(150)) }
       }
       travel.holdsUnderWay.append(hold)
     }

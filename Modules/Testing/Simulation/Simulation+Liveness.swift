@@ -221,8 +221,7 @@ extension Simulation {
       liveness.agreedSince = now
       return false
     }
-    // The log of a volume that inherits pages is longer.
-    return now.nanoseconds(since: since) >= (options.isBackedUp ? 400_000_000 : 100_000_000)
+    return now.nanoseconds(since: since) >= 100_000_000
   }
 
   /// All members of each group at the same SCL, the tail of the group.

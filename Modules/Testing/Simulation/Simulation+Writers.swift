@@ -30,6 +30,7 @@ extension Simulation {
     writers.append(writer)
     digest.event(now.nanoseconds, 110, writer.peer.value)
     story.note(now, "\(writer.peer) in zone \(writer.zone) wants to open the volume")
+    if options.isBackedUp { strandArchiver(of: writer) }
     askMetadata(writer)
     queue.push(.instanceTick(writer.peer), at: now.advanced(byNanoseconds: Self.instanceTickInterval))
   }

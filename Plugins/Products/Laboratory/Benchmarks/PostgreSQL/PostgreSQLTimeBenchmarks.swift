@@ -11,7 +11,10 @@ enum PostgreSQLTimeBenchmarks {
     try await BenchCluster.with(options.interruption, in: directory + "/with") { backedUp in
       try await prepare(backedUp, options)
       var found: [Measurement] = []
-      if options.wants("pg-backup-commits") {
+      if options.wants("pg-backup-commits"), options.effort.isTrial {
+        // A second cluster would take most of a trial's time.
+        found.append(try await cost(of: backedUp, beside: backedUp, options))
+      } else if options.wants("pg-backup-commits") {
         found += try await BenchCluster.with(options.interruption, in: directory + "/without", backup: .off) { bare in
           try await prepare(bare, options)
           return [try await cost(of: backedUp, beside: bare, options)]
