@@ -133,7 +133,8 @@ struct LargeTransactionTests {
     try one.session().execute(Self.fill)
     #expect(comesTrue { one.isSettled })
     try one.files.syncAll()
-    let (vfs, before, code) = (one.vfs, one.volume.statistics.commits, Mutex<Int32?>(nil))
+    let (vfs, before) = (one.vfs, one.volume.statistics.commits)
+    let code = Mutex<Int32?>(nil)
     let half = one.fleet.topology.prefix(3).map(\.node)
     for node in half { one.fleet.stop(node) }
     let writer = WorkerThread {
