@@ -30,6 +30,7 @@ enum RegressionSeeds {
     10629,  // The last flush rotted, was taken for a torn tail, and SCL in the journal still counted its records.
     8795, 10224, 4343,  // Cause not proven: they failed on the way, and pass since other bugs were fixed.
     1330, 5406, 9183,  // A page changed all the time had too few versions after a restart, and in a copy just fetched.
+    201,  // The checker did not look at a segment whose SCL had risen when an index was read.
     2108,  // The simulator: the survivors lacked the nodes of a group that the writer placed around lost ones.
   ]
 

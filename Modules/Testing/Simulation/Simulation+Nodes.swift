@@ -194,6 +194,8 @@ extension Simulation {
     verdicts.require(
       process.machine.damageCounts.found == 0 || fleet[node.id].hasRot, .machine,
       "\(node.id) finds damage on a disk that has none")
+    // A chain that waited for an index goes on now, and is acked.
+    lookAtSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
     pump(i)
