@@ -22,7 +22,7 @@ extension StorageNode {
   private var isCleaningUrgent: Bool {
     let live = store.pages.kept.bytes
     let dead = store.log.loads.keptCount * store.log.chunkSize - live
-    return store.log.diskRoom != .enough || dead > max(live, 2 * Int(clamping: configuration.logLimit))
+    return store.log.diskRoom == .enough && dead > max(live, 2 * Int(clamping: configuration.logLimit))
   }
 
   /// Chooses the kept chunk with the fewest live bytes, where cleaning it is due.
@@ -30,7 +30,9 @@ extension StorageNode {
   /// - Parameter isFoldDue: a chunk of the log waits to be folded.
   mutating func beginCleaning(isFoldDue: Bool) {
     guard cleaning == nil, mayClean, store.log.loads.keptCount > 0, configuration.isCoalescing else { return }
-    guard isCleaningUrgent || !isFoldDue && store.log.loads.quietLooks >= Self.quietLooks else { return }
+    // With little room folding goes first: its discards may free whole chunks, while copying needs room.
+    let isWelcome = store.log.diskRoom != .enough || store.log.loads.quietLooks >= Self.quietLooks
+    guard isCleaningUrgent || !isFoldDue && isWelcome else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
     for slot in 0..<UInt32(store.pages.kept.slotCount) where store.log.isKept(slot) {
       let bytes = store.pages.kept.bytes(in: slot)
@@ -45,7 +47,7 @@ extension StorageNode {
     // What waits for a job that has failed may be the removal of a page, which a copy would bring back.
     guard let current = cleaning, !store.pages.hasStaged, store.pages.flight == nil else { return }
     guard !current.left.isEmpty else {
-      // Damaged versions stay until they are repaired, and a job may have failed: that is tried again later.
+      // Damaged versions stay until they are repaired: the chunk is tried again later.
       if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
       return cleaning = nil
     }

@@ -319,7 +319,7 @@ extension StorageNode {
     counters.baselinePagesInstalled += UInt64(installed)
     damages.jobEnded(succeeded: outcome.succeeded)
     if !outcome.succeeded {
-      fold = nil
+      (fold, cleaning, mayClean) = (nil, nil, false)
     } else if let current = fold, current.isRetiring, outcome.retired.contains(current.sequence) {
       fold = nil
       counters.chunksRetired += 1
