@@ -11,7 +11,7 @@ import Testing
   @Test("I12 to I14, I20, I21, I23: commits are restored, held, cloned and returned to, whatever fails")
   func seedsPass() {
     var sum = SimulationCampaign.Summary()
-    for seed in 1...12 as ClosedRange<UInt64> {
+    for seed in 1...40 as ClosedRange<UInt64> {
       let report = run(seed)
       #expect(report.passed, "\(report.explanation)")
       #expect(report.counts.restores > 0)

@@ -48,7 +48,8 @@ public enum PlantedBugCampaign {
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
     case .keepCacheAboveVDL: [.i11, .machine]
-    case .keepCacheOfOlderWriter: [.i11]
+    // A delta against a stale page leaves bytes out, so that the nodes' page is not the one that was written.
+    case .keepCacheOfOlderWriter: [.i11, .i9]
     case .wakeOnVCLNotVDL: [.i1]
     case .ignoreAllocationLimit: [.i5]
     case .vdlAtNonConsistencyPoint: [.i2]

@@ -88,10 +88,9 @@ public enum ControlValue: Codable, Sendable, Hashable {
         return
       }
       let digits = Array(try object.decode(String.self, forKey: .blob).utf8)
-      self = .blob(
-        stride(from: 0, to: digits.count - 1, by: 2).map {
-          UInt8(String(decoding: digits[$0...($0 + 1)], as: UTF8.self), radix: 16) ?? 0
-        })
+      // The low four bits of a digit are its value; those of a letter, large or small, are nine less.
+      func value(_ digit: UInt8) -> UInt8 { (digit & 15 + (digit > 57 ? 9 : 0)) & 15 }
+      self = .blob((0..<digits.count / 2).map { value(digits[2 * $0]) << 4 | value(digits[2 * $0 + 1]) })
       return
     }
     let single = try decoder.singleValueContainer()
@@ -120,7 +119,11 @@ public enum ControlValue: Codable, Sendable, Hashable {
       try object.encode(value.bitPattern, forKey: .real)
     case .blob(let bytes):
       var object = encoder.container(keyedBy: Key.self)
-      let digits = bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+      let digits = String(unsafeUninitializedCapacity: 2 * bytes.count) { text in
+        func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
+        for (i, byte) in bytes.enumerated() { (text[2 * i], text[2 * i + 1]) = (digit(byte >> 4), digit(byte & 15)) }
+        return 2 * bytes.count
+      }
       try object.encode(digits, forKey: .blob)
     }
   }

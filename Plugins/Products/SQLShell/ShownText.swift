@@ -26,6 +26,7 @@ enum ShownText {
   }
   /// The text with each `quote` twice, also where an accent follows it.
   static func doubled(_ text: String, _ quote: Unicode.Scalar) -> String {
+    if quote.isASCII, !text.utf8.contains(UInt8(ascii: quote)) { return text }
     var out = String.UnicodeScalarView()
     for scalar in text.unicodeScalars {
       out.append(scalar)
