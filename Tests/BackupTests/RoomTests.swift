@@ -13,10 +13,14 @@ import Testing
     let cluster = try await Cluster.start(
       ClusterConfiguration("shop") {
         Storage(.inMemory, replication: .single)
+        Readers(1)
         backup
       })
     try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v BLOB)")
     try await cluster.snapshot("empty")
+    // Layers of two writers are never joined, so the snapshot does not come to keep megabytes of later log.
+    try await cluster.failover()
+    try await cluster.archive()
     for id in 0..<(4 * megabytes) { try await rewrite(id, of: cluster) }
     return cluster
   }
