@@ -99,10 +99,13 @@ let package = Package(
       name: "BorealisVolume", dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
       path: "Modules/Volume"),
     .target(
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
+    ),
+    .target(
       name: "BorealisVolumeHost",
       dependencies: [
-        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisSystem", "BorealisTransport",
-        "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisSystem",
+        "BorealisTransport", "BorealisVolume", "BorealisWire",
       ], path: "Modules/VolumeHost"),
     .target(
       name: "BorealisStorageFleet",
@@ -111,9 +114,6 @@ let package = Package(
         "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/StorageFleet"),
-    .target(
-      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
-    ),
     .target(
       name: "BorealisBackup",
       dependencies: [

@@ -4,9 +4,6 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// The rules that the simulator checks, and not the type of that name in `BorealisVolumeHost`.
-typealias Inheritance = BorealisArchive.Inheritance
-
 /// A volume as its engines saw it at one archived position: its own pages, and those that it inherited then.
 ///
 /// Its calls block.

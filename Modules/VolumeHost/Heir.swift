@@ -1,12 +1,10 @@
+import BorealisArchive
 import BorealisCore
 import BorealisSystem
 import BorealisVolume
 import Synchronization
 
 /// Shows a writer or a reader the pages of a volume that inherits some (`Inheritance`).
-///
-/// Invariant I21: a page is the volume's own or the inherited one. A discard is never undone, and copying never covers
-/// a later write.
 package final class Heir: Sendable {
   package let inheritance: Inheritance
   package let pages: any InheritedPages
@@ -24,7 +22,7 @@ package final class Heir: Sendable {
   }
   /// Reads a volume's header, and opens what it names; nil where nothing is inherited.
   static func find(on access: VolumeAccess, _ read: Inheritance.RawRead) throws(VolumeError) -> Heir? {
-    let (page, lsn) = try whole(Inheritance.headerPage, size: access.limits.pageSize, read)
+    let (page, lsn) = try Inheritance.whole(Inheritance.headerPage, size: access.limits.pageSize, read)
     guard let inheritance = try Inheritance(header: page) else { return nil }
     guard let open = access.openInherited else {
       throw VolumeError(
@@ -33,19 +31,11 @@ package final class Heir: Sendable {
     }
     return Heir(inheritance, pages: try open(inheritance.origin), since: lsn)
   }
-  static func whole(_ page: PageID, size: Int, _ read: Inheritance.RawRead) throws(VolumeError) -> (
-    bytes: [UInt8], lsn: LSN
-  ) {
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: 16)
-    defer { buffer.deallocate() }
-    let lsn = try read(page, buffer)
-    return (Array(buffer), lsn)
-  }
 
   /// Whether pages may be inherited at a read point, or at the head where that is nil.
   func isActive(at readPoint: LSN? = nil) -> Bool {
     let end = endedAt.load(ordering: .acquiring)
-    return end == .max || readPoint.map { $0.value < end } ?? false
+    return inheritance.isActive(at: readPoint, end: end == .max ? nil : LSN(UInt64(end)))
   }
   func end(at lsn: LSN) { endedAt.min(Int64(clamping: lsn.value), ordering: .releasing) }
 
@@ -53,10 +43,10 @@ package final class Heir: Sendable {
   func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer, _ read: Inheritance.RawRead) throws(VolumeError)
     -> LSN
   {
-    if try inheritance.isOwn(page, scratch: buffer, read) { return try read(page, buffer) }
-    // The header is read after the map: maps are no longer kept once everything is copied.
-    let lsn = try read(Inheritance.headerPage, buffer)
-    guard lsn == since else {
+    switch try inheritance.source(of: page, since: since, scratch: buffer, read) {
+    case .inherited: break
+    case .own: return try read(page, buffer)
+    case .ended(let lsn):
       end(at: lsn)
       return try read(page, buffer)
     }
@@ -72,7 +62,7 @@ package final class Heir: Sendable {
     _ page: PageID, _ read: @escaping @Sendable (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
   ) async throws(VolumeError) -> PageImage {
     try await onThread(throwing: { [self] () throws(VolumeError) in
-      let (bytes, lsn) = try Heir.whole(page, size: inheritance.pageSize) { page, buffer throws(VolumeError) in
+      let (bytes, lsn) = try Inheritance.whole(page, size: inheritance.pageSize) { page, buffer throws(VolumeError) in
         try self.read(page, into: buffer, read)
       }
       return PageImage(lsn: lsn, bytes: bytes)
@@ -82,75 +72,6 @@ package final class Heir: Sendable {
   func pagesInUse(of object: ObjectID, from index: UInt64, own: Range<UInt64>?) throws(VolumeError) -> Range<UInt64>? {
     guard own?.lowerBound != index, let inherited = try pages.pagesInUse(of: object, from: index) else { return own }
     return own.map { $0.lowerBound <= inherited.lowerBound ? $0 : inherited } ?? inherited
-  }
-
-  /// The mini-transaction that also makes its pages the volume's own; nil where they all are.
-  ///
-  /// The caller holds `turn`.
-  func owning(_ transaction: borrowing MiniTransaction, _ read: Inheritance.RawRead) throws(VolumeError)
-    -> MiniTransaction?
-  {
-    var maps = ChangedMaps(inheritance)
-    var whole = MiniTransaction(pageSize: inheritance.pageSize)
-    try transaction.forEach { page, _, bytes throws(VolumeError) in
-      guard try maps.own(page, read), let bytes else { return }
-      // Whatever the nodes have of the page goes first. So its LSN rises also where the bytes happen to be the same.
-      whole.discard(page)
-      if bytes.count < inheritance.pageSize, let inherited = try pages.page(page) {
-        whole.write(page, at: 0, inherited)
-      }
-    }
-    guard maps.write(into: &whole) else { return nil }
-    transaction.forEach { page, offset, bytes in
-      if let bytes { whole.write(page, at: offset, bytes) } else { whole.discard(page) }
-    }
-    return whole
-  }
-}
-
-/// The pages of maps that one mini-transaction looks at and changes.
-struct ChangedMaps {
-  private let inheritance: Inheritance
-  private var maps: [PageID: [UInt8]] = [:]
-  private var changed: Set<PageID> = []
-
-  init(_ inheritance: Inheritance) { self.inheritance = inheritance }
-
-  private mutating func load(_ map: PageID, _ read: Inheritance.RawRead) throws(VolumeError) {
-    guard maps[map] == nil else { return }
-    var bytes = try Heir.whole(map, size: inheritance.pageSize, read).bytes
-    if !bytes.withUnsafeBytes(inheritance.isCurrent) {
-      bytes = [UInt8](repeating: 0, count: inheritance.pageSize)
-      bytes.storeInteger(inheritance.generation, at: 0)
-    }
-    maps[map] = bytes
-  }
-  mutating func isOwn(_ page: PageID, _ read: Inheritance.RawRead) throws(VolumeError) -> Bool {
-    guard page.object < Inheritance.firstReserved else { return true }
-    let ((map, byte, mask), first) = (inheritance.bit(of: page), Inheritance.map(of: page.object, 0))
-    try load(first, read)
-    try load(map, read)
-    return maps[first]?[8] != 0 || (maps[map]?[byte] ?? 0) & mask != 0
-  }
-  /// Sets a page's bit; whether the page was inherited until now.
-  mutating func own(_ page: PageID, _ read: Inheritance.RawRead) throws(VolumeError) -> Bool {
-    guard try !isOwn(page, read) else { return false }
-    let (map, byte, mask) = inheritance.bit(of: page)
-    maps[map]?[byte] |= mask
-    changed.insert(map)
-    return true
-  }
-  /// Makes all pages of an object the volume's own.
-  mutating func ownAll(of object: ObjectID, _ read: Inheritance.RawRead) throws(VolumeError) {
-    let first = Inheritance.map(of: object, 0)
-    try load(first, read)
-    maps[first]?[8] = 1
-    changed.insert(first)
-  }
-  /// Adds the pages that have changed to a mini-transaction; whether there are any.
-  func write(into transaction: inout MiniTransaction) -> Bool {
-    for map in changed.sorted() { transaction.write(map, at: 0, maps[map] ?? []) }
-    return !changed.isEmpty
   }
 }
 

@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisMetadataStore
 import BorealisCore
 import BorealisSystem

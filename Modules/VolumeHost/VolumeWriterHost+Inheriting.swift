@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisCore
 import BorealisSystem
 import BorealisVolume
@@ -38,7 +39,8 @@ extension VolumeWriterHost {
   /// It waits for inherited pages that are changed in part.
   func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: Heir) throws(VolumeError) -> LSN {
     try heir.turn.withLock { _ throws(VolumeError) in
-      guard heir.isActive(), let owning = try heir.owning(transaction, readHead) else {
+      guard heir.isActive(), let owning = try heir.inheritance.owning(transaction, readHead, inherited: heir.pages.page)
+      else {
         return try tryCommitRaw(transaction, isAwaited: isAwaited)
       }
       return try tryCommitRaw(owning, isAwaited: isAwaited)
@@ -49,9 +51,7 @@ extension VolumeWriterHost {
     // The nodes' pages go first, or a crash would leave those of before a backtrack to be seen.
     _ = try discardRaw(object)
     let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
-      var maps = ChangedMaps(heir.inheritance)
-      try maps.ownAll(of: object, readHead)
-      _ = maps.write(into: &transaction)
+      try heir.inheritance.ownAll(of: object, into: &transaction, readHead)
     }
     // Pages may have been copied in between.
     return try discardRaw(object) ?? lsn
@@ -77,11 +77,7 @@ extension VolumeWriterHost {
 
   /// The page with which copying goes on.
   package func copyCursor(of heir: Heir) throws(VolumeError) -> PageID {
-    try Heir.whole(Inheritance.cursorPage, size: pageSize, readHead).bytes.withUnsafeBytes { raw in
-      let n = (0..<3).map { UInt64(littleEndian: raw.loadUnaligned(fromByteOffset: 8 * $0, as: UInt64.self)) }
-      let isCurrent = n[0] == heir.inheritance.generation
-      return PageID(object: ObjectID(isCurrent ? n[1] : 1), index: isCurrent ? n[2] : 0)
-    }
+    try heir.inheritance.cursor(readHead)
   }
   /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
   ///
@@ -90,21 +86,12 @@ extension VolumeWriterHost {
     throws(VolumeError) -> LSN
   {
     try commitInTurn(of: heir) { transaction throws(VolumeError) in
-      var maps = ChangedMaps(heir.inheritance)
-      transaction.reserve(pages: pages.count + 1)
-      for (page, bytes) in pages where try !maps.isOwn(page, readHead) {
-        if let bytes { transaction.write(page, at: 0, bytes) } else { transaction.discard(page) }
-      }
-      var cursor: [UInt8] = []
-      for number in [heir.inheritance.generation, next.object.value, next.index] { cursor.appendInteger(number) }
-      transaction.write(Inheritance.cursorPage, at: 0, cursor)
+      try heir.inheritance.copy(pages, goingOnAt: next, into: &transaction, readHead)
     }
   }
   /// Ends the inheritance, after every page that differs was copied; durable on return.
   package func endInheriting(_ heir: Heir) throws(VolumeError) {
-    let lsn = try commitInTurn(of: heir) {
-      $0.write(Inheritance.headerPage, at: 0, [UInt8](repeating: 0, count: pageSize))
-    }
+    let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
     try waitUntilDurable(lsn)
     for object in objects where object > Inheritance.firstReserved && object.value < .max { _ = try discardRaw(object) }

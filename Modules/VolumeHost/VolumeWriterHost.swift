@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisCore
 import BorealisMetadataStore
 import BorealisReplicationPolicy
