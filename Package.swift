@@ -99,9 +99,6 @@ let package = Package(
       name: "BorealisVolume", dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
       path: "Modules/Volume"),
     .target(
-      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
-    ),
-    .target(
       name: "BorealisVolumeHost",
       dependencies: [
         "BorealisArchive", "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisSystem",
@@ -114,6 +111,9 @@ let package = Package(
         "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/StorageFleet"),
+    .target(
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
+    ),
     .target(
       name: "BorealisBackup",
       dependencies: [
