@@ -119,7 +119,9 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var backup: BackupStatus?
   /// Bytes of the databases that the writer has open; nil where its engine does not tell.
   public var dataBytes: UInt64?
-  /// Bytes of `dataBytes` that are free pages. Once they are many, the nodes no longer store them.
+  /// Bytes of `dataBytes` that are free pages.
+  ///
+  /// Once they are many, the nodes no longer store them.
   public var freeDataBytes: UInt64?
 }
 

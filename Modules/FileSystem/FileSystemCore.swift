@@ -33,7 +33,9 @@ struct FileSystemCore: Sendable {
   var retimed: [InodeNumber] = []
   /// Objects may be waiting to be given back.
   var hasDoomed = true
-  /// Doomed objects that are not to be given back yet. A crash frees them all.
+  /// Doomed objects that are not to be given back yet.
+  ///
+  /// A crash frees them all.
   var held: [UInt64: ObjectHold] = [:]
   /// Objects that the operation dooms and that readers of the state before still need, and those that it spares.
   private var (replaced, spared): ([UInt64], [UInt64]) = ([], [])

@@ -25,7 +25,9 @@ struct ShadowPages: Hashable, Sendable {
   var runs: UInt64
   /// Pages of the object, those of the map among them.
   var pageCount: UInt64
-  /// The pages of the file for which the map counts. Those before it were moved home, those behind it cut off.
+  /// The pages of the file for which the map counts.
+  ///
+  /// Those before it were moved home, those behind it cut off.
   var live: Range<UInt64>
 
   static func mapPages(runs: UInt64, pageSize: Int) -> UInt64 {

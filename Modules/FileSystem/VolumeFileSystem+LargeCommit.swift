@@ -6,7 +6,9 @@ import Synchronization
 package struct LargeChange {
   /// The file's size afterwards.
   package var size: UInt64
-  /// The pages that differ from what the file has now. Others beyond its present end are zeros.
+  /// The pages that differ from what the file has now.
+  ///
+  /// Others beyond its present end are zeros.
   package var changed: PageSet
   /// Gives any page of the file as it is to be afterwards.
   package var read: (UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> Void

@@ -64,7 +64,9 @@ extension LogStore {
     sortUnused(blank: blank)
   }
 
-  /// Lists the slots that hold nothing. A blank one has no space, unless it was reserved at the end of the file.
+  /// Lists the slots that hold nothing.
+  ///
+  /// A blank one has no space, unless it was reserved at the end of the file.
   private mutating func sortUnused(blank: [UInt32]) {
     loads.hollow = blank.reversed().filter { slotSequence[Int($0)] == 0 && Int($0) < slotCount - 1 }
     let hollow = Set(loads.hollow)

@@ -22,7 +22,9 @@ package struct LargeCommitSimulation {
 
   private var chance: DeterministicGenerator
   private var options = FileSystemOptions()
-  /// Pages of a file, at most. With the higher bound maps take several pages.
+  /// Pages of a file, at most.
+  ///
+  /// With the higher bound maps take several pages.
   private let pagesMax: Int
   private var space: SimulatedPageSpace
   private var files: VolumeFileSystem

@@ -87,7 +87,9 @@ struct FreePageSweep {
     (swept, trunks) = (kept, count)
     return found
   }
-  /// Whether an earlier writer seems to have given these pages back. A mistake costs space, or some discards.
+  /// Whether an earlier writer seems to have given these pages back.
+  ///
+  /// A mistake costs space, or some discards.
   private func areGone(_ pages: [Range<UInt64>], _ head: DatabaseFile.Version) throws(VolumeError) -> Bool {
     guard let first = pages.first, let last = pages.last else { return true }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)

@@ -2,7 +2,9 @@ import BorealisCore
 import BorealisVolume
 
 /// The list of a database's free pages, as SQLite's file format has it: a chain of trunk pages, each of which names
-/// leaves. SQLite never looks at what a leaf holds.
+/// leaves.
+///
+/// SQLite never looks at what a leaf holds.
 struct Freelist {
   /// Reads bytes of the file, and gives the LSN of the last change of their pages.
   typealias Read = (_ offset: UInt64, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN
