@@ -13,10 +13,13 @@ private final class Room: Sendable {
   let state = Mutex<(thread: pthread_t, free: UInt64)?>(nil)
 }
 private final class Disk: WrappingStorageBackend {
-  let base: any StorageBackend = InMemoryStorageBackend()
+  let base: any StorageBackend
   private let room: Room
 
-  init(room: Room) { self.room = room }
+  init(_ base: InMemoryStorageBackend, room: Room) throws(StorageBackendError) {
+    try base.reopen()
+    (self.base, self.room) = (base, room)
+  }
   var freeBytes: ByteCount? {
     room.state.withLock { state in
       guard let (thread, free) = state, pthread_equal(thread, pthread_self()) != 0 else { return nil }
@@ -35,12 +38,14 @@ private final class Small {
 
   init(after former: Small? = nil, freeBytesKept: Int = .max, room: Room = Room()) throws {
     let nodes = StorageNodeConfiguration(chunkSize: 1 << 20, logLimit: 8 << 20, openingPause: 0)
+    let disks = (0..<6).map { _ in InMemoryStorageBackend() }
+    for disk in disks { disk.close() }
     fleet =
       try former?.fleet
       ?? StorageFleet(
         volume: VolumeID(7), topology: StorageFleet.topology(for: AuroraPolicy()),
         metadataStore: InMemoryMetadataStore(), configuration: nodes
-      ) { _ in Disk(room: room) }
+      ) { place throws(StorageBackendError) in try Disk(disks[Int(place.node.value)], room: room) }
     volume = former == nil ? try Volume.create(on: fleet) : try Volume.open(on: fleet)
     files = former == nil ? try VolumeFileSystem.format(on: volume) : try VolumeFileSystem.mount(volume)
     var options = SQLiteVFSOptions()
