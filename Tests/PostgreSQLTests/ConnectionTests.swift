@@ -33,6 +33,19 @@ extension PostgreSQLTests {
       }
     }
 
+    @Test(arguments: [
+      ("Transport endpoint is not connected", SQLError.Code.unavailable),
+      ("Software caused connection abort", .unavailable), ("Invalid argument", .engine),
+    ])
+    func whoIsRefusedBecauseTheMountHasEndedIsToTryAgain(reason: String, code: SQLError.Code) {
+      let text = """
+        connection to server on socket "/s" failed: FATAL:  XX000: could not open file "global/pg_filenode.map": \
+        \(reason)
+        LOCATION:  read_relmap_file, relmapper.c:817
+        """
+      #expect(Refusal(text)?.code == code)
+    }
+
     @Test func valuesGoThereAndBack() async throws {
       try await withThread { _, _, thread in
         let row = try await thread.perform { session in

@@ -116,7 +116,11 @@ struct Refusal: Hashable {
     case "57P01", "57P02", "57P03", "53000", "53100", "53200": .unavailable
     // Its files cannot be read: it has lost its volume, and another one takes its place.
     case _ where state.hasPrefix("58"): .unavailable
+    // The same where its mount has ended: the server has no code for those errors, and calls them internal.
+    case "XX000" where Refusal.endedMount.contains { message.contains($0) }: .unavailable
     default: .engine
     }
   }
+  /// `ENOTCONN` and `ECONNABORTED` in the words of a server, whose messages are always in the locale C.
+  private static let endedMount = ["Transport endpoint is not connected", "Software caused connection abort"]
 }
