@@ -83,6 +83,9 @@ let package = Package(
     .target(
       name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore"],
       path: "Modules/CapacityScaler"),
+    .target(
+      name: "BorealisCost", dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore"],
+      path: "Modules/Cost"),
 
     // MARK: Pure logic, and the hosts that run it
 
@@ -141,7 +144,7 @@ let package = Package(
       name: "BorealisCluster",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
-        "BorealisCore", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
+        "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
         "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Cluster"),
@@ -237,7 +240,7 @@ let package = Package(
     .target(
       name: "BorealisObservability",
       dependencies: [
-        "BorealisBackup", "BorealisCluster", "BorealisClusterModel", "BorealisVolume",
+        "BorealisBackup", "BorealisCluster", "BorealisClusterModel", "BorealisCost", "BorealisVolume",
         .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
         .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
       ], path: "Plugins/Integrations/Observability"),
@@ -255,7 +258,7 @@ let package = Package(
       name: "Borealis",
       dependencies: [
         "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
-        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisDirectoryBackupSink",
+        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink",
         "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
         "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite",
         "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost",
@@ -309,8 +312,12 @@ let package = Package(
     // MARK: Examples
 
     .executableTarget(name: "BranchPerTest", dependencies: ["Borealis"], path: "Examples/BranchPerTest"),
+    .executableTarget(
+      name: "ClusterBuilder", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL"],
+      path: "Examples/ClusterBuilder"),
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
     .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
+    .executableTarget(name: "OnlineShop", dependencies: ["Borealis"], path: "Examples/OnlineShop"),
     .executableTarget(
       name: "PostgresFirstHour", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
       path: "Examples/PostgresFirstHour"),

@@ -3,9 +3,9 @@ public import BorealisCore
 
 /// Decides how big an instance is.
 ///
-/// The cluster asks one scaler for each instance: before it starts the instance (`initial`), and then at each of its
-/// intervals with what was measured. Provisioned classes, Serverless v2, schedules and auto-pause differ in the answer
-/// only.
+/// The cluster asks one scaler for each instance: before it starts the instance (`initial`), and then four times a
+/// second with what was measured. Provisioned classes, Serverless v2, schedules and auto-pause differ in the answer
+/// only. When the scalers of all instances answer 0 ACU, the cluster pauses; until then such an instance has 0.5.
 ///
 /// ## Contract
 ///
@@ -58,7 +58,13 @@ public struct InstanceLoad: Hashable, Sendable {
   public var processorShare: Double
   /// Memory in use.
   public var memoryUsed: ByteCount
-  /// Open connections.
+  /// The memory with which it would read nothing twice from storage: the engine's own, and the working set.
+  public var memoryWanted = ByteCount(0)
+  /// The distinct pages that it has read in the last five minutes.
+  public var workingSet = ByteCount(0)
+  /// The most that its scaler gives; nil: what it has now.
+  public var capacityMax: InstanceCapacity?
+  /// Open connections, without those that an endpoint of this process keeps for later.
   public var connections: Int
   /// Nanoseconds since the last statement ended; 0 while one runs.
   public var idleNanoseconds: UInt64
@@ -77,16 +83,47 @@ public struct InstanceLoad: Hashable, Sendable {
     self.connections = connections
     self.idleNanoseconds = idleNanoseconds
   }
+
+  /// The processors that are in use, 0 to 4096; setting it sets `processorShare`.
+  ///
+  /// A paused instance counts as one of 0.5 ACU.
+  public var processorsUsed: Double {
+    get {
+      let used = processorShare * (capacity.processors > 0 ? capacity : .leastRunning).processors
+      return used > 0 ? min(4096, used) : 0
+    }
+    set { processorShare = newValue / (capacity.processors > 0 ? capacity : .leastRunning).processors }
+  }
 }
 
 /// What was measured of a cluster.
 public struct ClusterLoad: Hashable, Sendable {
   /// Its instances, the writer first.
   public var instances: [InstanceLoad]
+  /// The time of day for schedules, in seconds since 1970: scalers read no clock.
+  public var wallClockSeconds: UInt64 = 0
   /// Makes a load.
   public init(instances: [InstanceLoad]) { self.instances = instances }
   /// The writer's load; nil while there is none.
   public var writer: InstanceLoad? { instances.first { $0.role == .writer } }
   /// The readers' loads.
   public var readers: [InstanceLoad] { instances.filter { $0.role == .reader } }
+}
+
+extension InstanceCapacity {
+  /// What an instance has whose scaler answers 0, while its cluster is not paused.
+  package static let leastRunning = InstanceCapacity(acu: 0.5)
+}
+
+/// What the scalers' answers mean for a cluster; a cluster and a replay decide alike.
+package struct Sizing: Sendable {
+  /// The size of each instance while the cluster runs.
+  package let capacities: [InstanceCapacity]
+  /// Whether the cluster shall be paused.
+  package let isPause: Bool
+
+  package init(answers: [InstanceCapacity]) {
+    capacities = answers.map { $0.memory.value == 0 ? .leastRunning : $0 }
+    isPause = !answers.isEmpty && answers.allSatisfy { $0.memory.value == 0 }
+  }
 }

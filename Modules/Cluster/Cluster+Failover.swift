@@ -1,3 +1,4 @@
+import BorealisCapacityScaler
 import BorealisCore
 public import BorealisClusterModel
 import BorealisComputeEngine
@@ -20,6 +21,7 @@ extension Cluster {
   /// - Throws: `.refused` where there is no reader that could take over, or too few storage nodes run; `.notFound`.
   @discardableResult
   public func failover(to target: InstanceIdentifier? = nil) async throws(ClusterError) -> FailoverReport {
+    try await resume()
     let askedAt = SystemClock.wallClock
     let old = members.first { $0.role == .writer }
     if old?.state == .available {
@@ -137,6 +139,11 @@ extension Cluster {
   /// Makes an instance the writer; the time at which the volume was its own, in nanoseconds since 1970.
   private func promote(_ name: InstanceIdentifier, isRestart: Bool) async throws(ClusterError) -> UInt64 {
     await endJoin(name)
+    let before = members[try index(of: name)].capacity
+    // The load comes with the role, and so does the size that it needed.
+    if let old = ordered.first?.capacity, !isRestart {
+      change(name) { $0.capacity = $0.scaler.bounds.nearest(to: max($0.capacity, old)) }
+    }
     let i = try index(of: name)
     let member = members[i]
     // A writer that is started again in its own place ends first, unless it may still run where nobody can reach it.
@@ -156,6 +163,7 @@ extension Cluster {
       if !isRestart, member.needsStart { terminate(member) }
       let run = try await makeWriter(member, at: epoch, from: isRestart || member.needsStart ? nil : member.run)
       change(name) { $0.begin(run, as: .writer) }
+      if member.capacity != before { await resize(name) }
     } catch {
       hasVolume = false
       if case .engine(let failure) = error, failure.code == .terminated, !isRestart, !member.needsStart, !isStopped {

@@ -8,8 +8,6 @@ import BorealisVolume
 
 // Watching instances, and starting again what has ended.
 extension Cluster {
-  /// Time between two looks at the sizes of instances.
-  static let scalingMilliseconds: UInt64 = 1000
   /// Ticks after which a former writer that does not answer is ended, whether it was seen to be fenced or not.
   static let abandonedTicksMax = 50
   /// What a check without an answer says against an instance, where nothing speaks for it.
@@ -20,7 +18,7 @@ extension Cluster {
   static let silenceRememberedNanoseconds: UInt64 = 120_000_000_000
 
   /// One round; false: the cluster has ended.
-  func tick() async -> Bool {
+  func tick() -> Bool {
     guard !isStopped else { return false }
     for i in members.indices where members[i].state == .available && !members[i].isBeingChecked {
       guard let run = members[i].run else { continue }
@@ -34,13 +32,8 @@ extension Cluster {
     }
     noteLag()
     endAbandoned()
-    let now = SystemClock.now
-    if now >= nextScaling {
-      nextScaling = now.advanced(byMilliseconds: Cluster.scalingMilliseconds)
-      await scale(now)
-    }
-    restartFailed(now)
-    return !isStopped
+    restartFailed(SystemClock.now)
+    return true
   }
 
   private func checked(_ name: InstanceIdentifier, _ generation: UInt64, _ failure: EngineError?) {
@@ -122,32 +115,8 @@ extension Cluster {
     abandoned.removeAll { $0.ticks > Cluster.abandonedTicksMax }
   }
 
-  // MARK: Sizes and lag
+  // MARK: Lag
 
-  /// Loads of all instances, the writer first.
-  func currentLoad(_ now: Instant) -> ClusterLoad {
-    let sorted = members.filter { $0.role == .writer } + members.filter { $0.role == .reader }
-    return ClusterLoad(
-      instances: sorted.map { member in
-        let statistics = report(of: member).statistics
-        return InstanceLoad(
-          instance: member.identifier, role: member.role, tier: member.tier, capacity: member.capacity,
-          connections: statistics.connections,
-          idleNanoseconds: statistics.lastUse == 0 ? 0 : now.nanoseconds &- min(now.nanoseconds, statistics.lastUse))
-      })
-  }
-  private func scale(_ now: Instant) async {
-    let load = currentLoad(now)
-    for instance in load.instances {
-      guard let i = members.firstIndex(where: { $0.identifier == instance.instance }), members[i].state == .available
-      else { continue }
-      let capacity = members[i].scaler.capacity(for: instance, in: load, now: now)
-      guard capacity != members[i].capacity else { continue }
-      members[i].capacity = capacity
-      log.add(.capacityChanged(instance.instance, capacity))
-      await perform(.resize(capacity), on: members[i])
-    }
-  }
   private func noteLag() {
     guard let vdl = volume?.vdl else { return }
     let now = SystemClock.wallClock

@@ -1,4 +1,6 @@
+import BorealisCore
 import BorealisInstanceHost
+import BorealisSystem
 import BorealisVolume
 public import BorealisCapacityScaler
 public import BorealisClusterModel
@@ -50,7 +52,10 @@ extension Cluster {
     if let name = described.identifier, directory.customEndpoints.contains(where: { $0.name == name.name }) {
       throw .refused("there is an endpoint '\(name)'; choose another name")
     }
-    // The rules of the configuration hold for what comes later, too.
+    try validate(described)
+  }
+  /// The rules of the configuration hold for what comes later, too.
+  private func validate(_ described: InstanceConfiguration) throws(ClusterError) {
     var alone = ClusterConfiguration(identifier)
     alone.zones = configuration.zones
     alone.storage.replication = configuration.storage.replication
@@ -67,25 +72,27 @@ extension Cluster {
     guard members.count > 1 else { throw .refused("'\(name)' is the last instance; stop the cluster instead") }
     _ = try customEndpoints(without: name)
     if members[i].role == .writer { try await failover() }
-    try await alone("\(name) is removed") { () async throws(ClusterError) in
-      let i = try index(of: name)
-      guard members[i].role == .reader else { throw .refused("'\(name)' has become the writer again; try once more") }
-      let removed = members[i]
-      // Who is gone is in no list: the description of the cluster would be refused at its next start.
-      directory.setCustomEndpoints(try customEndpoints(without: name))
-      members.remove(at: i).arrival?.finish(.failure(.refused("'\(name)' was removed before it had started")))
-      // Before its end: who hears of it, as a router does, leads nobody there any more.
-      directory.drain(name)
-      log.add(.instanceRemovalBegan(name))
-      await endJoin(name)
-      await perform(.stop, on: removed)
-      directory.remove(name)
-      log.add(.instanceRemoved(name))
-    }
+    try await alone("\(name) is removed") { () async throws(ClusterError) in try await removeReader(name) }
+  }
+  /// Part of a change.
+  func removeReader(_ name: InstanceIdentifier) async throws(ClusterError) {
+    let i = try index(of: name)
+    guard members[i].role == .reader else { throw .refused("'\(name)' has become the writer again; try once more") }
+    let removed = members[i]
+    // Who is gone is in no list: the description of the cluster would be refused at its next start.
+    directory.setCustomEndpoints(try customEndpoints(without: name))
+    members.remove(at: i).arrival?.finish(.failure(.refused("'\(name)' was removed before it had started")))
+    // Before its end: who hears of it, as a router does, leads nobody there any more.
+    directory.drain(name)
+    log.add(.instanceRemovalBegan(name))
+    await endJoin(name)
+    await perform(.stop, on: removed)
+    directory.remove(name)
+    log.add(.instanceRemoved(name))
   }
 
   /// The custom endpoints once an instance is gone.
-  private func customEndpoints(without name: InstanceIdentifier) throws(ClusterError) -> [CustomEndpoint] {
+  func customEndpoints(without name: InstanceIdentifier) throws(ClusterError) -> [CustomEndpoint] {
     var endpoints = directory.customEndpoints
     for i in endpoints.indices {
       switch endpoints[i].members {
@@ -101,12 +108,14 @@ extension Cluster {
 
   /// Changes an instance's tier or size.
   ///
-  /// The number of connections changes at once; the cache with the instance's next start or failover.
+  /// The instance keeps the size that it has, as far as the new scaler allows. Its cache changes at once, and so does
+  /// the number of connections of this process; a server has its own memory and limit anew with its next start.
   public func modify(
     _ name: InstanceIdentifier, tier: PromotionTier? = nil, capacity: (any CapacityScaler)? = nil
   ) async throws(ClusterError) {
     try await alone("\(name) is changed") { () async throws(ClusterError) in
       let i = try index(of: name)
+      if let capacity { try validate(InstanceConfiguration(.reader, capacity, identifier: name)) }
       if let tier {
         guard PromotionTier.range.contains(tier.value) else {
           throw .refused("tier \(tier) is out of range; give 0 (promoted first) to 15 (last)")
@@ -114,10 +123,11 @@ extension Cluster {
         members[i].tier = tier
       }
       guard let capacity else { return }
+      count(until: SystemClock.now)
       members[i].scaler = capacity
-      members[i].capacity = capacity.initial
-      log.add(.capacityChanged(name, capacity.initial))
-      await perform(.resize(capacity.initial), on: members[i])
+      members[i].capacity = capacity.bounds.nearest(to: members[i].capacity)
+      log.add(.capacityChanged(name, members[i].capacity))
+      await resize(name)
     }
   }
 

@@ -25,7 +25,8 @@ extension Cluster {
   func order(_ member: Member, to duty: InstanceOrder.Duty) -> InstanceOrder {
     lastOrder += 1
     return InstanceOrder(
-      number: lastOrder, instance: member.identifier, zone: member.zone, capacity: member.capacity, duty: duty)
+      number: lastOrder, instance: member.identifier, zone: member.zone, capacity: member.capacity,
+      bounds: member.scaler.bounds, duty: duty)
   }
   /// Gives an order to the engine that runs, or to a new one where `run` is nil.
   func give(_ order: InstanceOrder, to run: InstanceRun?) async throws(ClusterError) -> InstanceRun {
@@ -86,10 +87,11 @@ extension Cluster {
   /// Tells the endpoints what an instance is now.
   func publish(_ name: InstanceIdentifier) {
     guard let member = members.first(where: { $0.identifier == name }) else { return directory.remove(name) }
+    let (runs, isLeaving) = (member.state == .available, member.leavingSince != nil)
     directory.set(
       EndpointDirectory.Entry(
-        instance: name, role: member.role, zone: member.zone, isAvailable: member.state == .available,
-        run: member.run, engine: member.run.flatMap(host.engine) ?? UnstartedInstance(name)))
+        instance: name, role: member.role, zone: member.zone, isAvailable: runs && !isLeaving, run: member.run,
+        engine: member.run.flatMap(host.engine) ?? UnstartedInstance(name), isDraining: runs && isLeaving))
   }
   func index(of name: InstanceIdentifier) throws(ClusterError) -> Int {
     if let i = members.firstIndex(where: { $0.identifier == name }) { return i }

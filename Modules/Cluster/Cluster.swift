@@ -1,4 +1,5 @@
 import BorealisBackup
+import BorealisCost
 import BorealisInstanceHost
 import BorealisStorageBackend
 import BorealisCapacityScaler
@@ -38,6 +39,7 @@ public actor Cluster {
   /// How its start goes: of no use later.
   nonisolated let beginning: ClusterStart
   nonisolated let servers = History<ServerLogEntry>()
+  nonisolated let moments = History<LoadTrace.Moment>()
   nonisolated let activities = Activities()
   nonisolated let engine: any ComputeEngine
   /// Opens the volume and runs the engines.
@@ -53,6 +55,9 @@ public actor Cluster {
   var lastOrder: UInt64 = 0
   var lastEpoch: UInt64 = 0
   var monitor: Task<Void, Never>?
+  private var measuring: Task<Void, Never>?
+  var meter = UsageMeter()
+  var readerScaling = ReaderScalingState()
   var isStopped = false
   private var ending: Task<Void, Never>?
   /// Somebody else took the volume: writes would only take it back and forth.
@@ -60,9 +65,8 @@ public actor Cluster {
   /// Former writers that did not answer: they may still run, until they are seen to be fenced.
   var abandoned: [(run: InstanceRun, ticks: Int)] = []
   var failovers: [FailoverReport] = []
-  /// When the next try of a failover that could not be completed may be made, and the next look at sizes.
+  /// When the next try of a failover that could not be completed may be made.
   var nextFailover = Instant.zero
-  var nextScaling = Instant.zero
   var nextNumber = 0
   /// Readers that are started, or given other storage, now.
   var joins: [InstanceIdentifier: ReaderJoin] = [:]
@@ -154,13 +158,19 @@ public actor Cluster {
     try await startWriter(first, taking)
     if isStopped { throw .stopped }
     // All of them first: they are started side by side.
-    let arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
+    var arrivals = all.filter { $0.role == .reader }.map { enter($0, isKept: true) }
+    readerScaling.scaler = configuration.readerScaling?.scaler
+    while arrivals.count < readerScaling.scaler?.bounds.lowerBound ?? 0 {
+      arrivals.append(enterScaledReader(isKept: true))
+    }
     for arrival in arrivals {
       if case .failure(let error) = await arrival.outcome() {
         guard case .engine = error else { throw error }
       }
     }
     log.add(.clusterStarted)
+    directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
+    measuring = beginMeasuring()
     let interval = configuration.healthChecks.intervalMilliseconds
     monitor = Task { [weak self] in
       var tidied = SystemClock.now
@@ -204,6 +214,7 @@ public actor Cluster {
   private func end() async {
     isStopped = true
     monitor?.cancel()
+    measuring?.cancel()
     directory.close()
     // A change under way finds out and ends; it may be waiting for storage, half a minute at most.
     if let writerOrder { host.withdraw(order: writerOrder) }
@@ -217,6 +228,10 @@ public actor Cluster {
     }
     for join in joins.values { await join.task.value }
     for member in members { member.arrival?.finish(.failure(.stopped)) }
+    if measuring != nil {
+      await readMeters()
+      count(until: SystemClock.now)
+    }
     await host.stop()
     members = []
     abandoned = []
@@ -227,6 +242,7 @@ public actor Cluster {
     log.add(.clusterStopped)
     log.finish()
     servers.finish()
+    moments.finish()
   }
 
   // MARK: Endpoints and events
@@ -271,9 +287,11 @@ public actor Cluster {
   /// Runs `body` alone among the changes of the cluster; checks and statements go on meanwhile, and readers follow
   /// their writer.
   ///
-  /// - Parameter what: the change, for those who wait for it.
+  /// - Parameters:
+  ///   - what: the change, for those who wait for it.
+  ///   - waking: it counts as a use of the cluster, and wakes one that is paused first.
   func alone<T: Sendable>(
-    _ what: String, _ body: () async throws(ClusterError) -> T
+    _ what: String, waking: Bool = true, _ body: () async throws(ClusterError) -> T
   ) async throws(ClusterError) -> T {
     if isBusy {
       let late = Task { [activities, log] in
@@ -290,6 +308,10 @@ public actor Cluster {
       if queue.isEmpty { isBusy = false } else { queue.removeFirst().resume() }
     }
     if isStopped { throw .stopped }
+    if waking {
+      directory.noteWanted()
+      if isPaused { try await wakeWriter() }
+    }
     return try await body()
   }
   /// Whether a change is under way.

@@ -94,10 +94,11 @@ public struct Reader: ClusterPart {
   public func add(to configuration: inout ClusterConfiguration) { configuration.instances.append(instance) }
 }
 
-/// Several instances that read, alike.
+/// Several instances that read, alike: so many, or as many as the load needs.
 public struct Readers: ClusterPart {
-  private let count: Int
-  private let reader: Reader
+  private var count = 0
+  private var reader = Reader()
+  private var scaling: ReaderScaling?
   /// Describes readers.
   public init(
     _ count: Int, _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard
@@ -105,8 +106,31 @@ public struct Readers: ClusterPart {
     self.count = count
     reader = Reader(capacity, tier: tier)
   }
+  /// Readers that come and go, so that they use this share of their processors; `ReaderScaling` has more settings.
+  ///
+  /// - Parameters:
+  ///   - range: the least and the most readers of the cluster, within 0...15.
+  ///   - targetCPU: above 0 and up to 1.
+  ///   - capacity: that of the readers that are added; nil: the writer's.
+  ///   - schedule: other ranges at some times.
+  public init(
+    scaling range: ClosedRange<Int>, targetCPU: Double, _ capacity: (any CapacityScaler)? = nil,
+    schedule: Schedule<Int> = [:]
+  ) {
+    scaling = ReaderScaling(
+      TargetTrackingScaler(range, target: .cpu(targetCPU), schedule: schedule), capacity: capacity)
+  }
+  /// Readers that come and go, so that each has so many connections, 1 or more.
+  public init(
+    scaling range: ClosedRange<Int>, targetConnections: Int, _ capacity: (any CapacityScaler)? = nil,
+    schedule: Schedule<Int> = [:]
+  ) {
+    scaling = ReaderScaling(
+      TargetTrackingScaler(range, target: .connections(targetConnections), schedule: schedule), capacity: capacity)
+  }
   /// Are instances of the cluster.
   public func add(to configuration: inout ClusterConfiguration) {
+    scaling?.add(to: &configuration)
     for _ in 0..<max(0, count) { reader.add(to: &configuration) }
   }
 }

@@ -43,6 +43,7 @@ extension ClusterConfiguration {
     checkZones(note)
     checkStorage(note)
     checkInstances(note)
+    checkReaderScaling(note)
     checkEndpoints(note)
     if !Backup.windows.contains(backup.window) {
       note("backup.window", "is \(backup.window / .days(1)) days", "give 1 to 35 days")
@@ -104,14 +105,28 @@ extension ClusterConfiguration {
       if let zone = instance.zone, !zones.contains(zone) {
         note("\(setting).zone", "'\(zone)' is none of the zones", "give one of \(zones.joined(separator: ", "))")
       }
-      let (bounds, initial) = (instance.capacity.bounds, instance.capacity.initial)
-      if !bounds.contains(initial) {
-        note("\(setting).capacity", "starts with \(initial), outside of its bounds", "give bounds that hold it")
-      }
-      if initial.memory < .mebibytes(64) {
-        note("\(setting).capacity", "has \(initial.memory) of memory", "give 64 MiB or more")
-      }
+      check(instance.capacity, "\(setting).capacity", note)
     }
+  }
+
+  private func check(_ scaler: any CapacityScaler, _ setting: String, _ note: Note) {
+    if let problem = (scaler as? ServerlessScaler)?.problem { return note(setting, problem.reason, problem.remedy) }
+    let initial = scaler.initial
+    if !scaler.bounds.contains(initial) {
+      note(setting, "starts with \(initial), outside of its bounds", "give bounds that hold it")
+    }
+    if initial.memory < .mebibytes(64) { note(setting, "has \(initial.memory) of memory", "give 64 MiB or more") }
+  }
+
+  private func checkReaderScaling(_ note: Note) {
+    guard let scaling = readerScaling else { return }
+    let bounds = scaling.scaler.bounds
+    if let problem = (scaling.scaler as? TargetTrackingScaler)?.problem {
+      note("readerScaling", problem.reason, problem.remedy)
+    } else if bounds.lowerBound < 0 || bounds.upperBound > ClusterConfiguration.readersMax {
+      note("readerScaling", "is \(bounds) readers", "give 0 to \(ClusterConfiguration.readersMax)")
+    }
+    if let capacity = scaling.capacity { check(capacity, "readerScaling.capacity", note) }
   }
 
   private func checkEndpoints(_ note: Note) {

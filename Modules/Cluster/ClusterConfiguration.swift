@@ -2,6 +2,7 @@ import BorealisBackup
 public import BorealisCapacityScaler
 public import BorealisClusterModel
 public import BorealisComputeEngine
+public import BorealisCost
 public import BorealisEndpointResolver
 public import BorealisReplicationPolicy
 public import BorealisStorageBackend
@@ -41,6 +42,8 @@ public struct ClusterConfiguration: Sendable {
   public var engine: (any ComputeEngine)?
   /// The writer and the readers, as they are at the start.
   public var instances: [InstanceConfiguration] = []
+  /// Readers that come and go besides; nil: there are none.
+  public var readerScaling: ReaderScaling?
   /// Endpoints besides those that every cluster has.
   public var customEndpoints: [CustomEndpoint] = []
   /// How connections are spread.
@@ -115,6 +118,9 @@ public struct Storage: Sendable {
     case standard
     /// Storage and instances cost more and I/O nothing.
     case ioOptimized
+
+    /// Its part of a bill.
+    public func amounts(of bill: Bill) -> Bill.Amounts { self == .standard ? bill.standard : bill.ioOptimized }
   }
   /// Where the storage nodes keep their data.
   public var place: StoragePlace

@@ -39,6 +39,7 @@ public final class ClusterEndpoint: Sendable {
   private struct Lent {
     let connection: any SQLConnection
     let engine: any EngineInstance
+    let kept: KeptConnections
   }
   private let idle = Mutex<[Lent]>([])
 
@@ -53,7 +54,12 @@ public final class ClusterEndpoint: Sendable {
     self.zone = zone
     connectTimeoutMilliseconds = timeout
   }
-  deinit { for lent in idle.withLock({ $0 }) { lent.connection.close() } }
+  deinit {
+    for lent in idle.withLock({ $0 }) {
+      lent.kept.add(-1)
+      lent.connection.close()
+    }
+  }
 
   /// The same endpoint for those who connect from a zone, with another time limit, or another consistency.
   public func with(
@@ -70,6 +76,9 @@ public final class ClusterEndpoint: Sendable {
   }
   /// The instances that it leads to now.
   public var members: [EndpointMember] { endpoint.eligible(directory.members) }
+
+  /// Whether the cluster is paused or wakes: time limits for connecting begin when that is over, or after a minute.
+  package var isWaking: Bool { directory.isWaking }
 
   /// The engine of an instance that it leads to now, chosen as for a connection; nil while there is none.
   ///
@@ -159,7 +168,9 @@ public final class ClusterEndpoint: Sendable {
   // MARK: Connections
 
   private func acquire(reuse: Bool) async throws(SQLError) -> Lent {
-    let deadline = SystemClock.now.advanced(byMilliseconds: connectTimeoutMilliseconds)
+    directory.connecting.add(1, ordering: .sequentiallyConsistent)
+    defer { directory.connecting.subtract(1, ordering: .sequentiallyConsistent) }
+    var deadline = SystemClock.now.advanced(byMilliseconds: connectTimeoutMilliseconds)
     var last: SQLError?
     while true {
       if directory.isOver { throw SQLError(.unavailable, "the cluster was stopped", isFinal: true) }
@@ -167,7 +178,7 @@ public final class ClusterEndpoint: Sendable {
         if await isFresh(entry, reuse) {
           if reuse, let lent = takeIdle(to: entry.engine) { return lent }
           do throws(SQLError) {
-            return Lent(connection: try await entry.engine.connect(), engine: entry.engine)
+            return Lent(connection: try await entry.engine.connect(), engine: entry.engine, kept: entry.kept)
           } catch {
             // It has ended, or answers nobody, and the cluster does not know yet: another one will be there soon. Or
             // all its connections are in use, as when many statements are run at once: those are given back here.
@@ -180,6 +191,7 @@ public final class ClusterEndpoint: Sendable {
           last = SQLError(.unavailable, "\(entry.instance) is more than a second behind what was committed here")
         }
       }
+      if isWaking { deadline = SystemClock.now.advanced(byMilliseconds: max(100, connectTimeoutMilliseconds)) }
       let isFull = last?.code == .tooManyConnections
       if SystemClock.now >= deadline {
         if isFull, let last { throw last }
@@ -207,7 +219,11 @@ public final class ClusterEndpoint: Sendable {
       let i = idle.lastIndex { $0.engine === engine }
       return (i.map { idle.remove(at: $0) }, dead)
     }
-    for lent in dead { lent.connection.close() }
+    found?.kept.add(-1)
+    for lent in dead {
+      lent.kept.add(-1)
+      lent.connection.close()
+    }
     return found
   }
   private func release(_ lent: Lent) {
@@ -215,6 +231,7 @@ public final class ClusterEndpoint: Sendable {
     let isKept = idle.withLock { idle in
       guard idle.count(where: { $0.engine === lent.engine }) < ClusterEndpoint.idleMax else { return false }
       idle.append(lent)
+      lent.kept.add(1)
       return true
     }
     if !isKept { lent.connection.close() }

@@ -1,5 +1,7 @@
 import BorealisBackup
+public import BorealisCapacityScaler
 public import BorealisClusterModel
+import BorealisCost
 import BorealisReplicationPolicy
 import BorealisStorageFleet
 import BorealisSystem
@@ -31,6 +33,14 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case readerFollows(InstanceIdentifier)
     /// An instance has more or less than before.
     case capacityChanged(InstanceIdentifier, InstanceCapacity)
+    /// The reader scaler has changed the number of readers that endpoints lead to.
+    case readersScaled(from: Int, to: Int)
+    /// The reader scaler wants more readers, and gets none.
+    case readerNotAdded(reason: String)
+    /// All instances have ended, since nobody used the cluster.
+    case paused
+    /// The writer of a paused cluster takes connections again, after so long a start.
+    case resumed(milliseconds: UInt64)
     /// A failover has begun.
     case failoverBegan(FailoverReport.Cause, from: InstanceIdentifier)
     /// An instance that is to be replaced has no transaction under way any more, or there was no more time for them:
@@ -61,15 +71,18 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
   public let time: UInt64
   /// What happened.
   public let kind: Kind
+  /// What was measured of an instance whose scaler has changed its size; nil for other events.
+  public let load: InstanceLoad?
 
-  package init(_ kind: Kind) {
+  package init(_ kind: Kind, load: InstanceLoad? = nil) {
+    self.load = load
     time = SystemClock.wallClock
     self.kind = kind
   }
   /// How much it matters.
   public var level: LogLevel {
     switch kind {
-    case .instanceFailed, .instanceRestartFailed, .failoverBegan, .storageNodeNotOpened: .warning
+    case .instanceFailed, .instanceRestartFailed, .failoverBegan, .storageNodeNotOpened, .readerNotAdded: .warning
     case .failoverStalled, .volumeTaken: .error
     case .storageNode(_, let isRunning): isRunning ? .info : .warning
     case .storage(let event):
@@ -109,7 +122,12 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case .instanceFailed(let instance, let role, let reason): "\(role) \(instance) has failed: \(reason)"
     case .instanceRestartFailed(let instance, let reason): "\(instance) could not be started again: \(reason)"
     case .readerFollows(let instance): "\(instance) follows the new writer"
-    case .capacityChanged(let instance, let capacity): "\(instance) has \(capacity)"
+    case .capacityChanged(let instance, let capacity):
+      "\(instance) has \(capacity)" + (load.map { reason($0, for: capacity) } ?? "")
+    case .readersScaled(let from, let to): "readers are scaled from \(from) to \(to)"
+    case .readerNotAdded(let reason): "no reader was added: \(reason)"
+    case .paused: "the cluster is paused; the next client wakes it"
+    case .resumed(let milliseconds): "the cluster is awake after \(milliseconds) ms"
     case .failoverBegan(let cause, let from): "failover from \(from) begins: \(cause.rawValue)"
     case .instanceDrained(let instance, let isEmpty):
       "\(instance) \(isEmpty ? "has no transaction under way any more" : "still has transactions under way: they are cut")"
@@ -125,6 +143,10 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case .volume(let event): "\(event)"
     case .backup(let event): "\(event)"
     }
+  }
+  private func reason(_ load: InstanceLoad, for capacity: InstanceCapacity) -> String {
+    ": \(plain(capacity.acu)) ACU after \(plain(load.capacity.acu)), for \(fixed(load.processorsUsed, 2)) processors, "
+      + "\(load.memoryUsed) of memory, a working set of \(load.workingSet) and \(load.connections) connections"
   }
 }
 

@@ -1,7 +1,9 @@
 import BorealisBackup
 import BorealisCapacityScaler
+public import BorealisCost
 import BorealisInstanceHost
 import BorealisStorageFleet
+import BorealisSystem
 import BorealisWire
 import BorealisReplicationPolicy
 import BorealisClusterModel
@@ -19,11 +21,11 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var identifier: String
     /// `writer` or `reader`.
     public var role: String
-    /// `available`, `failed` or `changing`.
+    /// `available`, `failed`, `changing`, `paused`, or `leaving`: it is removed when its last client has gone.
     public var state: String
     /// The zone that it runs in.
     public var zone: String
-    /// Its class, or what it has at the moment.
+    /// Its class or range; what it has at the moment where its scaler has no name.
     public var size: String
     /// Memory in bytes.
     public var memoryBytes: UInt64
@@ -49,6 +51,23 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var readPointRecords: UInt64?
     /// Where its server listens, `host:port`; nil for an engine in the process.
     public var address: String?
+    /// What it has and uses; nil from a cluster of a version that measures nothing.
+    public var load: Load?
+    /// True where the reader scaler has added it; else nil.
+    public var isScaled: Bool?
+  }
+  /// What an instance has and uses.
+  public struct Load: Sendable, Codable, Hashable {
+    /// Its size in Aurora capacity units.
+    public var acu: Double
+    /// The most that its scaler gives.
+    public var acuMax: Double
+    /// The processors that it used in the last second.
+    public var processors: Double
+    /// Bytes of its engine and of the pages in its cache.
+    public var memoryUsedBytes: UInt64
+    /// Bytes of the distinct pages that it has read in the last five minutes.
+    public var workingSetBytes: UInt64
   }
   /// A storage node.
   public struct Node: Sendable, Codable, Hashable {
@@ -123,6 +142,12 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   ///
   /// Once they are many, the nodes no longer store them.
   public var freeDataBytes: UInt64?
+  /// How storage and I/O would be billed.
+  public var storageTier: Storage.Tier?
+  /// How readers are scaled, and why none is added where one is wanted; nil where they are not.
+  public var readerScaling: String?
+  /// What it has used since it was started, of the things that are billed.
+  public var usage: Usage?
 }
 
 extension Cluster {
@@ -136,15 +161,27 @@ extension Cluster {
   public func status() -> ClusterStatus {
     let volume = volume
     let (vdl, groups) = (volume?.vdl ?? .zero, volume?.groups ?? [])
-    let sorted = members.filter { $0.role == .writer } + members.filter { $0.role == .reader }
     let writer = members.first { $0.role == .writer }.map { report(of: $0).statistics }
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
-      instances: sorted.map { describe($0, vdl) }, nodes: describeNodes(groups),
+      instances: ordered.map { describe($0, vdl) }, nodes: describeNodes(groups),
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
-      dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes)
+      dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
+      storageTier: configuration.storage.tier, readerScaling: describeReaderScaling(), usage: usage)
+  }
+  private func describeReaderScaling() -> String? {
+    guard let scaler = readerScaling.scaler else { return nil }
+    return (BuiltInScalers.name(of: scaler) ?? "\(scaler.bounds.lowerBound)-\(scaler.bounds.upperBound)")
+      + (readerScaling.refusal.map { "; none is added: \($0)" } ?? "")
+  }
+  private func describeLoad(_ member: Member) -> ClusterStatus.Load {
+    let load = load(of: member, at: SystemClock.now)
+    return ClusterStatus.Load(
+      acu: member.capacity.acu, acuMax: member.scaler.bounds.upperBound.acu,
+      processors: member.state == .available ? member.meter.processors() : 0, memoryUsedBytes: load.memoryUsed.value,
+      workingSetBytes: load.workingSet.value)
   }
   private func zoneName(_ zone: ZoneID) -> String {
     configuration.zones.indices.contains(Int(zone.value)) ? configuration.zones[Int(zone.value)] : "\(zone)"
@@ -154,15 +191,16 @@ extension Cluster {
     let (statistics, point) = (report.statistics, position?.lowestReadPoint)
     let lag = position.map { vdl > $0.applied ? vdl.value - $0.applied.value : 0 }
     return ClusterStatus.Instance(
-      identifier: member.identifier.name, role: member.role.rawValue, state: member.state.rawValue,
+      identifier: member.identifier.name, role: member.role.rawValue,
+      state: member.leavingSince != nil && member.state == .available ? "leaving" : member.state.rawValue,
       zone: zoneName(member.zone),
-      size: (member.scaler as? ProvisionedScaler)?.instanceClass.name ?? member.capacity.description,
+      size: BuiltInScalers.name(of: member.scaler) ?? member.capacity.description,
       memoryBytes: member.capacity.memory.value, tier: member.tier.value,
-      connections: statistics.connections, connectionsMax: member.capacity.connectionsMax,
+      connections: statistics.connections, connectionsMax: member.scaler.bounds.connectionsMax,
       commits: statistics.commits, commitNanoseconds: statistics.commitNanoseconds, queries: statistics.queries,
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
-      address: report.address?.description)
+      address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil)
   }
   private func describeNodes(_ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
     let reports = fleet.reports(on: groups)

@@ -3,6 +3,7 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
 import BorealisInstanceHost
+import BorealisSystem
 import Synchronization
 
 /// Who can be connected to now: changed by the cluster, asked at each connect without going through it.
@@ -17,6 +18,8 @@ final class EndpointDirectory: Sendable {
     var engine: any EngineInstance
     /// Whether transactions that were begun may end there, though nobody is led there any more.
     var isDraining = false
+    /// The connections to that engine that endpoints keep for later.
+    var kept = KeptConnections()
   }
   private struct State: Sendable {
     var entries: [Entry] = []
@@ -27,7 +30,19 @@ final class EndpointDirectory: Sendable {
     var isOver = false
     /// Where the writer was when the last change of this program was acknowledged.
     var acknowledged = LSN.zero
+    /// When somebody last asked for an instance, or changed the cluster.
+    var wantedAt = Instant.zero
+    /// Whether the cluster is paused, or about to be: who asks for an instance wakes it.
+    var isDormant = false
+    /// When the first one asked since then.
+    var wakingSince: Instant?
+    var wake: (@Sendable () -> Void)?
+    var followers: [@Sendable () async -> Void] = []
   }
+  /// How long clients wait for a cluster that wakes, besides their own time limit.
+  private static let wakingNanoseconds: UInt64 = 60_000_000_000
+  /// Callers of this process that may have chosen an instance, and have no connection to it yet.
+  let connecting = Atomic(0)
   private let state: Mutex<State>
   private let balancing: any EndpointResolver
 
@@ -42,7 +57,9 @@ final class EndpointDirectory: Sendable {
   func set(_ entry: Entry) {
     state.withLock { state in
       if let i = state.entries.firstIndex(where: { $0.instance == entry.instance }) {
+        let old = state.entries[i]
         state.entries[i] = entry
+        if old.engine === entry.engine { state.entries[i].kept = old.kept }
       } else {
         state.entries.append(entry)
       }
@@ -84,6 +101,40 @@ final class EndpointDirectory: Sendable {
     }
   }
 
+  // MARK: Pausing
+
+  /// Leads nobody anywhere from now on; false, and nothing changes, where somebody has asked since `moment`.
+  func becomeDormant(unusedSince moment: Instant) -> Bool {
+    state.withLock { state in
+      guard state.wantedAt <= moment, connecting.load(ordering: .sequentiallyConsistent) == 0 else { return false }
+      for i in state.entries.indices { (state.entries[i].isAvailable, state.entries[i].isDraining) = (false, true) }
+      state.isDormant = true
+      return true
+    }
+  }
+  func endDormancy() {
+    let now = SystemClock.now
+    state.withLock { ($0.isDormant, $0.wakingSince, $0.wantedAt) = (false, nil, now) }
+  }
+  var isDormant: Bool { state.withLock { $0.isDormant } }
+  /// Whether a client that finds no instance has reason to wait beyond its time limit.
+  var isWaking: Bool {
+    let now = SystemClock.now
+    return state.withLock {
+      $0.isDormant && now < ($0.wakingSince ?? now).advanced(byNanoseconds: Self.wakingNanoseconds)
+    }
+  }
+  var wantedAt: Instant { state.withLock { $0.wantedAt } }
+  func noteWanted() {
+    let now = SystemClock.now
+    state.withLock { $0.wantedAt = now }
+  }
+  /// Has `wake` called when the first one asks a dormant cluster for an instance; it must not block.
+  func whenWanted(_ wake: @escaping @Sendable () -> Void) { state.withLock { $0.wake = wake } }
+  func addFollower(_ follow: @escaping @Sendable () async -> Void) { state.withLock { $0.followers.append(follow) } }
+  /// Returns when those who lead clients by themselves have taken the entries of now.
+  func awaitFollowers() async { for follow in state.withLock({ $0.followers }) { await follow() } }
+
   // MARK: Asked by those who connect
 
   /// What a program was told to be committed up to here must be seen by what it reads next.
@@ -104,7 +155,14 @@ final class EndpointDirectory: Sendable {
   }
   /// The instance for a new connection; nil where there is none now.
   func choose(_ endpoint: Endpoint, from zone: ZoneID?) -> Entry? {
-    let entries = state.withLock { $0.entries }
+    let now = SystemClock.now
+    let (entries, wake) = state.withLock { state in
+      state.wantedAt = now
+      let isFirst = state.isDormant && state.wakingSince == nil
+      if isFirst { state.wakingSince = now }
+      return (state.entries, isFirst ? state.wake : nil)
+    }
+    wake?()
     // Counting connections asks the engines: not under the lock.
     let eligible = endpoint.eligible(entries.map(\.member))
     return state.withLock { state in
@@ -119,6 +177,13 @@ final class EndpointDirectory: Sendable {
       return state.entries.first { $0.instance == chosen }
     }
   }
+}
+
+/// Counts the connections to one engine that endpoints keep for later: they are nobody's, and keep nothing awake.
+final class KeptConnections: Sendable {
+  private let number = Atomic(0)
+  var count: Int { number.load(ordering: .sequentiallyConsistent) }
+  func add(_ count: Int) { number.add(count, ordering: .sequentiallyConsistent) }
 }
 
 extension EndpointDirectory.Entry {

@@ -14,6 +14,8 @@ struct Member: Sendable {
     case failed
     /// Is being started, or given other storage, or waits for that: a reader does not follow the writer of now.
     case changing
+    /// Has ended with all others, since nobody used the cluster.
+    case paused
   }
   let identifier: InstanceIdentifier
   var role: InstanceRole
@@ -44,6 +46,13 @@ struct Member: Sendable {
   var needsStart = true
   /// Who waits for its first start.
   var arrival: ReaderArrival?
+  var meter = LoadMeter()
+  /// When it was last seen to have a client, or has begun to take them.
+  var usedAt = Instant.zero
+  /// Whether the reader scaler has added it, and may remove it.
+  var isScaled = false
+  /// Since when no endpoint leads to it, because it is to be removed when its last client has gone.
+  var leavingSince: Instant?
 
   /// Changes its state.
   ///
@@ -60,7 +69,12 @@ struct Member: Sendable {
     (needsStart, silence, retries) = (false, 0, 0)
     lastSeen = SystemClock.wallClock
     caughtUpAt = lastSeen
+    usedAt = SystemClock.now
+    if role == .writer { leavingSince = nil }
   }
 
-  var candidate: FailoverChoice.Candidate { FailoverChoice.Candidate(identifier, tier: tier, capacity: capacity) }
+  /// With its greatest size: one that changes each second would change who is promoted.
+  var candidate: FailoverChoice.Candidate {
+    FailoverChoice.Candidate(identifier, tier: tier, capacity: scaler.bounds.upperBound)
+  }
 }

@@ -97,3 +97,17 @@ public struct InstanceCapacity: Hashable, Comparable, Sendable, CustomStringConv
   /// `16 GiB, 2 processors`.
   public var description: String { "\(memory), \(processors) processors" }
 }
+
+extension ClosedRange<InstanceCapacity> {
+  /// Connections at a time of an instance that moves within these bounds: those of its greatest size.
+  ///
+  /// Source: Aurora user guide, "Maximum connections for Aurora Serverless v2": 2,000 at most where the least is 0.5
+  /// ACU or less.
+  public var connectionsMax: Int {
+    Swift.min(upperBound.connectionsMax, lowerBound.acu <= 0.5 ? 2000 : .max)
+  }
+  /// The capacity within the bounds that is nearest to `capacity`.
+  package func nearest(to capacity: InstanceCapacity) -> InstanceCapacity {
+    Swift.min(upperBound, Swift.max(lowerBound, capacity))
+  }
+}

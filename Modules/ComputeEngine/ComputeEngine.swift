@@ -53,6 +53,8 @@ public struct InstanceStart: Sendable {
   public let zone: ZoneID
   /// What it may use.
   public let capacity: InstanceCapacity
+  /// The least and the most that it may come to have: what cannot change while it runs goes by these.
+  public var bounds: ClosedRange<InstanceCapacity>
   /// The volume as this instance has it; owned by the instance from now on.
   public let storage: EngineStorage
   /// Takes each line of the instance's own log, where its engine is a server, as long as it runs; called on any thread,
@@ -74,6 +76,7 @@ public struct InstanceStart: Sendable {
     self.instance = instance
     self.zone = zone
     self.capacity = capacity
+    bounds = capacity...capacity
     self.storage = storage
     self.onLog = onLog
     self.onWait = onWait
@@ -149,6 +152,14 @@ public protocol EngineInstance: AnyObject, Sendable {
   func attach(_ storage: EngineStorage) async throws(EngineError)
   /// Has more or less of everything from now on; connections stay.
   func resize(to capacity: InstanceCapacity) async
+  /// Has other bounds from now on; `resize` follows.
+  func setBounds(_ bounds: ClosedRange<InstanceCapacity>)
+  /// Measures what it uses; called four times a second, by one task at a time.
+  func measure() async -> EngineUsage
+  /// Whether somebody besides the connections of `connect` would be cut off by its end, or is about to connect.
+  ///
+  /// It looks now, and says yes where it cannot tell.
+  func hasOtherClients() async -> Bool
   /// A new connection, with which the caller runs SQL in this process.
   func connect() async throws(SQLError) -> any SQLConnection
   /// Does what would otherwise be left to the next writer, before a planned failover; clients go on meanwhile.
@@ -177,6 +188,12 @@ extension EngineInstance {
   public func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool { true }
   /// nil: it shows what its storage does.
   public var lagMilliseconds: Double? { nil }
+  /// Nothing: an engine that goes by its capacity alone.
+  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) {}
+  /// All zero: an engine that measures nothing.
+  public func measure() async -> EngineUsage { EngineUsage() }
+  /// False: an engine whose `statistics` count all its clients at once.
+  public func hasOtherClients() async -> Bool { false }
   /// Nothing: an engine that leaves no work to the next one.
   public func prepareHandover() async {}
   /// Nothing: an engine that leaves no work to the next one.
@@ -214,6 +231,18 @@ public struct EngineStatistics: Hashable, Sendable {
   public var freeDataBytes: UInt64?
   /// All zero.
   public init() {}
+}
+
+/// What an instance takes of its machine, beside the page cache of its volume.
+public struct EngineUsage: Hashable, Sendable {
+  /// Processor time so far; it never falls while the instance has the same storage.
+  public var processorNanoseconds: UInt64
+  /// Bytes of memory at the moment.
+  public var memoryBytes: UInt64
+  /// Makes a measurement.
+  public init(processorNanoseconds: UInt64 = 0, memoryBytes: UInt64 = 0) {
+    (self.processorNanoseconds, self.memoryBytes) = (processorNanoseconds, memoryBytes)
+  }
 }
 
 /// Why an engine could not do what the cluster asked of it.

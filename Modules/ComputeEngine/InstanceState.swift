@@ -31,8 +31,8 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   package struct Values: Sendable {
     /// What the instance works on; nil before its first attachment.
     package var attachment: Attachment?
-    /// What the instance may use.
-    package var capacity: InstanceCapacity
+    /// The least and the most that the instance may use.
+    package var bounds: ClosedRange<InstanceCapacity>
     /// Whether the instance has ended, which is final.
     package var isTerminated = false
     /// Whether the instance lets no transaction begin, until it is given other storage.
@@ -48,9 +48,13 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
     /// The number of connections that run a statement or are within a transaction.
     fileprivate var busy = 0
 
-    fileprivate init(capacity: InstanceCapacity, own: Own) {
-      self.capacity = capacity
+    fileprivate init(bounds: ClosedRange<InstanceCapacity>, own: Own) {
+      self.bounds = bounds
       self.own = own
+    }
+    /// Takes a size outside of the bounds for another class; within them nothing of the engine changes.
+    package mutating func resize(to capacity: InstanceCapacity) {
+      if !bounds.contains(capacity) { bounds = capacity...capacity }
     }
     /// Notes the fault that a drill plays.
     package mutating func inject(_ fault: EngineFault) {
@@ -66,7 +70,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   /// Makes the state of an instance that is not attached yet.
   package init(_ start: InstanceStart, own: Own) {
     identifier = start.instance
-    values = Mutex(Values(capacity: start.capacity, own: own))
+    values = Mutex(Values(bounds: start.bounds, own: own))
   }
 
   /// Runs `body` under the lock.
@@ -92,9 +96,9 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
         return SQLError(
           .connectionLost, "the instance takes no connections: it has ended or is ending", instance: identifier.name)
       }
-      guard state.statistics.connections < state.capacity.connectionsMax else {
+      guard state.statistics.connections < state.bounds.connectionsMax else {
         return SQLError(
-          .tooManyConnections, "all \(state.capacity.connectionsMax) connections of its class are in use",
+          .tooManyConnections, "all \(state.bounds.connectionsMax) connections of its class are in use",
           instance: identifier.name)
       }
       state.statistics.connections += 1

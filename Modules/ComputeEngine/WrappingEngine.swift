@@ -51,6 +51,12 @@ extension WrappingEngineInstance {
   /// Handed on.
   public func resize(to capacity: InstanceCapacity) async { await base.resize(to: capacity) }
   /// Handed on.
+  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { base.setBounds(bounds) }
+  /// Handed on.
+  public func measure() async -> EngineUsage { await base.measure() }
+  /// Handed on.
+  public func hasOtherClients() async -> Bool { await base.hasOtherClients() }
+  /// Handed on.
   public func connect() async throws(SQLError) -> any SQLConnection { try await base.connect() }
   /// Handed on.
   public func prepareHandover() async { await base.prepareHandover() }

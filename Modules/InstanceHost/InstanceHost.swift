@@ -32,6 +32,10 @@ package protocol InstanceHost: Sendable {
   func perform(_ step: InstanceStep, on run: InstanceRun) async -> Bool
   /// Asks an engine for a sign of life; what is wrong with it, or nil.
   func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError?
+  /// Measures an instance; nil where the run is forgotten.
+  func measure(_ run: InstanceRun) async -> InstanceMeasurement?
+  /// Whether somebody of whom an engine's report does not tell would be cut off by its end.
+  func hasOtherClients(_ run: InstanceRun) async -> Bool
   /// Ends an engine as kill -9 would.
   func terminate(_ run: InstanceRun)
   /// Plays a fault, for drills and tests.

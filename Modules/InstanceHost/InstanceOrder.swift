@@ -19,9 +19,14 @@ package struct InstanceOrder: Hashable, Sendable {
   package let instance: InstanceIdentifier
   package let zone: ZoneID
   package let capacity: InstanceCapacity
+  package let bounds: ClosedRange<InstanceCapacity>
   package let duty: Duty
 
-  package init(number: UInt64, instance: InstanceIdentifier, zone: ZoneID, capacity: InstanceCapacity, duty: Duty) {
+  package init(
+    number: UInt64, instance: InstanceIdentifier, zone: ZoneID, capacity: InstanceCapacity,
+    bounds: ClosedRange<InstanceCapacity>, duty: Duty
+  ) {
+    self.bounds = bounds
     (self.number, self.instance, self.zone, self.capacity, self.duty) = (number, instance, zone, capacity, duty)
   }
 }
@@ -62,7 +67,8 @@ package enum InstanceStep: Hashable, Sendable {
   case prepareHandover
   case drain(milliseconds: UInt64)
   case finishHandover(milliseconds: UInt64)
-  case resize(InstanceCapacity)
+  /// Its page cache gets that size, too.
+  case resize(InstanceCapacity, within: ClosedRange<InstanceCapacity>)
   /// It ends in good order, and its host forgets it.
   case stop
 }

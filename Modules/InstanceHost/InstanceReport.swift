@@ -30,6 +30,14 @@ package struct InstanceReport: Sendable {
   package init() {}
 }
 
+/// What an instance takes of its machine and of storage.
+package struct InstanceMeasurement: Sendable {
+  /// The number of the order that gave it its storage: counters begin anew with each.
+  package let order: UInt64
+  package let engine: EngineUsage
+  package let cache: CacheUse
+}
+
 /// Where a reader stands in the volume.
 package struct ReaderPosition: Sendable {
   /// The LSN up to which it shows the volume.
@@ -48,6 +56,8 @@ package struct VolumeReport: Sendable {
   package let vdl: LSN
   /// Whether the writer has closed it.
   package let hasEnded: Bool
+  /// Whether somebody else has opened it since.
+  package let isFenced: Bool
   /// Whether the nodes that run are a write quorum of each group.
   package let hasWriteQuorum: Bool
   package let groups: [GroupConfiguration]

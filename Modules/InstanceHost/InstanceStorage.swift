@@ -65,7 +65,9 @@ struct InstanceStorage: Sendable {
     return try opened.get()
   }
   /// A page cache as the capacity says, within a quarter of the machine's memory: instances share the machine here.
-  private static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
-    min(capacity.cacheBytes, ByteCount(max(64 << 20, Machine.memoryBytes / 4)))
+  ///
+  /// The volume of a paused cluster keeps one slab.
+  static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
+    max(.mebibytes(32), min(capacity.cacheBytes, ByteCount(max(64 << 20, Machine.memoryBytes / 4))))
   }
 }

@@ -13,6 +13,8 @@ package final class LocalInstanceHost: InstanceHost {
     let run: InstanceRun
     let engine: any EngineInstance
     var storage: EngineStorage
+    /// The number of the order that gave it this storage.
+    var order: UInt64
     var isTerminated = false
   }
   private struct State: Sendable {
@@ -107,12 +109,13 @@ package final class LocalInstanceHost: InstanceHost {
     let run = InstanceRun(instance: name, number: order.number)
     try await carryOut(order) { storage async throws(EngineError) in
       tell(.starting(name, storage.role))
-      let started = try await engine.start(
-        InstanceStart(
-          cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
-          onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) }))
+      var start = InstanceStart(
+        cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
+        onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) })
+      start.bounds = order.bounds
+      let started = try await engine.start(start)
       state.withLock { state in
-        state.running.append(Running(run: run, engine: started, storage: storage))
+        state.running.append(Running(run: run, engine: started, storage: storage, order: order.number))
         state.forgetReplaced()
       }
     }
@@ -124,7 +127,8 @@ package final class LocalInstanceHost: InstanceHost {
       guard let engine = engine(of: run) else { throw Self.forgotten(run) }
       try await engine.attach(storage)
       state.withLock { state in
-        if let i = state.running.firstIndex(where: { $0.run == run }) { state.running[i].storage = storage }
+        guard let i = state.running.firstIndex(where: { $0.run == run }) else { return }
+        (state.running[i].storage, state.running[i].order) = (storage, order.number)
       }
     }
   }
@@ -153,6 +157,7 @@ package final class LocalInstanceHost: InstanceHost {
       guard let writer = state.withLock({ $0.writer }), writer.epoch == epoch else {
         throw .volume(VolumeError(.fenced, operation: "open", detail: "this host has no volume at epoch \(epoch)"))
       }
+      writer.resizeCache(to: InstanceStorage.cacheBytes(of: order.capacity))
       return .writer(writer)
     case .follow(let epoch, let lsn, let address):
       return .reader(try await storage.openReader(order.capacity, following: epoch, upTo: lsn), writer: address)
@@ -170,7 +175,14 @@ package final class LocalInstanceHost: InstanceHost {
     case .prepareHandover: await engine.prepareHandover()
     case .drain(let milliseconds): return await engine.drain(timeoutMilliseconds: milliseconds)
     case .finishHandover(let milliseconds): await engine.finishHandover(timeoutMilliseconds: milliseconds)
-    case .resize(let capacity): await engine.resize(to: capacity)
+    case .resize(let capacity, let bounds):
+      switch running(run)?.storage {
+      case .writer(let volume): volume.resizeCache(to: InstanceStorage.cacheBytes(of: capacity))
+      case .reader(let reader, _): reader.resizeCache(to: InstanceStorage.cacheBytes(of: capacity))
+      case nil: break
+      }
+      engine.setBounds(bounds)
+      await engine.resize(to: capacity)
     case .stop:
       await engine.stop()
       state.withLock { $0.running.removeAll { $0.run == run || $0.run.instance == run.instance && $0.isTerminated } }
@@ -185,6 +197,16 @@ package final class LocalInstanceHost: InstanceHost {
     }
     return nil
   }
+  package func measure(_ run: InstanceRun) async -> InstanceMeasurement? {
+    guard let running = running(run) else { return nil }
+    let cache =
+      switch running.storage {
+      case .writer(let volume): volume.cacheUse
+      case .reader(let reader, _): reader.cacheUse
+      }
+    return InstanceMeasurement(order: running.order, engine: await running.engine.measure(), cache: cache)
+  }
+  package func hasOtherClients(_ run: InstanceRun) async -> Bool { await engine(of: run)?.hasOtherClients() ?? false }
   private static func forgotten(_ run: InstanceRun) -> EngineError {
     EngineError(.terminated, run.instance, "the instance has ended")
   }
@@ -216,7 +238,7 @@ package final class LocalInstanceHost: InstanceHost {
   package var volume: VolumeReport? {
     state.withLock { $0.writer }.map {
       VolumeReport(
-        epoch: $0.epoch, vdl: $0.vdl, hasEnded: $0.hasEnded, hasWriteQuorum: $0.hasWriteQuorum,
+        epoch: $0.epoch, vdl: $0.vdl, hasEnded: $0.hasEnded, isFenced: $0.isFenced, hasWriteQuorum: $0.hasWriteQuorum,
         groups: $0.configurations, statistics: $0.statistics)
     }
   }

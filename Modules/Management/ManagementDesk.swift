@@ -22,6 +22,8 @@ public actor ManagementDesk {
       throw ManagementError(
         .refused, "nothing listens for this cluster's endpoints: they have no ports; leave the port out")
     }
+    /// Called when somebody wants the use so far to be where bills are made from.
+    public var onSaveUsage: @Sendable () async throws -> Void = {}
     /// Called when somebody asks the cluster to stop.
     public var onStop: @Sendable () -> Void = {}
     /// Nothing follows.
@@ -44,7 +46,7 @@ public actor ManagementDesk {
     do {
       let reply = try await carryOut(request)
       switch request {
-      case .status, .archive, .backtrack, .fault, .stop: break
+      case .status, .saveUsage, .archive, .backtrack, .fault, .stop: break
       default: try await surroundings.onChange()
       }
       return reply
@@ -78,6 +80,9 @@ public actor ManagementDesk {
     case .removeEndpoint(let name):
       try await inTurn { try await self.removeEndpoint(name) }
       return .done(name)
+    case .saveUsage:
+      try await surroundings.onSaveUsage()
+      return .done("")
     case .archive: return .archived(try await cluster.archive())
     case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
     case .fault(let fault, let target): return .done(try await play(fault, target))
@@ -98,11 +103,8 @@ public actor ManagementDesk {
     try await change.value
   }
 
-  private func capacity(_ name: String) throws -> ProvisionedScaler {
-    if let found = InstanceClass.named(name) { return ProvisionedScaler(found) }
-    throw ManagementError(
-      .invalidArgument,
-      "'\(name)' is no instance class; there are \(InstanceClass.all.map(\.name).joined(separator: ", "))")
+  private func capacity(_ name: String) throws -> any CapacityScaler {
+    do { return try BuiltInScalers.capacity(named: name) } catch { throw ManagementError(.invalidArgument, "\(error)") }
   }
 
   private func play(_ fault: ManagementRequest.Fault, _ target: String?) async throws -> String {

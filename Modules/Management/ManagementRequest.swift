@@ -22,6 +22,8 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
   case modifyEndpoint(String, EndpointRule)
   /// Remove a custom endpoint.
   case removeEndpoint(String)
+  /// Write down what the cluster has used so far, for a bill.
+  case saveUsage
   /// Wait until all that was acknowledged can be restored; answered with `.archived`.
   case archive
   /// Take the cluster back, or forth, in place; answered with `.backtrack`.

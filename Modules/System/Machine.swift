@@ -10,6 +10,19 @@ package enum Machine {
     guard pages > 0, size > 0 else { return 1 << 30 }
     return UInt64(pages) * UInt64(size)
   }()
+  /// Ticks for which the processors had nothing to do, and all their ticks, since the machine began; nil where the
+  /// system does not tell.
+  package static func processorTicks() -> (idle: UInt64, all: UInt64)? {
+    // proc(5): "cpu  user nice system idle iowait irq softirq steal …"
+    guard let line = Files.text(of: "/proc/stat", bytesMax: 1)?.prefix(while: { $0 != "\n" }) else { return nil }
+    let ticks = line.split(separator: " ").dropFirst().prefix(8).compactMap { UInt64($0) }
+    return ticks.count == 8 ? (ticks[3] + ticks[4], ticks.reduce(0, +)) : nil
+  }
+  /// Bytes of memory that programs can have without swapping; nil where the system does not tell.
+  package static func availableMemoryBytes() -> UInt64? {
+    let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
+    return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
+  }
   /// Threads that run or wait for a processor, for each processor; 1 where the system does not tell.
   package static func crowding() -> Double {
     let file = open("/proc/loadavg", O_RDONLY | O_CLOEXEC)

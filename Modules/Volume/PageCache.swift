@@ -1,11 +1,11 @@
 import BorealisCore
 
-/// Pages in memory: a fixed number of frames in one buffer, found by an open-addressing hash, evicted by a clock hand.
+/// Pages in memory: frames in slabs, found by an open-addressing hash, evicted by a clock hand.
 ///
 /// I11: a page leaves only when its LSN is at or below VDL, that is, when all its changes are durable. Where nothing
 /// may leave, a new page is not cached. Source: P17 §4.2.3 as corrected by P18 §3.1.
 struct PageCache: ~Copyable, @unchecked Sendable {
-  // Sendable: the buffer has one owner, this value, which cannot be copied.
+  // Sendable: the slabs have one owner, this value, which cannot be copied.
 
   private struct Frame {
     var page = PageID(object: ObjectID(0), index: 0)
@@ -13,7 +13,10 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     var isUsed = false
     var isReferenced = false
   }
-  private let buffer: UnsafeMutableRawPointer
+  private var slabs: [UnsafeMutableRawPointer] = []
+  /// A slab has 2 to the power of this many frames.
+  private let slabShift: Int
+  /// More than `capacity` while the cache shrinks; those beyond it take no new pages.
   private var frames: [Frame]
   /// Frame number + 1; 0 is empty.
   private var slots: [UInt32]
@@ -23,23 +26,26 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   private var fruitlessAt: LSN?
 
   let pageSize: Int
-  let capacity: Int
+  private(set) var capacity: Int
   private(set) var count = 0
   private(set) var evictions: UInt64 = 0
 
   /// Frames looked at for one eviction: bounds the time of a commit where nearly all pages are dirty.
   private static let scanMax = 256
+  /// Bytes of a slab, at most: the C library maps blocks of this size by themselves, and unmaps them when they are
+  /// freed.
+  private static let slabBytesMax = 32 << 20
 
   /// A cache of as many pages as fit into `bytes`, at least 8; memory is touched only as pages come.
   init(pageSize: Int, bytes: Int) {
     self.pageSize = pageSize
     capacity = PageCache.capacity(bytes, pageSize: pageSize)
-    buffer = UnsafeMutableRawPointer.allocate(byteCount: capacity * pageSize, alignment: 4096)
+    slabShift = Int.bitWidth - 1 - min(capacity, PageCache.slabBytesMax / pageSize).leadingZeroBitCount
     frames = []
     freeFrames = []
     slots = [UInt32](repeating: 0, count: 32)
   }
-  deinit { buffer.deallocate() }
+  deinit { for slab in slabs { slab.deallocate() } }
   /// The pages that a cache of so many bytes has room for.
   static func capacity(_ bytes: Int, pageSize: Int) -> Int { max(8, bytes / pageSize) }
 
@@ -76,7 +82,8 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// The bytes of a frame: valid until the page leaves.
   func bytes(_ frame: Int) -> UnsafeMutableRawBufferPointer {
     precondition(frame >= 0 && frame < frames.count)
-    return UnsafeMutableRawBufferPointer(start: buffer + frame * pageSize, count: pageSize)
+    let start = slabs[frame &>> slabShift] + (frame & (1 &<< slabShift - 1)) * pageSize
+    return UnsafeMutableRawBufferPointer(start: start, count: pageSize)
   }
   /// LSN of the last record applied to the page.
   func lsn(_ frame: Int) -> LSN { frames[frame].lsn }
@@ -90,6 +97,9 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     } else if frames.count < capacity {
       frame = frames.count
       frames.append(Frame())
+      if frame >> slabShift == slabs.count {
+        slabs.append(.allocate(byteCount: pageSize << slabShift, alignment: 4096))
+      }
       if frames.count * 2 > slots.count { rehash() }
     } else if let victim = evict(vdl: plantedBug == .evictDirtyPage ? .max : vdl) {
       frame = victim
@@ -106,8 +116,11 @@ struct PageCache: ~Copyable, @unchecked Sendable {
   /// Forgets a page without regard to VDL.
   mutating func remove(_ page: PageID) {
     guard let frame = find(page) else { return }
+    free(frame)
+  }
+  private mutating func free(_ frame: Int) {
     unlink(frame)
-    freeFrames.append(Int32(frame))
+    if frame < capacity { freeFrames.append(Int32(frame)) }
   }
   mutating func removeAll() {
     for at in slots.indices { slots[at] = 0 }
@@ -120,12 +133,54 @@ struct PageCache: ~Copyable, @unchecked Sendable {
 
   /// Forgets the pages that were changed after `lsn`.
   mutating func removeAll(after lsn: LSN) {
-    for frame in frames.indices where frames[frame].isUsed && frames[frame].lsn > lsn {
-      unlink(frame)
-      freeFrames.append(Int32(frame))
-    }
+    for frame in frames.indices where frames[frame].isUsed && frames[frame].lsn > lsn { free(frame) }
     evictions = 0
     fruitlessAt = nil
+  }
+
+  // MARK: Changing the size
+
+  /// Has room for as many pages as fit into `bytes` from now on; `trim` gives back what is beyond that.
+  mutating func resize(bytes: Int) {
+    let old = capacity
+    capacity = PageCache.capacity(bytes, pageSize: pageSize)
+    if capacity < old {
+      freeFrames.removeAll { [capacity] in $0 >= capacity }
+    } else if old < frames.count {
+      for frame in old..<min(capacity, frames.count) where !frames[frame].isUsed { freeFrames.append(Int32(frame)) }
+    }
+    if hand >= capacity { hand = 0 }
+    fruitlessAt = nil
+  }
+  /// Empties a few of the frames beyond the capacity, the last ones first.
+  ///
+  /// A page above VDL may not leave (I11). It moves to a frame that stays, since one that is changed all the time would
+  /// never be durable at the right moment.
+  mutating func trim(vdl: LSN, plantedBug: PlantedBug?) -> CacheTrim {
+    for _ in 0..<PageCache.scanMax {
+      if let last = slabs.last, frames.count <= (slabs.count - 1) << slabShift {
+        slabs.removeLast()
+        return .released(CacheSlab(last))
+      }
+      guard frames.count > capacity else { return .done }
+      let last = frames.count - 1
+      let (frame, isDirty) = (frames[last], frames[last].lsn > vdl && plantedBug != .evictDirtyPage)
+      if frame.isUsed, isDirty {
+        if freeFrames.isEmpty {
+          guard let victim = evict(vdl: vdl) else { return .blocked }
+          freeFrames.append(Int32(victim))
+        }
+        unlink(last)
+        guard let moved = insert(frame.page, lsn: frame.lsn, vdl: vdl, plantedBug: nil) else {
+          preconditionFailure("a frame was free")
+        }
+        bytes(moved).copyMemory(from: UnsafeRawBufferPointer(bytes(last)))
+      } else if frame.isUsed {
+        unlink(last)
+      }
+      frames.removeLast()
+    }
+    return .goesOn
   }
 
   private mutating func evict(vdl: LSN) -> Int? {
@@ -134,7 +189,7 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     // Twice round at most: the first turn may only take marks away.
     while looked < min(2 * capacity, PageCache.scanMax) {
       let frame = hand
-      hand = hand + 1 == frames.count ? 0 : hand + 1
+      hand = hand + 1 == capacity ? 0 : hand + 1
       looked += 1
       guard frames[frame].isUsed, frames[frame].lsn <= vdl else { continue }
       if frames[frame].isReferenced {
@@ -188,7 +243,28 @@ struct PageCache: ~Copyable, @unchecked Sendable {
       while slots[at] != 0, slots[at] != UInt32(frame + 1) { at = (at + 1) & (slots.count - 1) }
       if slots[at] == 0 { problems.append("cache: page \(frames[frame].page) cannot be found") }
     }
-    if used != count || used + freeFrames.count != frames.count { problems.append("cache: frames do not add up") }
+    let unused = frames.prefix(capacity).count { !$0.isUsed }
+    if used != count || unused != freeFrames.count { problems.append("cache: frames do not add up") }
     return problems
   }
+}
+
+/// What came of one step of shrinking a page cache.
+package enum CacheTrim: Sendable {
+  /// The cache is within its size.
+  case done
+  /// There is more to do.
+  case goesOn
+  /// Pages have to become durable before it can go on.
+  case blocked
+  /// There is more to do, and this memory is freed with the value: that takes milliseconds, so not within a lock.
+  case released(CacheSlab)
+}
+
+/// Memory that a cache has given up.
+package final class CacheSlab: @unchecked Sendable {
+  // @unchecked: nobody reads or writes the memory any more.
+  private let memory: UnsafeMutableRawPointer
+  fileprivate init(_ memory: UnsafeMutableRawPointer) { self.memory = memory }
+  deinit { memory.deallocate() }
 }

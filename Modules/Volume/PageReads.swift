@@ -39,6 +39,7 @@ struct PageReads: ~Copyable, Sendable {
   var cache: PageCache
   var pending = PendingPages()
   var ahead: ReadAhead
+  var workingSet = WorkingSet()
   var segments: SegmentReads
   /// The read points that hold back garbage collection: those of the owner's callers, and those of reads under way.
   var readPoints = ReadPoints()
@@ -63,6 +64,7 @@ struct PageReads: ~Copyable, Sendable {
   /// Copies the newest version of a page into `buffer`, and returns its LSN; nil where it is not in the cache.
   mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     ahead.note(page)
+    workingSet.note(page)
     guard let frame = cache.find(page) else { return nil }
     buffer.copyMemory(from: UnsafeRawBufferPointer(cache.bytes(frame)))
     cacheHits += 1
@@ -70,6 +72,7 @@ struct PageReads: ~Copyable, Sendable {
   }
   /// Ends a read with the cached page; false where the cache has no version that is right for the read point.
   mutating func finishFromCache(_ id: ReadID, _ page: PageID, at readPoint: LSN?, into e: inout VolumeEffects) -> Bool {
+    workingSet.note(page)
     guard let frame = cache.find(page) else { return false }
     let lsn = cache.lsn(frame)
     // LSN 0 is a page that storage said is absent: since when is not known.
@@ -84,6 +87,11 @@ struct PageReads: ~Copyable, Sendable {
   mutating func insert(_ page: PageID, lsn: LSN, head: LSN) -> Int? {
     cache.insert(page, lsn: lsn, vdl: head, plantedBug: plantedBug)
   }
+  mutating func resizeCache(bytes: Int) {
+    cache.resize(bytes: bytes)
+    ahead.fit(capacity: cache.capacity)
+  }
+  mutating func trimCache(head: LSN) -> CacheTrim { cache.trim(vdl: head, plantedBug: plantedBug) }
   /// Takes the cache away, and leaves an empty one of the least size.
   mutating func takeCache() -> PageCache {
     var taken = PageCache(pageSize: cache.pageSize, bytes: 0)

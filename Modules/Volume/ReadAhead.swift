@@ -25,7 +25,8 @@ struct ReadAhead: Sendable {
   static let runMax = 32
 
   /// Pages ahead of a reader; 0: none ever.
-  let window: Int
+  private(set) var window = 0
+  private let windowMax: Int
   private var streams: [Stream] = []
   private var clock: UInt64 = 0
   /// The stream that wants pages.
@@ -33,10 +34,12 @@ struct ReadAhead: Sendable {
   /// Whether somebody has been told that pages are wanted.
   private var isTold = false
 
-  /// - Parameter capacity: pages of the cache: an eighth of it is the most that reading ahead may take.
   init(window: Int, capacity: Int) {
-    self.window = min(window, capacity / 8)
+    windowMax = window
+    fit(capacity: capacity)
   }
+  /// Fits the window to the pages of the cache: an eighth of them is the most that reading ahead may take.
+  mutating func fit(capacity: Int) { window = min(windowMax, capacity / 8) }
 
   /// A page is being read.
   mutating func note(_ page: PageID) {

@@ -21,18 +21,17 @@ extension VolumeWriter {
 
   /// The cache of a writer that begins.
   ///
-  /// An empty one where it is to have another size: copying would take the memory of both at once, and time of the
-  /// opening.
+  /// One that was larger is still to be trimmed.
   static func cache(
     _ surviving: consuming SurvivingCache?, _ configuration: VolumeWriterConfiguration, _ opened: OpenedVolume
   ) -> PageCache {
     let (bytes, pageSize) = (configuration.cacheBytes, configuration.pageSize)
     guard let surviving, surviving.cache.pageSize == pageSize,
-      surviving.cache.capacity == PageCache.capacity(bytes, pageSize: pageSize),
       surviving.lastRecord >= opened.lastRecord || configuration.plantedBug == .keepCacheOfOlderWriter
     else { return PageCache(pageSize: pageSize, bytes: bytes) }
     var cache = surviving.cache
     cache.removeAll(after: configuration.plantedBug == .keepCacheAboveVDL ? .max : opened.vdl)
+    cache.resize(bytes: bytes)
     return cache
   }
 }

@@ -59,6 +59,7 @@ extension VolumeWriter {
       let bytes = groups[group].batches[next].bytes
       for i in groups[group].configuration.members.indices { send(bytes, to: i, of: group, into: &e) }
       counters.batches += 1
+      counters.writeIOs += UInt64(bytes.count + 4095) / 4096
       stream(bytes, into: &e)
     }
   }

@@ -14,6 +14,8 @@ public struct VolumeWriterStatistics: Sendable, Hashable {
   public var blindWrites: UInt64 = 0
   /// Batches sent, once each.
   public var batches: UInt64 = 0
+  /// The same batches, once for each 4 KiB that they begin: the write I/Os of a bill.
+  public var writeIOs: UInt64 = 0
   /// Batches whose quorum came while none was sent after them, and the nanoseconds that took in all.
   public var quorums: UInt64 = 0
   /// Nanoseconds from sending those batches to their quorum, added up.

@@ -20,6 +20,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let heirs = HeirSlot()
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
+  private let trimmer = CacheTrimmer()
   private let points: Mutex<PointCache>
   private let isClosed = Atomic<Bool>(false)
   private let changed = ThreadSignal()
@@ -120,6 +121,18 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Counters of the reader, and how far it is behind.
   public var statistics: VolumeReaderStatistics { reader.withLock { $0.statistics } }
+
+  /// Gives the page cache another size, and returns at once; reads go on.
+  ///
+  /// What is beyond a smaller size goes back to the system in the background, in slabs of up to 32 MiB.
+  public func resizeCache(to size: ByteCount) {
+    guard !hasEnded else { return }
+    let bytes = Int(clamping: size.value)
+    reader.withLock { $0.resizeCache(bytes: bytes) }
+    points.withLock { $0 = PointCache(capacity: bytes / VolumeReaderHost.pointShare / pageSize) }
+    trimmer.run { [weak self] in self?.reader.withLock { $0.trimCache() } ?? .done }
+  }
+  package var cacheUse: CacheUse { reader.withLock { $0.cacheUse(now: SystemClock.now) } }
 
   /// Blocks until the reader shows everything up to `lsn`, or the time is over; whether it does.
   public func waitUntilApplied(_ lsn: LSN, timeoutMilliseconds: UInt64 = 10_000) -> Bool {

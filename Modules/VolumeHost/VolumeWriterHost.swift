@@ -34,6 +34,7 @@ public final class VolumeWriterHost: MessageReceiver {
   private let writer: Guarded<VolumeWriter>
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
+  private let trimmer = CacheTrimmer()
   private let waiters = CommitWaiters()
   private let room = CommitWaiters()
   private let roomQueue = Mutex<[WaiterID]>([])
@@ -80,6 +81,7 @@ public final class VolumeWriterHost: MessageReceiver {
       }
       isOpen.wait(milliseconds: 2)
     }
+    if former != nil { trimCache() }
     try findHeir()
   }
 
@@ -370,6 +372,22 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// Counters of the writer.
   public var statistics: VolumeWriterStatistics { writer.withLock { $0.statistics } }
+
+  /// Gives the page cache another size, and returns at once; reads and commits go on.
+  ///
+  /// What is beyond a smaller size goes back to the system in the background, in slabs of up to 32 MiB.
+  public func resizeCache(to size: ByteCount) {
+    guard !hasEnded else { return }
+    writer.withLock { $0.resizeCache(bytes: Int(clamping: size.value)) }
+    trimCache()
+  }
+  private func trimCache() {
+    trimmer.run { [weak self] in
+      guard let self, !hasEnded else { return .done }
+      return writer.withLock { $0.isFenced ? .done : $0.trimCache() }
+    }
+  }
+  package var cacheUse: CacheUse { writer.withLock { $0.cacheUse(now: SystemClock.now) } }
 
   /// Violated invariants; empty when all hold.
   public func checkInvariants() -> [String] { writer.withLock { $0.checkInvariants() } }

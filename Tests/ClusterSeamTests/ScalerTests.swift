@@ -3,7 +3,7 @@ import BorealisConformance
 import Synchronization
 import Testing
 
-/// The built-in scaler and two as they will come against the suites, and broken ones that these must reject.
+/// The built-in scalers against the suites, and broken ones that these must reject.
 @Suite struct ScalerConformanceTests {
   @Test(arguments: CapacityScalerConformance.checks)
   func provisionedConforms(check: CapacityScalerConformance.Check) throws {
@@ -11,51 +11,15 @@ import Testing
   }
   @Test(arguments: CapacityScalerConformance.checks)
   func aServerlessScalerConforms(check: CapacityScalerConformance.Check) throws {
-    try check.run(SmallServerlessScaler())
-    try check.run(SmallServerlessScaler(2, 2))
-    try check.run(SmallServerlessScaler(0, 256))
+    for range in [0.5...16, 2...2, 0...256] { try check.run(ServerlessScaler(range)) }
+    try check.run(ServerlessScaler(0...4, pauseAfter: .seconds(1), schedule: [.daily(0..<6): 8...32]))
   }
   @Test(arguments: ReaderScalerConformance.checks)
   func targetTrackingConforms(check: ReaderScalerConformance.Check) throws {
-    try check.run(TargetTrackingScaler(0...15, target: 0.6))
-    try check.run(TargetTrackingScaler(2...4, target: 0.1))
-  }
-
-  @Test("the interface has what Serverless v2 needs: it grows fast, shrinks gradually, and readers follow the writer")
-  func serverless() {
-    var (scaler, now) = (SmallServerlessScaler(), Instant(nanoseconds: 1_000_000_000))
-    func ask(_ share: Double, role: InstanceRole = .writer, tier: PromotionTier = 1, writer: Double? = nil) -> Double {
-      let load = InstanceLoad(
-        instance: "i", role: role, tier: tier, capacity: InstanceCapacity(acu: 1), processorShare: share)
-      var all = [load]
-      if let writer {
-        all.insert(InstanceLoad(instance: "w", role: .writer, capacity: InstanceCapacity(acu: writer)), at: 0)
-      }
-      now = now.advanced(byMilliseconds: 1000)
-      return scaler.capacity(for: load, in: ClusterLoad(instances: all), now: now).acu
-    }
-    #expect((0..<6).map { _ in ask(0.95) } == [1, 2, 4, 8, 16, 16])
-    // Half an ACU in a minute.
-    #expect((0..<120).map { _ in ask(0.1) }.last == 15)
-    #expect(ask(0.1, role: .reader, tier: 1, writer: 16) == 16)
-    #expect(ask(0.1, role: .reader, tier: 2, writer: 16) == 15)
-  }
-
-  @Test("the interface has what target tracking needs")
-  func targetTracking() {
-    var scaler = TargetTrackingScaler(1...8, target: 0.5)
-    func cluster(_ readers: Int, _ share: Double) -> ClusterLoad {
-      ClusterLoad(
-        instances: [InstanceLoad(instance: "w", role: .writer, capacity: InstanceCapacity(acu: 1))]
-          + (0..<readers).map {
-            InstanceLoad(
-              instance: "r\($0)", role: .reader, capacity: InstanceCapacity(acu: 1), processorShare: share)
-          })
-    }
-    #expect(scaler.readers(for: cluster(1, 1), now: Instant(nanoseconds: 1)) == 2)
-    #expect(scaler.readers(for: cluster(2, 1), now: Instant(nanoseconds: 2)) == 4)
-    #expect(scaler.readers(for: cluster(4, 0.1), now: Instant(nanoseconds: 3)) == 4)
-    #expect(scaler.readers(for: cluster(4, 0.1), now: Instant(nanoseconds: 400_000_000_000)) == 3)
+    try check.run(TargetTrackingScaler(0...15, target: .cpu(0.6)))
+    try check.run(
+      TargetTrackingScaler(2...4, target: .connections(10), scaleOutCooldown: .zero, scaleInCooldown: .zero))
+    try check.run(TargetTrackingScaler(1...2, target: .cpu(0.1), schedule: [.daily(0..<6): 4...8]))
   }
 
   private func rejected(_ flaw: Flaw) -> [String] {

@@ -161,7 +161,7 @@ extension PostgreSQLTests {
       try await withServers { servers in
         try await servers.initialize()
         var primary = servers.configuration()
-        primary.capacity = InstanceClass.localMedium.capacity
+        primary.bounds = InstanceClass.localMedium.capacity...InstanceClass.localMedium.capacity
         let writer = try await servers.start(primary)
         try await writer.rows("create table t (a int)")
         try await writer.rows("insert into t select generate_series(1, 1000)")

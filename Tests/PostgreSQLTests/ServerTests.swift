@@ -109,7 +109,7 @@ extension PostgreSQLTests {
       try await withServers { servers in
         try await servers.initialize()
         var configuration = servers.configuration()
-        configuration.capacity = InstanceClass.localMedium.capacity
+        configuration.bounds = InstanceClass.localMedium.capacity...InstanceClass.localMedium.capacity
         configuration.parameters = ["work_mem": "7MB", "log_min_duration_statement": "250ms"]
         let server = try await servers.start(configuration)
         var status = stat()

@@ -103,11 +103,23 @@ extension Simulation {
     }
   }
 
+  /// The size of the instances' caches at this moment, in the runs in which they are scaled: those with an even number
+  /// of pages. It changes every 17 ms.
+  private var changingCacheBytes: Int? {
+    guard options.cachePages.isMultiple(of: 2) else { return nil }
+    var sizes = DeterministicGenerator(seed: now.nanoseconds / 17_000_000)
+    return Int(sizes.within(4...32)) * options.pageSize
+  }
+
   func tickInstance(_ peer: PeerID) {
     if let writer = writers.first(where: { $0.peer == peer }) {
       guard !writer.isDead else { return }
       if writer.writer != nil {
-        stepWriter(writer) { machine, effects, now in machine.tick(now: now, into: &effects) }
+        stepWriter(writer) { [bytes = changingCacheBytes] machine, effects, now in
+          if let bytes { machine.resizeCache(bytes: bytes) }
+          _ = machine.trimCache()
+          machine.tick(now: now, into: &effects)
+        }
       } else {
         writer.recovery?.machine.tick(now: now, into: &outgoing)
         writer.creation?.machine.tick(now: now, into: &outgoing)
@@ -115,7 +127,11 @@ extension Simulation {
         settleOpening(writer)
       }
     } else if let reader = readers.first(where: { $0.peer == peer }) {
-      stepReader(reader) { machine, effects, now in machine.tick(now: now, into: &effects) }
+      stepReader(reader) { [bytes = changingCacheBytes] machine, effects, now in
+        if let bytes { machine.resizeCache(bytes: bytes) }
+        _ = machine.trimCache()
+        machine.tick(now: now, into: &effects)
+      }
     } else {
       return
     }

@@ -20,20 +20,23 @@ public final class SQLiteConnection: Sendable {
   public convenience init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64 = 5000
   ) async throws(SQLiteError) {
-    try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, progress: nil)
+    try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil, progress: nil)
   }
-  /// The same, with somebody who hears how far long statements are.
+  /// The same, with somebody who counts its processor time, and who hears how far long statements are.
   init(
-    _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, progress: (@Sendable (String) -> Void)?
+    _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
+    progress: (@Sendable (String) -> Void)?
   ) async throws(SQLiteError) {
     try await queue.start { [running] () throws(SQLiteError) in
       let session = try SQLiteSession(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds)
       session.onProgress(progress)
       running.begin(on: session.handle)
+      account?.enter()
       return session
     } end: { [running] session in
       running.end()
       session.close()
+      account?.leave()
     }
   }
   deinit { queue.close() }

@@ -123,6 +123,8 @@ public final class SQLiteVFS: Sendable {
     }
     handle.join(scope)
   }
+  /// The connections that have used a file here, and are still open.
+  var connections: Int { scopes.withLock { $0.count } }
   /// What belongs to a connection; nil where it has no file here.
   func scope(of connection: OpaquePointer) -> ConnectionScope? {
     scopes.withLock { $0[UInt(bitPattern: connection)]?.scope }

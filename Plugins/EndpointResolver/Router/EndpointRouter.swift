@@ -37,12 +37,17 @@
       group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, threads))
       // Before anybody can connect: no event is missed then.
       let events = cluster.events
+      cluster.whenEndpointsNarrow { [weak table, weak kernel] in
+        for relay in table?.relays ?? [] { relay.follow() }
+        await table?.lead(with: kernel, onTrouble)
+      }
       watch = Task {
         await withDiscardingTaskGroup { group in
-          group.addTask { await Self.cutLate(kernel, table, onTrouble) }
+          group.addTask { await Self.attend(kernel, table, cluster, onTrouble) }
           for await event in events {
-            // The volume's own affairs change no instance.
+            // The volume's own affairs, and sizes, change nothing of where clients go.
             if case .volume = event.kind { continue }
+            if case .capacityChanged = event.kind { continue }
             // The directory is changed before an event tells of it.
             for relay in table.relays { relay.follow() }
             table.forgetClosed()
@@ -55,11 +60,17 @@
     }
     deinit { watch.cancel() }
     /// Tries again, once a second, to cut connections that could not be cut: the next event may be hours away.
-    private static func cutLate(
-      _ kernel: KernelForwarding?, _ table: RouteTable, _ onTrouble: @Sendable (RouterError) -> Void
+    ///
+    /// It also tells the cluster of clients that the kernel has led, which may be gone before any health check sees them.
+    private static func attend(
+      _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
     ) async {
       guard let kernel else { return }
+      var led: UInt64 = 0
       while (try? await Task.sleep(for: .seconds(1))) != nil {
+        let now = await onThread { table.open.reduce(0) { $0 + kernel.count(of: $1.relay.route.address) } }
+        if now > led { cluster.noteClient() }
+        led = now
         if kernel.owesCuts.load(ordering: .relaxed) { await table.lead(with: kernel, onTrouble) }
       }
     }

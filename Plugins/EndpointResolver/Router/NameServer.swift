@@ -16,7 +16,7 @@
   /// Answers may be kept for `ttlSeconds`: that long at most a client that asks anew is led to the old writer. While an
   /// endpoint leads nowhere, as in a failover, its last address is told: "no address" is what some clients, Java's
   /// among them, remember for ten seconds. For names to be enough, instances listen on addresses of their own
-  /// (127.0.0.0/8) and one port.
+  /// (127.0.0.0/8) and one port. A question wakes a paused cluster, and is answered when its writer is there.
   public final class NameServer: Sendable {
     /// Where it listens, UDP and TCP.
     public let address: EngineAddress
@@ -140,6 +140,13 @@
       default: return .noSuchName
       }
     }
+    /// Calls `body` on the loop of a channel when the cluster is awake: who gets an address connects to a server at once.
+    func whenAwake(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
+      guard cluster.isDormant else { return body() }
+      let bound = NIOLoopBound(body, eventLoop: context.eventLoop)
+      context.eventLoop.makeFutureWithTask { [cluster] in try await cluster.resume() }.whenComplete { _ in bound.value()
+      }
+    }
     private func address(of endpoint: ClusterEndpoint) -> Answer {
       guard let host = endpoint.target()?.address?.host else {
         return .addresses(last["\(endpoint.endpoint)"].map { [$0] } ?? [])
@@ -168,6 +175,9 @@
     init(_ names: ClusterNames) { self.names = names }
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       let query = unwrapInboundIn(data)
+      names.whenAwake(context) { self.answer(query, context) }
+    }
+    private func answer(_ query: AddressedEnvelope<ByteBuffer>, _ context: ChannelHandlerContext) {
       guard let answer = DNSMessage.answer(to: Array(query.data.readableBytesView), names) else { return }
       let buffer = context.channel.allocator.buffer(bytes: answer)
       context.writeAndFlush(
@@ -187,6 +197,9 @@
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
       var new = unwrapInboundIn(data)
       received.writeBuffer(&new)
+      names.whenAwake(context) { self.answer(context) }
+    }
+    private func answer(_ context: ChannelHandlerContext) {
       while let length = received.getInteger(at: received.readerIndex, as: UInt16.self),
         received.readableBytes >= 2 + Int(length)
       {

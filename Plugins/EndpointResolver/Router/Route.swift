@@ -10,7 +10,8 @@
     public let host: String
     /// The port to listen on; 0: any that is free.
     public let port: UInt16
-    /// How long a client waits for an instance before it is turned away.
+    /// How long a client waits for an instance before it is turned away; besides the time that a paused cluster
+    /// takes to wake.
     public let waitMilliseconds: UInt64
 
     /// Describes a route.

@@ -18,7 +18,7 @@
     private struct Arrival: Sendable {
       let client: any Channel
       let relay: NIOLoopBound<RelayHandler>
-      let deadline: NIODeadline
+      var deadline: NIODeadline
       var waitMilliseconds = RouteRelay.retry.first
       var id: ObjectIdentifier { ObjectIdentifier(client) }
     }
@@ -138,11 +138,14 @@
       return bootstrap.connect(host: address.host, port: Int(address.port))
     }
     private func again(_ arrival: Arrival) {
-      guard NIODeadline.now() < arrival.deadline else {
+      var next = arrival
+      if route.endpoint.isWaking {
+        next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
+      }
+      guard NIODeadline.now() < next.deadline else {
         state.withLock { $0.statistics.refused += 1 }
         return arrival.client.close(promise: nil)
       }
-      var next = arrival
       next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
       let later = next
       let ready = arrival.client.eventLoop.makePromise(of: Void.self)

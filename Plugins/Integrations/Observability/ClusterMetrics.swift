@@ -10,7 +10,8 @@
   /// All have the dimension `cluster`; those of an instance `instance`, those of a storage node `node`:
   ///
   /// - counters `borealis_commits_total`, `borealis_queries_total` (instance), `borealis_failovers_total` (`cause`);
-  ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): places on its disk
+  ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): places on its disk;
+  ///   `borealis_volume_write_ios_total`, `borealis_volume_read_ios_total`, `borealis_acu_seconds_total`: what is billed
   /// - timers `borealis_commit_duration` (instance; the mean of an interval, where it had commits),
   ///   `borealis_failover_duration` (`cause`; from the writer's last sign of life to the endpoint's move)
   /// - gauges `borealis_connections`, `borealis_connections_max`, `borealis_reader_lag_milliseconds`,
@@ -18,7 +19,9 @@
   ///   (instance; 1 or 0); `borealis_node_used_bytes`, `borealis_node_lag_records`, `borealis_node_running` (node);
   ///   `borealis_volume_durable_lsn`, `borealis_volume_epoch`, `borealis_volume_groups`;
   ///   `borealis_backup_backlog_bytes`, `borealis_backup_bytes`, `borealis_backup_gaps`, `borealis_backup_troubled` (1
-  ///   or 0), `borealis_backup_latest_seconds` (the latest restorable moment, since 1970)
+  ///   or 0), `borealis_backup_latest_seconds` (the latest restorable moment, since 1970);
+  ///   `borealis_capacity_acu`, `borealis_processors_used`, `borealis_memory_used_bytes`, `borealis_working_set_bytes`
+  ///   (instance)
   public struct ClusterMetrics: Sendable {
     private let cluster: Cluster
     private let interval: Duration

@@ -1,6 +1,7 @@
 #if Observability
   import BorealisBackup
   import BorealisCluster
+  import BorealisCost
   import CoreMetrics
 
   /// The metrics of one cluster, and what was reported of it last.
@@ -44,6 +45,11 @@
       set(Key(label: "borealis_volume_durable_lsn"), Double(status.vdl))
       set(Key(label: "borealis_volume_epoch"), Double(status.epoch))
       set(Key(label: "borealis_volume_groups"), Double(status.groups))
+      if let usage = status.usage {
+        count(Key(label: "borealis_volume_write_ios_total"), total: UInt64(usage.writeIOs))
+        count(Key(label: "borealis_volume_read_ios_total"), total: UInt64(usage.readIOs))
+        count(Key(label: "borealis_acu_seconds_total"), total: UInt64(usage.acuSeconds))
+      }
       if let backup = status.backup, backup.place != nil {
         set(Key(label: "borealis_backup_backlog_bytes"), Double(backup.backlogBytes))
         set(Key(label: "borealis_backup_bytes"), Double(backup.bytes))
@@ -70,6 +76,12 @@
       set(key("borealis_reader_lag_milliseconds"), instance.lagMilliseconds ?? 0)
       set(key("borealis_reader_lag_records"), Double(instance.lagRecords ?? 0))
       set(key("borealis_reader_read_point_records"), Double(instance.readPointRecords ?? 0))
+      if let load = instance.load {
+        set(key("borealis_capacity_acu"), load.acu)
+        set(key("borealis_processors_used"), load.processors)
+        set(key("borealis_memory_used_bytes"), Double(load.memoryUsedBytes))
+        set(key("borealis_working_set_bytes"), Double(load.workingSetBytes))
+      }
       let now = (commits: instance.commits, nanoseconds: instance.commitNanoseconds)
       var last = commitTotals[instance.identifier] ?? (0, 0)
       // Started anew, an instance counts from 0.

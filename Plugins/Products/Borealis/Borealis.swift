@@ -6,6 +6,7 @@
 @_exported public import BorealisClusterModel
 @_exported public import BorealisComputeEngine
 @_exported public import BorealisCoordinator
+@_exported public import BorealisCost
 @_exported public import BorealisFileMetadataStore
 @_exported public import BorealisManagement
 @_exported public import BorealisMetadataStore

@@ -45,6 +45,8 @@ extension ClusterFile {
     take(\.backupTo)
     take(\.backupDays)
     take(\.backupSpool)
+    take(\.storageTier)
+    take(\.readerScaling)
     if let ports {
       var known = found.ports ?? [:]
       for (name, port) in ports where port != before.ports?[name] { known[name] = port }

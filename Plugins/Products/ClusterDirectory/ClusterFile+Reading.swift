@@ -7,14 +7,14 @@ import Foundation
 extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun", "backupTo", "backupDays", "backupSpool",
+    "isBegun", "backupTo", "backupDays", "backupSpool", "storageTier", "readerScaling",
   ]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
   /// The settings whose value is one of some words.
   private static let choices = [
     "engine": ["sqlite", "postgresql"], "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
-    "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"],
+    "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"], "storageTier": storageTiers,
   ]
 
   /// Understands the text of a file.
@@ -41,9 +41,10 @@ extension ClusterFile {
       var seen: Set<String> = []
       for member in object.members ?? [] {
         guard seen.insert(member.name).inserted else { throw refusal(member.line, "'\(member.name)' is there twice") }
-        guard let words = choices[member.name], case .string(let text) = member.value.value, !words.contains(text)
-        else { continue }
-        throw refusal(member.value.line, "'\(text)' is no \(member.name); there are \(words.joined(separator: ", "))")
+        guard case .string(let text) = member.value.value, let problem = problem(with: text, as: member.name) else {
+          continue
+        }
+        throw refusal(member.value.line, problem)
       }
     }
     func check(_ object: WrittenJSON, _ name: String, isIn range: ClosedRange<Int>) throws(ControlError) {
@@ -82,6 +83,20 @@ extension ClusterFile {
       let (place, why) = explanation(of: error)
       throw refusal(root.line(of: place), why)
     } catch { throw ControlError("\(path) is not understood: \(error)") }
+  }
+
+  /// What is wrong with the text of a setting; nil where nothing is.
+  private static func problem(with text: String, as setting: String) -> String? {
+    do throws(ScalerError) {
+      switch setting {
+      case "size": _ = try BuiltInScalers.capacity(named: text)
+      case "readerScaling": _ = try BuiltInScalers.readers(named: text)
+      default:
+        guard let words = choices[setting], !words.contains(text) else { break }
+        return "'\(text)' is no \(setting); there are \(words.joined(separator: ", "))"
+      }
+    } catch { return "\(error)" }
+    return nil
   }
 
   /// The parameters of a server with their names in small letters, and texts for their values.
@@ -128,7 +143,7 @@ extension ClusterFile {
     return object
   }
 
-  private static func explanation(of error: DecodingError) -> (place: [any CodingKey], why: String) {
+  static func explanation(of error: DecodingError) -> (place: [any CodingKey], why: String) {
     func name(_ path: [any CodingKey]) -> String {
       path.map { $0.intValue.map { "[\($0)]" } ?? ".\($0.stringValue)" }.joined().trimmingPrefix(".").description
     }

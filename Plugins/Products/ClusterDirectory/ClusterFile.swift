@@ -12,7 +12,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var identifier: String
     /// `writer` or `reader`.
     public var role: InstanceRole
-    /// Its class.
+    /// Its class, range or size, as `BuiltInScalers` reads it.
     public var size: String
     /// Its promotion tier.
     public var tier: Int
@@ -58,6 +58,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var backupDays: Int?
   /// Whether the backup is written to the folder `spool` beside it, and forwarded from there; nil for no.
   public var backupSpool: Bool?
+  /// How storage and I/O would be billed, `standard` or `io-optimized`; nil for `standard`.
+  public var storageTier: String?
+  /// How readers come and go, as `BuiltInScalers` reads it; nil where they do not.
+  public var readerScaling: String?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
   /// What stands for the name server among the ports: no endpoint can have that name.
@@ -97,7 +101,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public func save(in directory: String) throws(ControlError) {
     let path = ClusterFile.path(in: directory)
     let encoder = JSONEncoder()
-    encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
+    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
       try Files.write(String(decoding: try encoder.encode(self), as: UTF8.self) + "\n", to: path, mode: 0o666)
@@ -107,13 +111,19 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   /// The file of a cluster that runs, as it is now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
-    instances = status.instances.map { instance in
-      // A size that is no class could not be read again.
-      let known = InstanceClass.named(instance.size) != nil
-      let size = known ? instance.size : before.first { $0.identifier == instance.identifier }?.size
+    // The reader scaler adds its own again. One that an endpoint names has to be there from the start.
+    let named = Set(status.endpoints.flatMap { ($0.staticMembers ?? []) + ($0.excludedMembers ?? []) })
+    let kept = status.instances.filter { $0.isScaled != true || $0.role == "writer" || named.contains($0.identifier) }
+    instances = kept.map { instance in
+      func name(_ text: String?) -> String? {
+        text.flatMap { try? BuiltInScalers.capacity(named: $0) }.flatMap { BuiltInScalers.name(of: $0) }
+      }
+      // As somebody wrote it, where that says the same; by its memory where its name could not be read again.
+      let written = before.first { $0.identifier == instance.identifier }?.size
+      let size = name(written) == instance.size ? written : name(instance.size)
       return Instance(
         identifier: instance.identifier, role: InstanceRole(rawValue: instance.role) ?? .reader,
-        size: size ?? InstanceClass.localSmall.name, tier: instance.tier, zone: instance.zone)
+        size: size ?? "\(max(64, instance.memoryBytes >> 20)) MiB", tier: instance.tier, zone: instance.zone)
     }
     if ports != nil {
       // The name server's is no endpoint's.
@@ -144,6 +154,16 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       "the cluster in \(directory) was called '\(names.sorted().joined(separator: "', '"))', and cluster.json says '\(identifier)': "
         + "write the old name there, or rename the folder in \(servers), too")
   }
+  /// The words for the storage tiers.
+  public static let storageTiers = ["standard", "io-optimized"]
+  /// The storage tier.
+  public func tier() throws(ControlError) -> Storage.Tier {
+    switch storageTier {
+    case nil, "standard": return .standard
+    case "io-optimized": return .ioOptimized
+    case let other?: throw ControlError("'\(other)' is no storage tier; there are: standard, io-optimized")
+    }
+  }
   /// The cluster that is described, with its data in `directory`.
   ///
   /// - Parameter server: the engine, where the file names another one than SQLite.
@@ -162,19 +182,21 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
       throw ControlError("replication policy '\(replication)' is not known here; there are: \(known)")
     }
-    configuration.storage = Storage(.files(at: directory), replication: policy, spares: spares)
+    configuration.storage = Storage(.files(at: directory), replication: policy, spares: spares, tier: try tier())
     configuration.backup = try backup(in: directory)
     for instance in instances {
-      guard let size = InstanceClass.named(instance.size) else {
-        throw ControlError(
-          "'\(instance.size)' is no instance class; there are: \(InstanceClass.all.map(\.name).joined(separator: ", "))"
-        )
-      }
+      let size: any CapacityScaler
+      do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }
       configuration.instances.append(
         InstanceConfiguration(
-          instance.role, .provisioned(size), tier: PromotionTier(instance.tier),
+          instance.role, size, tier: PromotionTier(instance.tier),
           identifier: InstanceIdentifier(instance.identifier), zone: instance.zone))
     }
+    do throws(ScalerError) {
+      if let readerScaling {
+        configuration.readerScaling = ReaderScaling(try BuiltInScalers.readers(named: readerScaling))
+      }
+    } catch { throw ControlError("\(error)") }
     configuration.customEndpoints = endpoints.map { endpoint in
       let names = (endpoint.only ?? endpoint.allExcept ?? []).map { InstanceIdentifier($0) }
       return CustomEndpoint(endpoint.name, endpoint.kind, endpoint.only != nil ? .only(names) : .allExcept(names))

@@ -20,6 +20,7 @@ struct BorealisTool: AsyncParsableCommand {
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ChaosCommand.self,
+    CapacityCommand.self, CostCommand.self,
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,

@@ -10,6 +10,8 @@ import Foundation
 package struct DirectoryService: Sendable {
   private let directory: String
   private let showsServerLog: Bool
+  /// The file to which the load is appended; nil: it is not recorded.
+  package var tracePath: String?
   #if Router
     /// What leads clients to the instances of a server engine.
     package var forwarding = Forwarding.automatic
@@ -59,6 +61,7 @@ package struct DirectoryService: Sendable {
     try PortCheck.check(file, in: directory)
     let keeper = FileKeeper(file, directory: directory)
     try configuration.validate()
+    let recorder = try tracePath.map(LoadRecorder.init)
     if file.isBegun == true { try await keeper.make() }
     // Who asks how it is, or wants it to stop, gets an answer from now on.
     let start = ClusterStart()
@@ -75,6 +78,8 @@ package struct DirectoryService: Sendable {
       LineWriter.output.add("The start was given up; `borealis up \(ShellWord.quoted(directory))` begins it anew.")
       return
     }
+    let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
+    defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
     do { try await serve(cluster, &file, keeper, engine, server, report, stopping) } catch {
       await cluster.stop()
@@ -104,6 +109,9 @@ package struct DirectoryService: Sendable {
     keeper.keepFile(of: cluster)
     var surroundings = ManagementDesk.Surroundings()
     surroundings.onChange = { try await keeper.save(cluster) }
+    let usage = UsageKeeper(cluster, directory: directory)
+    let counting = Task { await usage.run() }
+    surroundings.onSaveUsage = { try await usage.save() }
     surroundings.onStop = { stopping.raise() }
     #if Router
       if let listening {
@@ -128,6 +136,8 @@ package struct DirectoryService: Sendable {
     try? await keeper.save(cluster)
     await listening?.stop()
     await cluster.stop()
+    counting.cancel()
+    await usage.saveOrWarn()
     await saving.value
     await report.finish()
   }

@@ -3,7 +3,7 @@ import Foundation
 
 extension ClusterStatus {
   /// Whether its instances are servers that clients of other processes connect to.
-  private var isServed: Bool { instances.contains { $0.address != nil } }
+  private var isServed: Bool { instances.contains { $0.address != nil } || endpoints.contains { $0.address != nil } }
   /// The cluster as people want to see it.
   package var picture: String {
     var lines = [
@@ -22,7 +22,7 @@ extension ClusterStatus {
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
         ] + (isServed ? [instance.address ?? ""] : [])
       })
-    lines.append("")
+    lines += loadLines + [""]
     lines += table(
       ["storage node", "zone", "state", "segments", "used", "behind"],
       nodes.map { node in
@@ -52,6 +52,30 @@ extension ClusterStatus {
       ]
     }
     return lines.joined(separator: "\n")
+  }
+  /// What each instance has and uses; the bar is its greatest size.
+  private var loadLines: [String] {
+    let rows = instances.compactMap { instance -> [String]? in
+      guard let load = instance.load else { return nil }
+      func cells(_ acu: Double) -> Int { Int((20 * min(1, acu / max(0.001, load.acuMax))).rounded(.up)) }
+      let size = cells(load.acu)
+      let share = max(
+        load.processors / processors(of: instance, load),
+        Double(load.memoryUsedBytes) / Double(max(1, instance.memoryBytes)))
+      let used = min(size, Int((Double(size) * share).rounded()))
+      return [
+        instance.identifier, plain(load.acu), fixed(load.processors, 2), "\(ByteCount(load.memoryUsedBytes))",
+        "\(ByteCount(load.workingSetBytes))",
+        [("█", used), ("░", size - used), ("·", 20 - size)].map { String(repeating: $0, count: $1) }.joined(),
+      ]
+    }
+    guard !rows.isEmpty else { return [] }
+    return [""] + table(["load of", "ACU", "processors", "memory", "working set", "█ in use  ░ size"], rows)
+      + (readerScaling.map { ["  readers are scaled: \($0)"] } ?? [])
+  }
+  private func processors(of instance: Instance, _ load: Load) -> Double {
+    ((try? BuiltInScalers.capacity(named: instance.size)) as? ProvisionedScaler)?.initial.processors
+      ?? max(0.125, InstanceCapacity(acu: load.acu).processors)
   }
 }
 

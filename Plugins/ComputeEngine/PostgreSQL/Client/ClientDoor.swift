@@ -61,6 +61,9 @@ final class ClientDoor: Sendable {
     }
     return state.withLock { $0.isClosing } ? "it is being shut down, and takes no new connections" : nil
   }
+  /// Blocks until the server has started a process for everybody who has connected before now; false where it does not
+  /// answer.
+  func isQueueServed() -> Bool { places.isEmpty || places.contains { $0.answers(within: 2000) } }
   private func knock() {
     guard places.contains(where: { $0.answers(within: Self.attemptMilliseconds) }) else { return }
     let reads = state.withLock { state in

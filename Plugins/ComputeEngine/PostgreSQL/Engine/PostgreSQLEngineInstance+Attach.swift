@@ -16,12 +16,12 @@ extension PostgreSQLEngineInstance {
   ///
   /// - Throws: where it fails, the instance has ended.
   public func attach(_ storage: EngineStorage) async throws(EngineError) {
-    let (old, own, capacity, isTerminated) = state.withLock { state in
+    let (old, own, bounds, isTerminated) = state.withLock { state in
       defer {
         state.own.isChanging = !state.isTerminated
         state.own.staleness = nil
       }
-      return (state.attachment, state.own.takeOwnSessions(), state.capacity, state.isTerminated)
+      return (state.attachment, state.own.takeOwnSessions(), state.bounds, state.isTerminated)
     }
     guard !isTerminated else {
       storage.close()
@@ -29,7 +29,7 @@ extension PostgreSQLEngineInstance {
     }
     for session in own { session.close() }
     let order = ServerOrder(
-      engine: engine, cluster: cluster, instance: identifier, capacity: capacity,
+      engine: engine, cluster: cluster, instance: identifier, bounds: bounds,
       onLog: { [weak self, engine, cluster, identifier, onLog] line in
         Self.tell(line, engine, cluster, identifier, onLog)
         self?.noteLog(line)

@@ -215,7 +215,9 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     if fires { terminate() }
   }
 
+  /// Takes a size outside of its bounds for new bounds.
+  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
   /// Has a new limit of connections for this process at once; the server's memory and its own limit with its next
   /// start.
-  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.capacity = capacity } }
+  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
 }

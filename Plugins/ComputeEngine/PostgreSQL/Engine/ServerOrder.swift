@@ -11,7 +11,7 @@ struct ServerOrder: Sendable {
   let engine: PostgreSQLEngine
   let cluster: String
   let instance: InstanceIdentifier
-  let capacity: InstanceCapacity
+  let bounds: ClosedRange<InstanceCapacity>
   let onLog: @Sendable (String) -> Void
   let onWait: @Sendable (String) -> Void
 
@@ -155,7 +155,7 @@ struct ServerOrder: Sendable {
     on mount: any MountedFileSystem, isNew: Bool
   ) throws {
     let options = engine.options
-    configuration.capacity = capacity
+    configuration.bounds = bounds
     configuration.superuser = options.superuser
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally

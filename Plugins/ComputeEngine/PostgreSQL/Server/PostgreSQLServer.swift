@@ -20,6 +20,8 @@ package final class PostgreSQLServer: Sendable {
   private let files: ServerFiles
   private let process: ChildProcess
   private let log: LastLines
+  /// What was found of its processes when they were measured last.
+  let meter = Mutex(ServerMeter())
   private let leftovers: LeftoversOnEnd
 
   /// Whether the process is there.
@@ -54,8 +56,9 @@ package final class PostgreSQLServer: Sendable {
     installation = try PostgreSQLInstallation.find(version: version, in: configuration.places)
     files = try ServerFiles(configuration, owner: owner)
     var settings = ServerSettings(
-      version: version, capacity: configuration.capacity, isTransient: configuration.isTransient,
+      version: version, capacity: configuration.bounds.upperBound, isTransient: configuration.isTransient,
       room: configuration.room)
+    settings.least = configuration.bounds.lowerBound
     // Version 15 has the parameter that allows them from its beginning on; older ones got it later, and where there is
     // one, they have it.
     settings.mayHaveOwnTablespaces =

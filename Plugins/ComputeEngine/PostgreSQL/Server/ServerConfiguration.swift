@@ -20,8 +20,8 @@ package struct ServerConfiguration: Sendable {
   package var runDirectory: String
   /// Where it listens.
   package var address: EngineAddress
-  /// What it may use.
-  package var capacity = InstanceClass.localSmall.capacity
+  /// The least and the most that it may use.
+  package var bounds = InstanceClass.localSmall.capacity...InstanceClass.localSmall.capacity
   /// What it does.
   package var role = Role.primary
   /// Whether its data directory is thrown away when it ends.

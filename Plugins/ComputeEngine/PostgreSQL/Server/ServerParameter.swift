@@ -23,7 +23,7 @@ struct ServerParameter: Sendable {
 struct ServerSettings: Sendable {
   /// The major version.
   var version: Int
-  /// What the instance may use.
+  /// The most that the instance may use.
   var capacity: InstanceCapacity
   /// Whether what it writes is thrown away when it ends.
   var isTransient = false
@@ -35,6 +35,19 @@ struct ServerSettings: Sendable {
   var minima: [String: Int] = [:]
   /// How often a server that recovers says in its log how far it is, in milliseconds.
   var progressMilliseconds = 10_000
+  /// The least that the instance may have; nil: it has one size.
+  var least: InstanceCapacity?
+
+  var bounds: ClosedRange<InstanceCapacity> { (least ?? capacity)...capacity }
+}
+
+extension ClosedRange<InstanceCapacity> {
+  /// MiB of `shared_buffers`, which cannot change while a server runs: a quarter of the least size, and 128 MiB to 1
+  /// GiB where the size changes.
+  var sharedMebibytes: Int {
+    let quarter = Int(clamping: lowerBound.memory.value >> 22)
+    return lowerBound == upperBound ? Swift.max(16, quarter) : Swift.min(1024, Swift.max(128, quarter))
+  }
 }
 
 extension ServerParameter {
@@ -202,11 +215,11 @@ extension ServerParameter {
 
   private static func memory(_ settings: ServerSettings) -> [ServerParameter] {
     let mebibytes = Int(clamping: settings.capacity.memory.value >> 20)
-    let connections = settings.capacity.connectionsMax + reservedConnections
+    let connections = settings.bounds.connectionsMax + reservedConnections
     return [
       ServerParameter(
-        name: "shared_buffers", value: "\(max(16, mebibytes / 4))MB",
-        reason: "a quarter of the memory: three quarters are the cache of the volume"),
+        name: "shared_buffers", value: "\(settings.bounds.sharedMebibytes)MB",
+        reason: "a quarter of the least memory: three quarters are the cache of the volume"),
       ServerParameter(
         name: "effective_cache_size", value: "\(max(16, mebibytes / 4 * 3))MB",
         reason: "what the volume's cache holds for it"),

@@ -22,7 +22,8 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
   func makeThread(on attachment: SQLiteEngineInstance.Attachment) async throws(SQLError) -> SQLiteConnection {
     do throws(SQLiteError) {
       return try await SQLiteConnection(
-        attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds
+        attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds,
+        account: owner.threads
       ) { [weak self] text in self?.progress.withLock { $0 = text } }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
   }

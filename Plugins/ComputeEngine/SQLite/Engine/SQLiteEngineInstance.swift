@@ -20,6 +20,8 @@ public final class SQLiteEngineInstance: EngineInstance {
   /// The database's path on the volume.
   public var databasePath: String { engine.path }
   let state: InstanceState<Attachment, Void>
+  /// The threads of its connections.
+  let threads = ThreadAccount()
 
   init(engine: SQLiteEngine, _ start: InstanceStart) {
     self.engine = engine
@@ -128,8 +130,22 @@ public final class SQLiteEngineInstance: EngineInstance {
     old?.storage.close()
   }
 
-  /// Takes a new limit of connections at once; the cache gets its new size with the next storage that is attached.
-  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.capacity = capacity } }
+  /// Takes the limit of connections of a size outside of its bounds, at once.
+  public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }
+  /// Takes their limit of connections at once.
+  public func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
+  /// The processor time of the connections of `connect`, and the 2 MB that SQLite lets each keep in memory.
+  public func measure() async -> EngineUsage {
+    EngineUsage(
+      processorNanoseconds: threads.nanoseconds,
+      memoryBytes: state.withLock { UInt64($0.statistics.connections) } * 2_048_000)
+  }
+  /// Whether somebody has opened a database on `vfs` by itself, as GRDB does.
+  public func hasOtherClients() async -> Bool {
+    guard let vfs else { return false }
+    // One is that of health checks.
+    return vfs.connections > state.withLock { $0.statistics.connections } + 1
+  }
 
   /// Lets no transaction begin, and waits for those under way.
   public func drain(timeoutMilliseconds: UInt64) async -> Bool {

@@ -9,7 +9,7 @@ import Foundation
 /// `borealis status`.
 struct StatusCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show a running cluster: instances, roles, zones, copies, lag, epochs.")
+    commandName: "status", abstract: "Show a running cluster: instances, roles, loads, copies, lag, epochs.")
   @Argument(help: "The cluster's directory.") var directory: String
   @Flag(help: "As one object of JSON.") var json = false
   @Flag(help: "Again and again, until Ctrl-C.") var watch = false
@@ -57,7 +57,8 @@ struct AddReaderCommand: ParsableCommand {
     commandName: "add-reader", abstract: "Add a reader to a running cluster; nothing is copied.")
   @Argument(help: "The cluster's directory.") var directory: String
   @Option(help: "Its name.") var name: String?
-  @Option(name: .customLong("class"), help: "Its class.") var size = InstanceClass.localSmall.name
+  @Option(name: .customLong("class"), help: "Its class, or a range: 'serverless 0.5-16'.") var size = InstanceClass
+    .localSmall.name
   @Option(help: "Its promotion tier, 0 (first) to 15 (last).") var tier = PromotionTier.standard.value
   @Option(help: "Its zone.") var zone: String?
 
@@ -88,7 +89,7 @@ struct ModifyCommand: ParsableCommand {
     commandName: "modify", abstract: "Change the class or the promotion tier of an instance of a running cluster.")
   @Argument(help: "The cluster's directory.") var directory: String
   @Argument(help: "The instance.") var instance: String
-  @Option(name: .customLong("class"), help: "Its new class.") var size: String?
+  @Option(name: .customLong("class"), help: "Its new class, or a range: 'serverless 0.5-16'.") var size: String?
   @Option(help: "Its new tier, 0 (promoted first) to 15 (last).") var tier: Int?
 
   func validate() throws {

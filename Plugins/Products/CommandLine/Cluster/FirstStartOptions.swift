@@ -14,7 +14,9 @@ struct FirstStartOptions: ParsableArguments {
   var port: UInt16?
   @Option(
     name: .customLong("class"),
-    help: "The class of the instances, such as db.r6g.large. Default: \(InstanceClass.localSmall.name).")
+    help:
+      "The class of the instances, such as db.r6g.large, or a range: 'serverless 0.5-16'. Default: \(InstanceClass.localSmall.name)."
+  )
   var size: String?
   @Option(help: "Replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora.")
   var replication: String?
@@ -73,7 +75,7 @@ struct FirstStartOptions: ParsableArguments {
       ignored("--readers", "this one has \(count); `borealis add-reader \(word)` and `borealis remove` change that")
     }
     if let size, known.instances.contains(where: { $0.size != size }) {
-      ignored("--class", "`borealis modify \(word) INSTANCE --class \(size)` changes an instance")
+      ignored("--class", "`borealis modify \(word) INSTANCE --class \(ShellWord.quoted(size))` changes an instance")
     }
     if let spares, spares != known.spares {
       ignored(

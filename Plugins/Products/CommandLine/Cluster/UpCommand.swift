@@ -14,7 +14,7 @@ struct UpCommand: AsyncParsableCommand {
     discussion: """
       The first time it makes the cluster: six storage nodes in three zones, a writer and readers. Later it starts what \
       cluster.json in the directory says. Options that describe the cluster count the first time only; those of the \
-      backup count whenever they are given, and stay.
+      backup, --reader-scaling and --tier count whenever they are given, and stay.
 
       With --engine postgresql the instances are PostgreSQL servers, the one that is installed, on mounts of the volume.
       """)
@@ -29,10 +29,14 @@ struct UpCommand: AsyncParsableCommand {
         """) var forwarding: Forwarding?
   #endif
   @OptionGroup var backup: BackupOptions
+  @OptionGroup var capacity: CapacityOptions
+  @Option(help: ArgumentHelp("Append the load of each second to a trace, for `borealis capacity`.", valueName: "file"))
+  var recordLoad: String?
   @Flag(help: "Show every line of the servers' logs, not only what failed.") var verbose = false
 
   func run() async throws {
     var service = DirectoryService(directory, showsServerLog: verbose)
+    service.tracePath = recordLoad
     var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
     #if Router
       service.forwarding = forwarding ?? .automatic
@@ -41,7 +45,7 @@ struct UpCommand: AsyncParsableCommand {
     do {
       try await service.run {
         let known = try first.cluster(in: directory)
-        let file = try backup.applied(to: known, in: directory)
+        let file = try capacity.applied(to: backup.applied(to: known, in: directory))
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if file.engine == "sqlite" { tellUnused(forServers, file) }
         return file

@@ -7,7 +7,10 @@ import Foundation
 struct BenchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "bench", abstract: "Measure on this machine, beside a peer in the same run.",
-    subcommands: [BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchTimeCommand.self])
+    subcommands: [
+      BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchTimeCommand.self,
+      BenchCapacityCommand.self,
+    ])
 }
 
 /// `borealis bench volume`.

@@ -154,7 +154,7 @@ final class LocalServers: Sendable {
     var configuration = ServerConfiguration(
       InstanceIdentifier(name), dataDirectory: directory + "/" + data, runDirectory: directory + "/run-" + name,
       address: address, password: Self.password)
-    configuration.capacity = size.capacity
+    configuration.bounds = size.capacity...size.capacity
     configuration.role = role
     configuration.parameters = Self.defaults.merging(parameters) { $1 }
     let final = configuration

@@ -1,0 +1,123 @@
+public import BorealisClusterModel
+public import BorealisCore
+
+/// Serverless v2: an instance grows at once to what its load needs, shrinks gradually, and may pause.
+///
+/// The *demand* is the size that the load would fill: by its processors, or by the memory that it wants. Nothing is
+/// throttled, so one measurement tells it.
+///
+/// - Above 90 % of the size, the instance grows so that the demand is 70 %.
+/// - After a minute in which four fifths of the size would have done, it shrinks by an eighth every 15 s.
+/// - A reader of tier 0 or 1 is never smaller than the writer.
+/// - A range from 0 answers 0 when no instance of the cluster has had a client for `pauseAfter`.
+public struct ServerlessScaler: CapacityScaler, Hashable {
+  /// Source: Aurora user guide, "Scaling to zero ACUs": five minutes by default, and a day at most.
+  public static let defaultPause = Duration.seconds(300)
+  private static let pauses = Duration.seconds(1)...Duration.seconds(86_400)
+  private static let (growAbove, target, shrinkBelow) = (0.9, 0.7, 0.8)
+  private static let (calmNanoseconds, stepNanoseconds): (UInt64, UInt64) = (60_000_000_000, 15_000_000_000)
+
+  /// The least and the most ACUs outside of the schedule's windows.
+  public let range: ClosedRange<Double>
+  /// How long nobody has to use the cluster before it pauses; nil: `defaultPause`.
+  public let pauseAfter: Duration?
+  /// Other ranges at some times.
+  public let schedule: Schedule<Double>
+
+  /// The last answer in half ACUs, and when it was given.
+  private var lastHalves = 0
+  private var lastAt: Instant?
+  /// When it may shrink next, unless the load rises before; nil while the load needs this size.
+  private var shrinkAt: Instant?
+  /// The most half ACUs that the load has needed since the last step, or since it is calm.
+  private var peak = 0
+
+  /// Makes a scaler; what is wrong with it (`problem`) is told when a configuration is checked.
+  ///
+  /// - Parameters:
+  ///   - range: 0 to 256 ACU in steps of 0.5, and up to 0.5 at least.
+  ///   - pauseAfter: a second to a day; only where the least is 0 at some time.
+  ///   - schedule: other ranges at some times.
+  public init(_ range: ClosedRange<Double>, pauseAfter: Duration? = nil, schedule: Schedule<Double> = [:]) {
+    (self.range, self.pauseAfter, self.schedule) = (range, pauseAfter, schedule)
+  }
+
+  /// What is wrong with its settings, and what would be right; nil where it may be used.
+  public var problem: (reason: String, remedy: String)? {
+    for range in [range] + schedule.entries.map(\.bounds) {
+      let isInSteps = [range.lowerBound, range.upperBound].allSatisfy { Double(Self.halves($0)) == $0 * 2 }
+      guard !isInSteps || range.upperBound == 0 else { continue }
+      return (
+        "is \(plain(range.lowerBound)) to \(plain(range.upperBound)) ACU",
+        "give steps of 0.5 from 0 to 256, and at least 0.5 as the most"
+      )
+    }
+    guard let pauseAfter else { return nil }
+    if bounds.lowerBound.acu > 0 { return ("has a time to pause, and never goes to 0 ACU", "give a range from 0") }
+    return Self.pauses.contains(pauseAfter) ? nil : ("pauses after \(pauseAfter)", "give 1 to 86400 seconds")
+  }
+
+  /// The least and the most at any time.
+  public var bounds: ClosedRange<InstanceCapacity> {
+    let all = schedule.hull(with: range)
+    return Self.capacity(Self.halves(all.lowerBound))...Self.capacity(Self.halves(all.upperBound))
+  }
+  /// The least with which an instance runs.
+  public var initial: InstanceCapacity { bounds.nearest(to: .leastRunning) }
+
+  /// The next size, from the one that the instance has.
+  public mutating func capacity(for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant) -> InstanceCapacity {
+    if lastAt == now { return Self.capacity(lastHalves) }
+    let range = schedule.bounds(at: cluster.wallClockSeconds) ?? range
+    let (least, most) = (Self.halves(range.lowerBound), Self.halves(range.upperBound))
+    var size = Self.halves(instance.capacity.acu)
+    // Somebody else has made it larger, as a failover does: that size has its minute, too.
+    if size > lastHalves { shrinkAt = nil }
+    size = follow(instance, from: max(1, size), now: now)
+    // Source: Aurora user guide, "How Aurora Serverless v2 works".
+    if instance.role == .reader, instance.tier <= 1, let writer = cluster.writer {
+      size = max(size, Self.halves(writer.capacity.acu))
+    }
+    if least == 0, ([instance] + cluster.instances).allSatisfy(isUnused) { size = 0 }
+    (lastHalves, lastAt) = (min(most, max(least, size)), now)
+    return Self.capacity(lastHalves)
+  }
+
+  private mutating func follow(_ load: InstanceLoad, from size: Int, now: Instant) -> Int {
+    // Half an ACU is an eighth of a processor, and a GiB.
+    let demand = min(1024, max(load.processorsUsed * 8, Double(load.memoryWanted.value) / Double(1 << 30)))
+    let needed = max(1, Int((demand / Self.target).rounded(.up)))
+    guard Double(needed) <= Self.shrinkBelow * Double(size) else {
+      shrinkAt = nil
+      return demand > Self.growAbove * Double(size) ? needed : size
+    }
+    guard let due = shrinkAt else {
+      (shrinkAt, peak) = (now.advanced(byNanoseconds: Self.calmNanoseconds), needed)
+      return size
+    }
+    peak = max(peak, needed)
+    guard now >= due else { return size }
+    defer { (shrinkAt, peak) = (now.advanced(byNanoseconds: Self.stepNanoseconds), needed) }
+    return min(size, max(peak, size - max(1, size / 8)))
+  }
+  private func isUnused(_ load: InstanceLoad) -> Bool {
+    load.connections <= 0 && Duration.nanoseconds(load.idleNanoseconds) >= pauseAfter ?? Self.defaultPause
+  }
+
+  private static func halves(_ acu: Double) -> Int { acu > 0 ? Int(min(256, acu) * 2) : 0 }
+  private static func capacity(_ halves: Int) -> InstanceCapacity { InstanceCapacity(acu: Double(halves) / 2) }
+}
+
+extension CapacityScaler where Self == ServerlessScaler {
+  /// An instance that moves within a range of ACUs: `.serverless(0.5...16)`. One from 0 pauses.
+  public static func serverless(
+    _ range: ClosedRange<Double>, pauseAfter: Duration? = nil, schedule: Schedule<Double> = [:]
+  ) -> ServerlessScaler {
+    ServerlessScaler(range, pauseAfter: pauseAfter, schedule: schedule)
+  }
+}
+
+/// A number as people write it: without `.0`.
+package func plain(_ number: Double) -> String {
+  number == number.rounded() && abs(number) < 1e15 ? "\(Int(number))" : "\(number)"
+}

@@ -1,0 +1,95 @@
+/// Hours of some days of the week, in which a scaler has other bounds.
+///
+///     TimeWindow.weekdays(8..<18)
+///     TimeWindow([.saturday], from: 22 * 60, to: 2 * 60, utcOffsetMinutes: 60)
+public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
+  /// A day of the week.
+  public enum Day: Int, CaseIterable, Sendable {
+    /// The days, from Monday on.
+    case monday, tuesday, wednesday, thursday, friday, saturday, sunday
+    /// Its first three letters.
+    var name: String { String("\(self)".prefix(3)) }
+  }
+  private static let minutesOfDay = 1440
+
+  /// The days on which it begins.
+  public let days: Set<Day>
+  /// The minute of the day with which it begins, 0 to 1439.
+  public let from: Int
+  /// The minute before which it ends, 0 to 1440; on the next day where that is not after `from`.
+  public let to: Int
+  /// How far its clock is ahead of UTC, -1439 to 1439 minutes. It knows no summer time.
+  public let utcOffsetMinutes: Int
+
+  /// Makes a window; numbers out of range are taken for the nearest ones within.
+  public init(_ days: Set<Day>, from: Int, to: Int, utcOffsetMinutes: Int = 0) {
+    self.days = days
+    self.from = min(Self.minutesOfDay - 1, max(0, from))
+    self.to = min(Self.minutesOfDay, max(0, to))
+    self.utcOffsetMinutes = min(Self.minutesOfDay - 1, max(1 - Self.minutesOfDay, utcOffsetMinutes))
+  }
+  /// These hours, 0 to 24, from Monday to Friday.
+  public static func weekdays(_ hours: Range<Int>, utcOffsetMinutes: Int = 0) -> TimeWindow {
+    TimeWindow(Set(Day.allCases.prefix(5)), hours, utcOffsetMinutes)
+  }
+  /// These hours, 0 to 24, of every day.
+  public static func daily(_ hours: Range<Int>, utcOffsetMinutes: Int = 0) -> TimeWindow {
+    TimeWindow(Set(Day.allCases), hours, utcOffsetMinutes)
+  }
+  private init(_ days: Set<Day>, _ hours: Range<Int>, _ offset: Int) {
+    let hours = hours.clamped(to: 0..<24)
+    self.init(
+      hours.isEmpty ? [] : days, from: hours.lowerBound * 60, to: hours.upperBound * 60, utcOffsetMinutes: offset)
+  }
+
+  /// Whether a moment, in seconds since 1970, lies within it.
+  public func contains(_ wallClockSeconds: UInt64) -> Bool {
+    let week = 7 * Self.minutesOfDay
+    // 1970 began on a Thursday.
+    let minute = Int(wallClockSeconds / 60 % UInt64(week)) + 3 * Self.minutesOfDay + utcOffsetMinutes + week
+    let length = to > from ? to - from : to - from + Self.minutesOfDay
+    return days.contains { (minute - $0.rawValue * Self.minutesOfDay - from) % week < length }
+  }
+
+  /// `mon,tue 08:00-18:00 +01:00`, as `BuiltInScalers` reads it.
+  public var description: String {
+    func clock(_ minutes: Int) -> String { "\("0\(minutes / 60)".suffix(2)):\("0\(minutes % 60)".suffix(2))" }
+    let list = Day.allCases.filter(days.contains)
+    var names = list.map(\.name).joined(separator: ",")
+    if let first = list.first, let last = list.last, list.count > 2, last.rawValue - first.rawValue == list.count - 1 {
+      names = list.count == 7 ? "daily" : "\(first.name)-\(last.name)"
+    }
+    let offset = utcOffsetMinutes == 0 ? "" : " \(utcOffsetMinutes > 0 ? "+" : "-")\(clock(abs(utcOffsetMinutes)))"
+    return "\(names) \(clock(from))-\(clock(to))\(offset)"
+  }
+}
+
+/// Bounds that change with the time of day.
+public struct Schedule<Bound: Comparable & Hashable & Sendable>: Hashable, Sendable, ExpressibleByDictionaryLiteral {
+  /// A window, and the bounds within it.
+  public struct Entry: Hashable, Sendable {
+    /// When the bounds hold.
+    public let window: TimeWindow
+    /// The least and the most.
+    public let bounds: ClosedRange<Bound>
+  }
+  /// The windows; where several hold, the first one counts.
+  public private(set) var entries: [Entry] = []
+
+  /// `[.weekdays(8..<18): 4...16]`.
+  public init(dictionaryLiteral entries: (TimeWindow, ClosedRange<Bound>)...) {
+    for (window, bounds) in entries { add(window, bounds) }
+  }
+  /// Adds a window after the others.
+  public mutating func add(_ window: TimeWindow, _ bounds: ClosedRange<Bound>) {
+    entries.append(Entry(window: window, bounds: bounds))
+  }
+
+  func bounds(at wallClockSeconds: UInt64) -> ClosedRange<Bound>? {
+    entries.first { $0.window.contains(wallClockSeconds) }?.bounds
+  }
+  /// The least and the most at any time.
+  func hull(with otherwise: ClosedRange<Bound>) -> ClosedRange<Bound> {
+    entries.reduce(otherwise) { min($0.lowerBound, $1.bounds.lowerBound)...max($0.upperBound, $1.bounds.upperBound) }
+  }
+}

@@ -1,0 +1,170 @@
+import BorealisBackup
+import BorealisComputeEngine
+public import BorealisCost
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisCore
+import BorealisEndpointResolver
+import BorealisInstanceHost
+import BorealisStorageFleet
+import BorealisStorageNode
+import BorealisSystem
+import BorealisVolume
+
+// Measuring instances, giving them the sizes that their scalers say, and counting what would be billed.
+extension Cluster {
+  /// Time between two measurements, in milliseconds.
+  private static let measuringMilliseconds = 250
+  /// Scalers see the processor time of so many intervals: one alone would take each checkpoint for a step of load.
+  private static let scalerIntervals = 2
+  /// Every so many measurements make a moment of the trace, and the storage nodes are asked for their size.
+  private static let (perMoment, perStorage) = (4, 20)
+
+  /// What the cluster has used since it was started, of the things that are billed.
+  public var usage: Usage { meter.usage }
+  /// The load of each second from now on, for a trace; ends with the cluster.
+  ///
+  /// A listener that is a thousand seconds behind loses the oldest.
+  public nonisolated var loads: AsyncStream<LoadTrace.Moment> { moments.stream() }
+  /// The load of the last thousand seconds.
+  public nonisolated var recentLoad: LoadTrace { LoadTrace(moments.recent) }
+
+  /// Measures and scales until the cluster ends, apart from the health checks, which must wait for nothing.
+  func beginMeasuring() -> Task<Void, Never> {
+    meter.countedAt = SystemClock.now
+    return Task { [weak self] in
+      for round in 1... {
+        guard (try? await Task.sleep(for: .milliseconds(Self.measuringMilliseconds))) != nil, let self else { return }
+        if round % Self.perStorage == 1 { await measureStorage() }
+        await measure(isMoment: round % Self.perMoment == 0)
+      }
+    }
+  }
+
+  private func measure(isMoment: Bool) async {
+    await readMeters()
+    guard !isStopped else { return }
+    let now = SystemClock.now
+    count(until: now)
+    var load = ClusterLoad(instances: ordered.filter { $0.leavingSince == nil }.map { self.load(of: $0, at: now) })
+    load.wallClockSeconds = SystemClock.wallClock / 1_000_000_000
+    if isMoment {
+      moments.add(moment(load))
+      scaleReaders(load, now)
+    }
+    await scale(load, now)
+  }
+  /// Measures each instance once.
+  package func readMeters() async {
+    for member in members where member.state == .available {
+      guard let run = member.run, let measured = await host.measure(run) else { continue }
+      change(member.identifier) { member in
+        let (writes, reads) = member.meter.add(measured, at: SystemClock.now)
+        meter.usage.writeIOs += Double(writes)
+        meter.usage.readIOs += Double(reads)
+      }
+    }
+  }
+  private func measureStorage() async {
+    let fleet = fleet
+    let pages = await onThread { fleet.reports(on: []).compactMap(\.statistics?.pageBytes).max() ?? 0 }
+    // The nodes make pages of their logs some time later.
+    let writer = ordered.first.map { report(of: $0).statistics }
+    if let bytes = writer?.dataBytes { meter.dataBytes = bytes - min(bytes, writer?.freeDataBytes ?? 0) }
+    meter.storageBytes = max(pages, meter.dataBytes)
+    meter.backupBytes = host.backup?.bytes ?? 0
+  }
+  /// Counts the time since the last call, with the sizes of now.
+  func count(until now: Instant) {
+    let seconds = Double(now.nanoseconds(since: meter.countedAt)) / 1e9
+    meter.countedAt = now
+    meter.usage.seconds += seconds
+    meter.usage.storageByteSeconds += Double(meter.storageBytes) * seconds
+    meter.usage.backupByteSeconds += max(0, Double(meter.backupBytes) - Double(meter.storageBytes)) * seconds
+    guard !isPaused else { return meter.usage.pausedSeconds += seconds }
+    for member in members { meter.usage.addInstance(member.scaler, member.capacity, seconds: seconds) }
+  }
+
+  /// The members, the writer first.
+  var ordered: [Member] { members.filter { $0.role == .writer } + members.filter { $0.role == .reader } }
+
+  func load(of member: Member, at now: Instant) -> InstanceLoad {
+    let statistics = report(of: member).statistics
+    let usedAt = max(Instant(nanoseconds: statistics.lastUse), directory.wantedAt, member.usedAt)
+    let clients = clients(of: member)
+    if clients > 0 { change(member.identifier) { $0.usedAt = now } }
+    var load = InstanceLoad(
+      instance: member.identifier, role: member.role, tier: member.tier, capacity: member.capacity,
+      connections: clients,
+      idleNanoseconds: now.nanoseconds
+        - min(now, clients > 0 ? Instant(nanoseconds: statistics.lastUse) : usedAt).nanoseconds)
+    load.capacityMax = member.scaler.bounds.upperBound
+    guard member.state == .available, let measured = member.meter.last else { return load }
+    let (own, pages) = (measured.engine.memoryBytes, measured.cache.workingSetBytes)
+    load.processorsUsed = member.meter.processors(over: Self.scalerIntervals)
+    load.memoryUsed = ByteCount(own + measured.cache.cachedBytes)
+    load.workingSet = ByteCount(pages)
+    // The cache is three quarters of the memory.
+    load.memoryWanted = ByteCount(max(own + pages, pages / 3 * 4))
+    return load
+  }
+  /// The connections of an instance, without those that endpoints keep for later.
+  func clients(of member: Member) -> Int {
+    max(0, report(of: member).statistics.connections - (directory.entry(of: member.identifier)?.kept.count ?? 0))
+  }
+  private func moment(_ load: ClusterLoad) -> LoadTrace.Moment {
+    let samples = load.instances.map { load in
+      let meter = members.first { $0.identifier == load.instance && $0.state == .available }?.meter ?? LoadMeter()
+      var sample = LoadTrace.Sample(
+        load.instance, load.role, processors: meter.processors(), memoryWanted: load.memoryWanted,
+        connections: load.connections)
+      (sample.tier, sample.idleSeconds) = (load.tier, load.connections > 0 ? 0 : Double(load.idleNanoseconds) / 1e9)
+      (sample.writeIOs, sample.readIOs) = (meter.rate(\.cache.writeIOs), meter.rate(\.cache.readIOs))
+      return sample
+    }
+    return LoadTrace.Moment(
+      time: load.wallClockSeconds, samples, storage: ByteCount(meter.storageBytes), backup: ByteCount(meter.backupBytes)
+    )
+  }
+
+  // MARK: Sizes
+
+  private func scale(_ load: ClusterLoad, _ now: Instant) async {
+    var answers: [InstanceCapacity] = []
+    for instance in load.instances {
+      change(instance.instance) { member in
+        // One that is being started keeps the size with which that was ordered.
+        let isAsked = member.state == .available || member.state == .paused
+        answers.append(isAsked ? member.scaler.capacity(for: instance, in: load, now: now) : member.capacity)
+      }
+    }
+    let sizing = Sizing(answers: answers)
+    if sizing.isPause != isPaused, !isChanging {
+      Task { try? await sizing.isPause ? pause(unusedSince: now) : resume() }
+    }
+    guard !isPaused, !sizing.isPause else { return }
+    var changed: [InstanceIdentifier] = []
+    for (instance, capacity) in zip(load.instances, sizing.capacities) where capacity != instance.capacity {
+      change(instance.instance) { $0.capacity = capacity }
+      log.add(ClusterEvent(.capacityChanged(instance.instance, capacity), load: instance))
+      changed.append(instance.instance)
+    }
+    for name in changed { await resize(name) }
+  }
+  /// Tells an instance the size that it has now.
+  func resize(_ name: InstanceIdentifier) async {
+    guard let member = members.first(where: { $0.identifier == name }) else { return }
+    await perform(.resize(member.capacity, within: member.scaler.bounds), on: member)
+  }
+}
+
+/// What a cluster has used, and what is counted for each second to come.
+struct UsageMeter: Sendable {
+  var usage = Usage()
+  var countedAt = Instant.zero
+  /// One copy of the pages.
+  var storageBytes: UInt64 = 0
+  /// What the writer's engine said last of its databases.
+  var dataBytes: UInt64 = 0
+  var backupBytes: UInt64 = 0
+}

@@ -1,0 +1,108 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisCore
+import BorealisInstanceHost
+import BorealisSystem
+
+// A cluster whose scalers all say 0 ends its engines, and starts them again for the next client.
+//
+// The volume stays open, with the least cache: repair and the backup go on, and waking has only an engine to start.
+extension Cluster {
+  /// Whether its instances have ended because nobody used them; the next client wakes it.
+  public var isPaused: Bool { members.contains { $0.state == .paused } }
+  /// Whether it is paused or about to be, without waiting for the actor.
+  package nonisolated var isDormant: Bool { directory.isDormant }
+
+  /// Wakes a paused cluster, and returns when its writer takes connections; any client does the same by connecting.
+  public func resume() async throws(ClusterError) {
+    directory.noteWanted()
+    guard directory.isDormant else { return }
+    try await alone("the cluster wakes") {}
+  }
+  /// Tells that a client has come of whom the cluster would not know, as one that the kernel has led.
+  package nonisolated func noteClient() { directory.noteWanted() }
+  /// Has `follow` called before an instance is ended for want of clients; it returns when nobody is led anywhere but
+  /// where the endpoints say.
+  package nonisolated func whenEndpointsNarrow(_ follow: @escaping @Sendable () async -> Void) {
+    directory.addFollower(follow)
+  }
+
+  /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
+  func pause(unusedSince moment: Instant) async throws(ClusterError) {
+    try await alone("the cluster pauses", waking: false) {
+      guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
+      // The first look spares everybody the closed endpoints; only the second one is certain.
+      guard await !hasClients(members) else { return directory.noteWanted() }
+      await readMeters()
+      guard members.allSatisfy({ $0.state == .available }), directory.becomeDormant(unusedSince: moment) else { return }
+      for i in members.indices { members[i].become(.changing) }
+      await directory.awaitFollowers()
+      guard await !hasClients(members), directory.wantedAt <= moment, !isStopped else { return await stayAwake() }
+      await endEngines()
+    }
+  }
+  func hasClients(_ asked: [Member]) async -> Bool {
+    for member in asked {
+      if clients(of: member) > 0 { return true }
+      if let run = member.run, await host.hasOtherClients(run) { return true }
+    }
+    return false
+  }
+  private func stayAwake() async {
+    for i in members.indices where members[i].state == .changing { members[i].become(.available) }
+    for member in members { publish(member.identifier) }
+    directory.endDormancy()
+    await directory.awaitFollowers()
+  }
+  private func endEngines() async {
+    await withTaskGroup(of: Void.self) { [host] group in
+      for run in members.compactMap(\.run) { group.addTask { await host.perform(.stop, on: run) } }
+    }
+    count(until: SystemClock.now)
+    for i in members.indices {
+      members[i].become(.paused)
+      (members[i].capacity, members[i].needsStart) = (InstanceCapacity(acu: 0), true)
+      publish(members[i].identifier)
+    }
+    hasVolume = false
+    // Where that fails, waking opens it.
+    if !isStopped { _ = try? await takeVolume(for: InstanceCapacity(acu: 0)) }
+    await onThread { HeapMemory.giveBack() }
+    log.add(.paused)
+  }
+
+  /// Starts the writer of a paused cluster, and has the readers follow it; part of a change.
+  func wakeWriter() async throws(ClusterError) {
+    let begin = SystemClock.now
+    count(until: begin)
+    for i in members.indices {
+      members[i].become(.changing)
+      members[i].capacity = max(members[i].scaler.initial, members[i].scaler.bounds.nearest(to: .leastRunning))
+    }
+    guard let writer = members.first(where: { $0.role == .writer }) else { return }
+    defer {
+      activities.end(writer.identifier)
+      directory.endDormancy()
+    }
+    do throws(ClusterError) {
+      if writer.isHeld { throw .refused("its zone is down") }
+      if volume?.isFenced == true {
+        isTaken = true
+        log.add(.volumeTaken)
+        throw .refused("somebody else has opened the volume")
+      }
+      let epoch =
+        if let volume, !volume.hasEnded { volume.epoch } else { try await takeVolume(for: writer.capacity).epoch }
+      let run = try await makeWriter(writer, at: epoch, from: nil)
+      change(writer.identifier) { $0.begin(run, as: .writer) }
+    } catch {
+      // A failover finds another writer, or tries this one again.
+      hasVolume = false
+      fail(writer.identifier, "it could not be woken: \(error)")
+      throw error
+    }
+    publish(writer.identifier)
+    log.add(.resumed(milliseconds: SystemClock.now.nanoseconds(since: begin) / 1_000_000))
+    joinReaders()
+  }
+}

@@ -1,0 +1,113 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisCore
+import BorealisCost
+import BorealisEndpointResolver
+import BorealisSystem
+
+/// What the cluster remembers of scaling its readers.
+struct ReaderScalingState: Sendable {
+  var scaler: (any ReaderScaler)?
+  /// When a reader may be added next, after one could not be started.
+  var retryAt = Instant.zero
+  /// Why the readers that are wanted are not added; nil where none is wanted, or nothing speaks against it.
+  var refusal: String?
+  /// The machine's ticks in the last seconds, the oldest first.
+  var ticks: [(idle: UInt64, all: UInt64)] = []
+  /// The processors that had nothing to do then; nil where the system does not tell.
+  var processorsFree: Double? {
+    guard let old = ticks.first, let new = ticks.last, old.all < new.all else { return nil }
+    return max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(Machine.processors)
+  }
+}
+
+// Adding and removing readers as the reader scaler says.
+extension Cluster {
+  /// How long a reader is out of its endpoints before its clients are counted: one that was led there has arrived then.
+  private static let leavingNanoseconds: UInt64 = 2_000_000_000
+
+  /// Asks the scaler, once a second, and begins what follows from its answer.
+  func scaleReaders(_ load: ClusterLoad, _ now: Instant) {
+    guard let settings = configuration.readerScaling else { return }
+    if let ticks = Machine.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
+    guard hasWriter, !isChanging, let wanted = readerScaling.scaler?.readers(for: load, now: now) else { return }
+    let count = load.readers.count
+    if wanted > count { scaleOut(from: count, to: wanted, settings, now) } else { readerScaling.refusal = nil }
+    if wanted < count { scaleIn(from: count, now) }
+    for member in members where clients(of: member) == 0 {
+      guard let since = member.leavingSince, now.nanoseconds(since: since) >= Self.leavingNanoseconds else { continue }
+      Task { try? await removeIfLeft(member.identifier) }
+    }
+  }
+
+  private func scaleOut(from count: Int, to wanted: Int, _ settings: ReaderScaling, _ now: Instant) {
+    var reached = count
+    for member in members where member.leavingSince != nil && reached < wanted {
+      change(member.identifier) { $0.leavingSince = nil }
+      publish(member.identifier)
+      reached += 1
+    }
+    var (added, refusal) = (0, String?.none)
+    while reached < wanted, now >= readerScaling.retryAt, members.count <= ClusterConfiguration.readersMax {
+      // The least number is somebody's wish, whatever the machine has.
+      if reached >= settings.scaler.bounds.lowerBound { refusal = whyNoReader(settings, after: added) }
+      guard refusal == nil else { break }
+      let arrival = enterScaledReader(isKept: false)
+      Task { if case .failure(let error) = await arrival.outcome() { noteUnstartedReader(error) } }
+      (reached, added) = (reached + 1, added + 1)
+    }
+    if reached > count { log.add(.readersScaled(from: count, to: reached)) }
+    if let refusal, readerScaling.refusal == nil { log.add(.readerNotAdded(reason: refusal)) }
+    readerScaling.refusal = refusal
+  }
+  private func whyNoReader(_ settings: ReaderScaling, after added: Int) -> String? {
+    guard settings.processorsFree > 0 else { return nil }
+    let readers = Double(added + 1)
+    if let free = readerScaling.processorsFree, free < settings.processorsFree * readers {
+      return
+        "this machine has \(fixed(free, 1)) of \(Machine.processors) processors free, and a reader would bring none"
+    }
+    let memory = scalerOfNewReaders.initial.memory
+    guard let free = Machine.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else { return nil }
+    return "this machine has \(ByteCount(free)) of memory free, and a reader wants \(memory)"
+  }
+  private func noteUnstartedReader(_ error: ClusterError) {
+    guard !isStopped else { return }
+    readerScaling.retryAt = SystemClock.now.advanced(byMilliseconds: 30_000)
+    log.add(.readerNotAdded(reason: "\(error)"))
+  }
+  private var scalerOfNewReaders: any CapacityScaler {
+    configuration.readerScaling?.capacity ?? ordered.first?.scaler ?? .provisioned(.localSmall)
+  }
+  /// Makes a reader of the scaler's a member, under the lowest number that is free.
+  func enterScaledReader(isKept: Bool) -> ReaderArrival {
+    let stem = identifier.prefix(IdentifierRules.charactersMax - 8).split(separator: "-").joined(separator: "-")
+    let taken = Set(members.map(\.identifier.name) + directory.customEndpoints.map(\.name))
+    let number = (1...).first { !taken.contains("\(stem)-auto-\($0)") } ?? 0
+    let name = InstanceIdentifier("\(stem)-auto-\(number)")
+    let arrival = enter(InstanceConfiguration(.reader, scalerOfNewReaders, tier: 15, identifier: name), isKept: isKept)
+    change(name) { $0.isScaled = true }
+    return arrival
+  }
+
+  /// Takes the newest reader that the scaler has added out of its endpoints; its clients stay as long as they like.
+  private func scaleIn(from count: Int, _ now: Instant) {
+    let newest = members.last { member in
+      member.isScaled && member.role == .reader && member.leavingSince == nil
+        && (try? customEndpoints(without: member.identifier)) != nil
+    }
+    guard let name = newest?.identifier else { return }
+    change(name) { $0.leavingSince = now }
+    publish(name)
+    log.add(.readersScaled(from: count, to: count - 1))
+  }
+  private func removeIfLeft(_ name: InstanceIdentifier) async throws(ClusterError) {
+    guard !isChanging else { return }
+    try await alone("\(name) is removed", waking: false) { () async throws(ClusterError) in
+      await directory.awaitFollowers()
+      let leaving = members.filter { $0.identifier == name && $0.leavingSince != nil }
+      guard !leaving.isEmpty, await !hasClients(leaving.filter { $0.state == .available }) else { return }
+      try await removeReader(name)
+    }
+  }
+}

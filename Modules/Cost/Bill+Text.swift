@@ -1,0 +1,57 @@
+extension Bill: CustomStringConvertible {
+  /// Both bills side by side, and which tier is cheaper from where on.
+  public var description: String {
+    // A minute of a small cluster costs less than a cent.
+    let digits = max(standard.total, ioOptimized.total) < 1 ? 4 : 2
+    func row(_ name: String, _ what: String, _ amount: KeyPath<Amounts, Double>) -> [String] {
+      [name, what, fixed(standard[keyPath: amount], digits), fixed(ioOptimized[keyPath: amount], digits)]
+    }
+    let ios = "\(count(usage.writeIOs)) writes, \(count(usage.readIOs)) reads"
+    let rows = [
+      ["", "", "Standard", "I/O-Optimized"], row("compute", instances, \.compute),
+      row("storage", "\(fixed(Bill.gbMonths(usage.storageByteSeconds), digits)) GB-months", \.storage),
+      row("I/O", ios, \.io),
+      row("backup", "\(fixed(Bill.gbMonths(usage.backupByteSeconds), digits)) GB-months", \.backup),
+      row("in all", book.currency, \.total),
+    ]
+    let widths = (0..<4).map { column in rows.map { $0[column].count }.max() ?? 0 }
+    let table = rows.map { row in
+      row.indices.map { column in
+        let room = String(repeating: " ", count: widths[column] - row[column].count)
+        return column < 2 ? "  " + row[column] + room : "   " + room + row[column]
+      }.joined()
+    }
+    return (table + [advice(digits)] + estimates).joined(separator: "\n")
+  }
+
+  private var instances: String {
+    let hours = usage.provisioned.sorted { $0.key < $1.key }.map { "\(fixed($1.seconds / 3600, 2)) hours of \($0)" }
+    let scaled = usage.acuSeconds > 0 || hours.isEmpty ? ["\(fixed(usage.acuSeconds / 3600, 2)) ACU-hours"] : []
+    return (scaled + hours).joined(separator: ", ")
+  }
+  private func advice(_ digits: Int) -> String {
+    let difference = fixed(abs(standard.total - ioOptimized.total), digits)
+    var text =
+      Double(difference) == 0
+      ? "Both cost the same."
+      : "\(standard.total < ioOptimized.total ? "Standard" : "I/O-Optimized") is cheaper by \(difference)."
+    guard let breakEven else { return text }
+    text += " I/O is \(fixed(100 * standard.io / standard.total, 1)) % of Standard's bill;"
+    return text + " I/O-Optimized pays from \(fixed(100 * breakEven.share, 1)) % on, or \(count(breakEven.ios)) I/Os."
+  }
+  private var estimates: [String] {
+    let names = usage.provisioned.keys.filter { book.standard.instanceHour?[$0] == nil }.sorted()
+    return names.isEmpty ? [] : ["The book has no price for \(names.joined(separator: ", ")): estimated by size."]
+  }
+  private func count(_ number: Double) -> String {
+    number < 1e6 ? fixed(number, 0) : fixed(number / 1e6, 1) + " million"
+  }
+}
+
+/// A number that is not negative, rounded to so many digits after the point.
+package func fixed(_ number: Double, _ digits: Int) -> String {
+  let scaled = ((0..<digits).reduce(number) { number, _ in number * 10 }).rounded()
+  guard let whole = UInt64(exactly: abs(scaled)) else { return "\(number)" }
+  let text = String(repeating: "0", count: max(0, digits + 1 - String(whole).count)) + String(whole)
+  return digits == 0 ? text : "\(text.dropLast(digits)).\(text.suffix(digits))"
+}

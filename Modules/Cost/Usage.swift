@@ -1,0 +1,54 @@
+public import BorealisCapacityScaler
+public import BorealisClusterModel
+
+/// What a cluster has used of the things that are billed, whatever its storage tier.
+public struct Usage: Hashable, Sendable, Codable {
+  /// The use of instances of one class.
+  public struct Provisioned: Hashable, Sendable, Codable {
+    /// Seconds that instances were there, added up.
+    public var seconds = 0.0
+    /// The size of one in ACUs, for a book that has no price for the class.
+    public var acu = 0.0
+  }
+  /// Seconds for which the cluster was measured, paused or not.
+  public var seconds = 0.0
+  /// Seconds of those for which it was paused.
+  public var pausedSeconds = 0.0
+  /// ACUs of instances that are scaled, times seconds.
+  public var acuSeconds = 0.0
+  /// Provisioned instances by the name of their class.
+  public var provisioned: [String: Provisioned] = [:]
+  /// Bytes of one copy of the pages, times seconds.
+  public var storageByteSeconds = 0.0
+  /// Bytes by which the backup is larger than that, times seconds.
+  public var backupByteSeconds = 0.0
+  /// Batches of log records, once for each 4 KiB that they begin, and not for each copy.
+  public var writeIOs = 0.0
+  /// Pages that instances have read from storage.
+  public var readIOs = 0.0
+
+  /// Nothing was used.
+  public init() {}
+
+  /// Counts an instance that had `capacity` for so many seconds.
+  public mutating func addInstance(_ scaler: any CapacityScaler, _ capacity: InstanceCapacity, seconds: Double) {
+    guard let size = (scaler as? ProvisionedScaler)?.instanceClass else { return acuSeconds += capacity.acu * seconds }
+    provisioned[size.name, default: Provisioned(acu: size.capacity.acu)].seconds += seconds
+  }
+  /// Adds `other`, `factor` times: -1 takes an earlier reading away.
+  public mutating func add(_ other: Usage, times factor: Double = 1) {
+    let sums: [WritableKeyPath<Usage, Double>] = [
+      \.seconds, \.pausedSeconds, \.acuSeconds, \.storageByteSeconds, \.backupByteSeconds, \.writeIOs, \.readIOs,
+    ]
+    for sum in sums { self[keyPath: sum] += other[keyPath: sum] * factor }
+    for (name, use) in other.provisioned {
+      provisioned[name, default: Provisioned(acu: use.acu)].seconds += use.seconds * factor
+    }
+  }
+  /// The use of a month of 730 hours that is like the time that was measured.
+  public var month: Usage {
+    var month = Usage()
+    if seconds > 0 { month.add(self, times: PriceBook.secondsOfMonth / seconds) }
+    return month
+  }
+}

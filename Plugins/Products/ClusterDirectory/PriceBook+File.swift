@@ -1,0 +1,70 @@
+import Borealis
+import BorealisSQLShell
+import Foundation
+
+// A price book as people write it. A misspelt price would be a wrong bill, so nothing unknown is passed over.
+extension PriceBook {
+  private static let settings = ["format", "name", "date", "currency", "source", "standard", "ioOptimized"]
+  private static let prices = [
+    "acuHour", "instanceHour", "provisionedACUHour", "storageGBMonth", "millionIOs", "backupGBMonth",
+  ]
+
+  /// Reads a book.
+  ///
+  /// - Throws: what is wrong with which setting, in which line.
+  package static func load(from path: String) throws(ControlError) -> PriceBook {
+    guard let data = try? FileHandle(forReadingAtPath: path)?.read(upToCount: 1 << 20),
+      let text = ScriptText.decode(data)
+    else {
+      throw ControlError(
+        "\(path) is no text that can be read; `borealis cost --print-prices` writes a book to begin with")
+    }
+    let root: WrittenJSON
+    do throws(WrittenJSON.Failure) { root = try WrittenJSON(text) } catch {
+      throw ControlError("\(path) is no valid JSON, line \(error.line): \(error.reason)")
+    }
+    func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
+    func check(_ object: WrittenJSON?, _ known: [String]) throws(ControlError) {
+      var seen: Set<String> = []
+      for member in object?.members ?? [] {
+        guard known.contains(member.name) else {
+          throw refusal(member.line, "there is no setting '\(member.name)'; there are \(known.joined(separator: ", "))")
+        }
+        guard seen.insert(member.name).inserted else { throw refusal(member.line, "'\(member.name)' is there twice") }
+      }
+    }
+    try check(root, settings)
+    for tier in [root["standard"], root["ioOptimized"]] {
+      try check(tier, prices)
+      let all = (tier?.members ?? []).filter { $0.name != "instanceHour" } + (tier?["instanceHour"]?.members ?? [])
+      for price in all {
+        if case .number(let digits) = price.value.value, let value = Double(digits), value >= 0, value < 1e12 {
+          continue
+        }
+        throw refusal(price.line, "'\(price.name)' must be a number, 0 or more")
+      }
+    }
+    let book: PriceBook
+    do { book = try JSONDecoder().decode(PriceBook.self, from: Data(root.strict.utf8)) } catch let error
+      as DecodingError
+    {
+      let (place, why) = ClusterFile.explanation(of: error)
+      throw refusal(root.line(of: place), why)
+    } catch { throw ControlError("\(path) is not understood: \(error)") }
+    guard book.format == 1 else { throw ControlError("\(path) has format \(book.format); this program knows format 1") }
+    guard book.ageInDays != nil else { throw refusal(root["date"]?.line ?? 1, "write the date as 2026-12-22") }
+    return book
+  }
+
+  /// The book as its file.
+  package var text: String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+    return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self)
+  }
+  /// Days since its date; nil where that is none.
+  package var ageInDays: Int? {
+    guard date.count == 10, let day = try? Date(date + "T00:00:00Z", strategy: .iso8601) else { return nil }
+    return Int(-day.timeIntervalSinceNow / 86_400)
+  }
+}

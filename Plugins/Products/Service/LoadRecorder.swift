@@ -1,0 +1,45 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+/// Appends the load of a cluster to a trace, a line for each instance and second.
+struct LoadRecorder: Sendable {
+  private let path: String
+  private let file: FileHandle
+
+  /// Makes the trace, or goes on with one that is there; any other file is left alone.
+  init(_ path: String) throws(ControlError) {
+    self.path = path
+    let descriptor = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
+    guard descriptor >= 0 else { throw ControlError("--record-load: \(path) cannot be written: \(Files.reason())") }
+    file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
+    let header = Data(LoadTrace.header.utf8)
+    let found = Files.bytes(of: path, bytesMax: header.count)
+    guard found.isEmpty || found.starts(with: header) else {
+      throw ControlError(
+        "--record-load: \(path) is there, and is no trace as this program writes it; give another file")
+    }
+    do { if found.isEmpty { try file.write(contentsOf: header) } else { try dropUnfinishedLine() } } catch {
+      throw ControlError("--record-load: \(path) cannot be written: \(error.localizedDescription)")
+    }
+  }
+  /// A full disk or a loss of power may have left a part of a line.
+  private func dropUnfinishedLine() throws {
+    let end = try file.seekToEnd()
+    try file.seek(toOffset: end - min(end, 4096))
+    let rest = (try file.readToEnd() ?? Data()).reversed().prefix { $0 != 10 }.count
+    if rest > 0 { try file.truncate(atOffset: end - UInt64(rest)) }
+  }
+
+  /// Writes until the cluster ends, or the file takes no more.
+  func record(_ loads: AsyncStream<LoadTrace.Moment>) async {
+    for await moment in loads {
+      do { try await onThread(throwing: { () throws in try file.write(contentsOf: Data(moment.text.utf8)) }) } catch {
+        await onThread { try? dropUnfinishedLine() }
+        return LineWriter.errors.add(
+          "warning: the load is no longer recorded in \(path): \(error.localizedDescription)")
+      }
+    }
+  }
+}
