@@ -51,6 +51,7 @@ waiting() {
   # Four at a time: sixty clusters at once look like lost instances to each other.
   part clusters env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=4 "${tests[@]}" --filter "$clusters"
   part rounds rounds
+  part capacity Tests/Capacity/use.py "$build/borealis"
   part kills Tests/Large/kills.py "$build/borealis" 96 4
   part examples examples
   part benchmarks benchmarks

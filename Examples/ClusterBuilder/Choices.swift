@@ -41,6 +41,8 @@ struct Choices {
   }
 
   static func show(_ cluster: Cluster) async throws {
+    var usage = Usage()
+    usage.add(await cluster.usage, times: -1)  // Making the database is no part of the work.
     let work = await Task {
       try await cluster.writer.execute("CREATE TABLE orders (id integer PRIMARY KEY, pieces integer)")
       let end = ContinuousClock.now + .seconds(2)
@@ -48,7 +50,8 @@ struct Choices {
         try await cluster.writer.execute("INSERT INTO orders SELECT $1, count(*) FROM orders", id)
       }
     }.result
-    let (status, bill) = (await cluster.status(), Bill(await cluster.usage.month))
+    usage.add(await cluster.usage)
+    let (status, bill) = (await cluster.status(), Bill(usage.month))
     await cluster.stop()
     try work.get()
     let (writer, tier) = (status.instances[0], cluster.configuration.storage.tier)

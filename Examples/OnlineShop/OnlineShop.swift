@@ -12,7 +12,7 @@ struct OnlineShop {
     0.1, 0, 0, 0, 0, 0, 0.05, 0.15, 0.25, 0.3, 0.8, 0.45, 0.5, 0.4, 0.3, 0.3, 0.35, 0.45, 0.6, 0.85, 1, 0.8, 0.4, 0.2,
     0.1,
   ]
-  /// A Monday, made up minute by minute. A real one comes from `cluster.loads`, or from `borealis up --record-load`.
+  /// A Monday, made up minute by minute; a real one comes from `cluster.loads`, or from `borealis up --record-load`.
   static let day = LoadTrace(
     (0..<1440).map { minute in
       let (hour, part) = (minute / 60, Double(minute % 60) / 60)

@@ -109,7 +109,7 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
 }
 
 extension CapacityScaler where Self == ServerlessScaler {
-  /// An instance that moves within a range of ACUs: `.serverless(0.5...16)`. One from 0 pauses.
+  /// An instance that moves within a range of ACUs: `.serverless(0.5...16)`; one from 0 pauses.
   public static func serverless(
     _ range: ClosedRange<Double>, pauseAfter: Duration? = nil, schedule: Schedule<Double> = [:]
   ) -> ServerlessScaler {

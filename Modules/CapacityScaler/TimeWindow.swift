@@ -18,7 +18,7 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   public let from: Int
   /// The minute before which it ends, 0 to 1440; on the next day where that is not after `from`.
   public let to: Int
-  /// How far its clock is ahead of UTC, -1439 to 1439 minutes. It knows no summer time.
+  /// How far its clock is ahead of UTC, -1439 to 1439 minutes; it knows no summer time.
   public let utcOffsetMinutes: Int
 
   /// Makes a window; numbers out of range are taken for the nearest ones within.

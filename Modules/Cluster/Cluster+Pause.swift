@@ -101,6 +101,7 @@ extension Cluster {
       fail(writer.identifier, "it could not be woken: \(error)")
       throw error
     }
+    if members.contains(where: { $0.role == .reader && !$0.isHeld }) { directory.expectReaders() }
     publish(writer.identifier)
     log.add(.resumed(milliseconds: SystemClock.now.nanoseconds(since: begin) / 1_000_000))
     joinReaders()

@@ -170,6 +170,7 @@ public actor Cluster {
     }
     log.add(.clusterStarted)
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
+    await readMeters()
     measuring = beginMeasuring()
     let interval = configuration.healthChecks.intervalMilliseconds
     monitor = Task { [weak self] in

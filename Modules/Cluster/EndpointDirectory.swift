@@ -36,11 +36,19 @@ final class EndpointDirectory: Sendable {
     var isDormant = false
     /// When the first one asked since then.
     var wakingSince: Instant?
+    /// Until when the reader endpoint of a cluster that has woken waits for a reader, instead of leading to the writer.
+    var readersDueAt = Instant.zero
     var wake: (@Sendable () -> Void)?
     var followers: [@Sendable () async -> Void] = []
+
+    func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
+      now < readersDueAt && endpoint == .reader ? [] : entries
+    }
   }
   /// How long clients wait for a cluster that wakes, besides their own time limit.
   private static let wakingNanoseconds: UInt64 = 60_000_000_000
+  /// How long the reader endpoint waits then: a pool that wakes the cluster would stay with the writer for hours.
+  private static let readersDueMilliseconds: UInt64 = 5000
   /// Callers of this process that may have chosen an instance, and have no connection to it yet.
   let connecting = Atomic(0)
   private let state: Mutex<State>
@@ -56,6 +64,7 @@ final class EndpointDirectory: Sendable {
   /// An instance is as given from now on.
   func set(_ entry: Entry) {
     state.withLock { state in
+      if entry.role == .reader, entry.isAvailable { state.readersDueAt = .zero }
       if let i = state.entries.firstIndex(where: { $0.instance == entry.instance }) {
         let old = state.entries[i]
         state.entries[i] = entry
@@ -116,12 +125,18 @@ final class EndpointDirectory: Sendable {
     let now = SystemClock.now
     state.withLock { ($0.isDormant, $0.wakingSince, $0.wantedAt) = (false, nil, now) }
   }
+  /// Has the reader endpoint wait for readers that are about to start.
+  func expectReaders() {
+    let due = SystemClock.now.advanced(byMilliseconds: Self.readersDueMilliseconds)
+    state.withLock { $0.readersDueAt = due }
+  }
   var isDormant: Bool { state.withLock { $0.isDormant } }
   /// Whether a client that finds no instance has reason to wait beyond its time limit.
   var isWaking: Bool {
     let now = SystemClock.now
     return state.withLock {
-      $0.isDormant && now < ($0.wakingSince ?? now).advanced(byNanoseconds: Self.wakingNanoseconds)
+      now < $0.readersDueAt
+        || $0.isDormant && now < ($0.wakingSince ?? now).advanced(byNanoseconds: Self.wakingNanoseconds)
     }
   }
   var wantedAt: Instant { state.withLock { $0.wantedAt } }
@@ -149,7 +164,8 @@ final class EndpointDirectory: Sendable {
   }
   /// All instances that an endpoint leads to now.
   func eligible(_ endpoint: Endpoint) -> [Entry] {
-    let entries = state.withLock { $0.entries }
+    let now = SystemClock.now
+    let entries = state.withLock { $0.entries(for: endpoint, at: now) }
     let names = endpoint.eligible(entries.map(\.member)).map(\.instance)
     return entries.filter { names.contains($0.instance) }
   }
@@ -160,7 +176,7 @@ final class EndpointDirectory: Sendable {
       state.wantedAt = now
       let isFirst = state.isDormant && state.wakingSince == nil
       if isFirst { state.wakingSince = now }
-      return (state.entries, isFirst ? state.wake : nil)
+      return (state.entries(for: endpoint, at: now), isFirst ? state.wake : nil)
     }
     wake?()
     // Counting connections asks the engines: not under the lock.

@@ -2,8 +2,8 @@ public import BorealisCapacityScaler
 
 /// Readers that come and go with the load.
 ///
-/// The scaler's number counts all readers. The cluster adds those that are missing as `NAME-auto-1` and so on, with tier
-/// 15, and removes only those.
+/// The scaler's number counts all readers. The cluster adds those that are missing as `NAME-auto-1` and so on, with
+/// tier 15, and removes only those.
 public struct ReaderScaling: ClusterPart {
   /// Decides how many readers there are.
   public var scaler: any ReaderScaler

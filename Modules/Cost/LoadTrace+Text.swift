@@ -26,8 +26,8 @@ extension LoadTrace {
 
   /// Reads a trace.
   ///
-  /// The columns `time` and `processors` are needed; they may come in any order, beside unknown ones, divided by commas,
-  /// semicolons or tabs. Lines may come in any order.
+  /// The columns `time` and `processors` are needed; they may come in any order, beside unknown ones, divided by
+  /// commas, semicolons or tabs. Lines may come in any order.
   public init(text: String) throws(LoadTraceError) {
     var (table, byTime, number) = (TraceTable?.none, [UInt64: Moment](), 0)
     var rest = text.utf8[...]

@@ -52,8 +52,8 @@ public struct PriceBook: Hashable, Sendable, Codable {
 
   /// Aurora's prices on demand in us-east-1.
   ///
-  /// It has no price of a class, since published ones disagree: db.r6g.large is given with 0.22 to 0.30 an hour. Classes
-  /// are estimated by their size, from the middle of that.
+  /// It has no price of a class, since published ones disagree: db.r6g.large is given with 0.22 to 0.30 an hour.
+  /// Classes are estimated by their size, from the middle of that.
   public static let auroraUSEast1 = PriceBook(
     name: "Aurora in us-east-1", date: "2026-12-22", currency: "USD",
     source: "AWS's FAQ and blog on Aurora I/O; provisioned instances are estimated from db.r6g.large at 0.26",

@@ -1,7 +1,7 @@
 import CBorealisSystem
 import Synchronization
 
-/// The processor time of threads and processes, read from outside. Only Linux tells it.
+/// The processor time of threads and processes, read from outside; only Linux tells it.
 package enum ProcessorTime {
   /// Nanoseconds of a process with all its threads; nil where it is gone.
   package static func ofProcess(_ process: Int32) -> UInt64? { read(process, kind: 2) }

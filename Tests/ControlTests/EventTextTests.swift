@@ -64,9 +64,13 @@ struct EventTextTests {
     case .storage: 19
     case .waitEnded: 20
     case .backup: 21
+    case .readersScaled: 22
+    case .readerNotAdded: 23
+    case .paused: 24
+    case .resumed: 25
     }
   }
-  private static let clusterPlaces = 22
+  private static let clusterPlaces = 26
 
   @Test("no event of a volume or a cluster shows people a Swift value")
   func sentences() throws {
@@ -91,6 +95,7 @@ struct EventTextTests {
         """.utf8))
     let cluster: [ClusterEvent.Kind] =
       [
+        .readersScaled(from: 1, to: 3), .readerNotAdded(reason: "no room"), .paused, .resumed(milliseconds: 300),
         .clusterStarted, .clusterStopped, .instanceStarted("a", .writer), .instanceAdded("a", bytesCopied: 5),
         .instanceRemovalBegan("a"), .instanceRemoved("a"), .instanceFailed("a", .reader, reason: "it was killed"),
         .instanceRestartFailed("a", reason: "no port"), .readerFollows("a"),

@@ -72,8 +72,13 @@ def main():
 
 try:
     main()
+except BaseException:
+    print("the cluster is kept in", cluster, file=sys.stderr)
+    work = None
+    raise
 finally:
     if server:
         server.kill()
         server.wait()
-    shutil.rmtree(work)
+    if work:
+        shutil.rmtree(work)

@@ -125,7 +125,7 @@ extension PostgreSQLTests {
           ("log_min_duration_statement", "250ms"), ("data_checksums", "off"), ("server_encoding", "UTF8"),
           ("cluster_name", "writer"), ("restart_after_crash", "off"),
         ] { #expect(try await setting(name) == .text(value), "\(name)") }
-        let connections = configuration.capacity.connectionsMax + ServerParameter.reservedConnections
+        let connections = configuration.bounds.connectionsMax + ServerParameter.reservedConnections
         #expect(try await setting("max_connections") == .text("\(connections)"))
       }
     }

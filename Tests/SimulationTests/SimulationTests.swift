@@ -21,7 +21,7 @@ import Testing
   @Test("the same seeds give the same digest on every machine")
   func digestOnEveryMachine() {
     let summary = SimulationCampaign.run(seeds: 1...40 as ClosedRange<UInt64>)
-    #expect(hexadecimal(summary.digest, digits: 16) == "72a13baed7765383")
+    #expect(hexadecimal(summary.digest, digits: 16) == "16ea5351772e7c3b")
   }
 
   @Test("a handful of seeds", arguments: 1...24 as ClosedRange<UInt64>)

@@ -53,11 +53,13 @@ struct SurvivingCacheTests {
     #expect(volume.writer.checkInvariants() == [])
   }
 
-  @Test("but not where it is to have another size")
+  @Test("also where it is to have another size")
   func otherSize() throws {
     let volume = try makeVolume { _ in }
     reopen(volume, volume.reopened(epoch: 2), pages: 8)
-    #expect(volume.writer.statistics.cachedPages == 0)
+    for _ in 0..<10 { _ = volume.writer.trimCache() }
+    #expect(volume.writer.statistics.cachedPages == 8 && !cached(volume).isEmpty)
+    #expect(volume.writer.checkInvariants() == [])
   }
 
   @Test("but not where somebody else has written since")

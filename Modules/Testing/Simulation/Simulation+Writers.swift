@@ -103,8 +103,8 @@ extension Simulation {
     }
   }
 
-  /// The size of the instances' caches at this moment, in the runs in which they are scaled: those with an even number
-  /// of pages. It changes every 17 ms.
+  /// The size of the instances' caches at this moment; it changes every 17 ms, in the runs that begin with an even
+  /// number of pages.
   private var changingCacheBytes: Int? {
     guard options.cachePages.isMultiple(of: 2) else { return nil }
     var sizes = DeterministicGenerator(seed: now.nanoseconds / 17_000_000)

@@ -61,7 +61,8 @@
     deinit { watch.cancel() }
     /// Tries again, once a second, to cut connections that could not be cut: the next event may be hours away.
     ///
-    /// It also tells the cluster of clients that the kernel has led, which may be gone before any health check sees them.
+    /// It also tells the cluster of clients that the kernel has led, which may be gone before any health check sees
+    /// them.
     private static func attend(
       _ kernel: KernelForwarding?, _ table: RouteTable, _ cluster: Cluster, _ onTrouble: @Sendable (RouterError) -> Void
     ) async {

@@ -140,7 +140,8 @@
       default: return .noSuchName
       }
     }
-    /// Calls `body` on the loop of a channel when the cluster is awake: who gets an address connects to a server at once.
+    /// Calls `body` on the loop of a channel when the cluster is awake: who gets an address connects to a server at
+    /// once.
     func whenAwake(_ context: ChannelHandlerContext, _ body: @escaping () -> Void) {
       guard cluster.isDormant else { return body() }
       let bound = NIOLoopBound(body, eventLoop: context.eventLoop)

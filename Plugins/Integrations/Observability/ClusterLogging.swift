@@ -69,6 +69,10 @@
       case .instanceRestartFailed: "instanceRestartFailed"
       case .readerFollows: "readerFollows"
       case .capacityChanged: "capacityChanged"
+      case .readersScaled: "readersScaled"
+      case .readerNotAdded: "readerNotAdded"
+      case .paused: "paused"
+      case .resumed: "resumed"
       case .failoverBegan: "failoverBegan"
       case .instanceDrained: "instanceDrained"
       case .failoverCompleted: "failoverCompleted"
@@ -90,7 +94,7 @@
     }
     var metadata: Logger.Metadata {
       switch self {
-      case .clusterStarted, .clusterStopped, .volumeTaken: [:]
+      case .clusterStarted, .clusterStopped, .volumeTaken, .paused: [:]
       case .instanceStarted(let instance, let role): ["instance": "\(instance)", "role": "\(role)"]
       case .instanceAdded(let instance, let bytes): ["instance": "\(instance)", "bytesCopied": "\(bytes)"]
       case .instanceRemovalBegan(let instance), .instanceRemoved(let instance), .readerFollows(let instance):
@@ -107,7 +111,9 @@
           "instance": "\(report.newWriter)", "oldWriter": "\(report.oldWriter)", "cause": "\(report.cause.rawValue)",
           "oldEpoch": "\(report.oldEpoch)", "epoch": "\(report.newEpoch)", "milliseconds": "\(report.milliseconds)",
         ]
-      case .failoverStalled(let reason): ["reason": "\(reason)"]
+      case .readersScaled(let from, let to): ["from": "\(from)", "to": "\(to)"]
+      case .resumed(let milliseconds): ["milliseconds": "\(milliseconds)"]
+      case .failoverStalled(let reason), .readerNotAdded(let reason): ["reason": "\(reason)"]
       case .waiting(let who, let reason): ["who": "\(who)", "reason": "\(reason)"]
       case .waitEnded(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
       case .storageNode(let node, let isRunning): ["node": "\(node)", "isRunning": "\(isRunning)"]

@@ -11,7 +11,8 @@
   ///
   /// - counters `borealis_commits_total`, `borealis_queries_total` (instance), `borealis_failovers_total` (`cause`);
   ///   `borealis_node_damage_found_total`, `borealis_node_damage_repaired_total` (node): places on its disk;
-  ///   `borealis_volume_write_ios_total`, `borealis_volume_read_ios_total`, `borealis_acu_seconds_total`: what is billed
+  ///   `borealis_volume_write_ios_total`, `borealis_volume_read_ios_total`, `borealis_acu_seconds_total`: what is
+  ///   billed
   /// - timers `borealis_commit_duration` (instance; the mean of an interval, where it had commits),
   ///   `borealis_failover_duration` (`cause`; from the writer's last sign of life to the endpoint's move)
   /// - gauges `borealis_connections`, `borealis_connections_max`, `borealis_reader_lag_milliseconds`,

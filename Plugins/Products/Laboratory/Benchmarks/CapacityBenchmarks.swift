@@ -41,7 +41,8 @@ enum CapacityBenchmarks {
     }
   }
 
-  /// From the beginning of a query that takes a whole processor to the greatest size, with a transaction open across it.
+  /// From the beginning of a query that takes a whole processor to the greatest size, with a transaction open across
+  /// it.
   private static func scaleUp(_ cluster: Cluster, _ prefix: String, runs: Int) async throws -> Measurement {
     let (writer, most) = (cluster.instances[0], 4.0)
     try await cluster.writer.execute("CREATE TABLE steps (id integer)")
