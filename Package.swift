@@ -146,7 +146,7 @@ let package = Package(
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
         "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
         "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
-        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Cluster"),
     .target(
       name: "BorealisManagement",

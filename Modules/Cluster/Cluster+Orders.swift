@@ -3,6 +3,9 @@ import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
 import BorealisInstanceHost
+import BorealisReplicationPolicy
+import BorealisStorageFleet
+import BorealisTransport
 import BorealisVolume
 
 // What the cluster has its host do, and what it hears from there.
@@ -21,6 +24,22 @@ extension Cluster {
       (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
       return taken
     } catch { throw ClusterError(error) }
+  }
+  /// The same for the first writer, for five minutes where all nodes run and only take their time.
+  ///
+  /// A crash in the middle of gigabytes of writes leaves a disk that is slow for longer than one opening waits.
+  func takeVolumePatiently(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(ClusterError)
+    -> TakenVolume
+  {
+    let deadline = SystemClock.now.advanced(byMilliseconds: 300_000)
+    while true {
+      do throws(ClusterError) { return try await takeVolume(for: capacity, taking) } catch {
+        guard case .volume(let failure) = error, failure.isLate, !isStopped, SystemClock.now < deadline,
+          fleet.topology.allSatisfy({ fleet.transport.isListening(.node($0.node)) })
+        else { throw error }
+        beginning.enter("opening the volume, for which the storage nodes' disks are slow")
+      }
+    }
   }
   func order(_ member: Member, to duty: InstanceOrder.Duty) -> InstanceOrder {
     lastOrder += 1

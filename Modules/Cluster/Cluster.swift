@@ -188,7 +188,7 @@ public actor Cluster {
   /// Starts the first writer, on a new volume where there is none.
   private func startWriter(_ described: InstanceConfiguration, _ taking: VolumeTaking) async throws(ClusterError) {
     var member = newMember(described, as: .writer)
-    let epoch = try await takeVolume(for: member.capacity, taking).epoch
+    let epoch = try await takeVolumePatiently(for: member.capacity, taking).epoch
     member.begin(try await makeWriter(member, at: epoch, from: nil), as: .writer)
     activities.end(member.identifier)
     members.append(member)

@@ -50,6 +50,8 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
   public let detail: String
   /// What to do about this very cause; nil: what `hint` says of all of its kind.
   public let advice: String?
+  /// Whether an opening has run out of time, and no node has refused anything.
+  package var isLate = false
 
   /// Makes an error.
   public init(

@@ -54,9 +54,11 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
           advice: refusals.advice)
       }
       if SystemClock.now >= deadline {
-        throw VolumeError(
+        var error = VolumeError(
           .unavailable, operation: "open",
           detail: "not opened within \(timeoutMilliseconds) ms; waiting for \(progress)")
+        error.isLate = true
+        throw error
       }
       if !signal.wait(milliseconds: 5) { machine.withLock { $0.tick(now: SystemClock.now, into: &out) } }
     }

@@ -67,7 +67,7 @@ import Testing
     ("\"writer\"", "\"master\"", ["line 4", "'master' is no role", "writer"]),
     ("postgresql", "mysql", ["line 2", "'mysql' is no engine", "sqlite, postgresql"]),
     ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is there twice"]),
-    ("local.small", "local.smal", ["line 4", "'local.smal' is no size"]),
+    ("local.small", "local.smal", ["line 4", "'local.smal' is no instance class"]),
     ("\"aurora\"", "aurora", ["line 2", "aurora"]),
     ("5432", "\"5432\"", ["line 5", "number"]), ("[\"a\", \"b\", \"c\"]", "3", ["line 3", "zones must be a list"]),
   ])
