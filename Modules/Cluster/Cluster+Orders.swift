@@ -5,8 +5,10 @@ import BorealisCore
 import BorealisInstanceHost
 import BorealisReplicationPolicy
 import BorealisStorageFleet
+import BorealisSystem
 import BorealisTransport
 import BorealisVolume
+import BorealisWire
 
 // What the cluster has its host do, and what it hears from there.
 extension Cluster {

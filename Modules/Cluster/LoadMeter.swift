@@ -15,6 +15,8 @@ struct LoadMeter: Sendable {
 
   /// Takes a reading; gives the I/Os since the one before.
   mutating func add(_ new: InstanceMeasurement, at now: Instant) -> (writes: UInt64, reads: UInt64) {
+    // It was taken before the instance got the storage of now, and has come late.
+    if let last, new.order < last.order { return (0, 0) }
     if last?.order != new.order { readings = [] }
     let (writes, reads) = (last?.cache.writeIOs ?? 0, last?.cache.readIOs ?? 0)
     readings = readings.suffix(Self.kept - 1) + [(now, new)]

@@ -154,7 +154,7 @@ public protocol EngineInstance: AnyObject, Sendable {
   func resize(to capacity: InstanceCapacity) async
   /// Has other bounds from now on; `resize` follows.
   func setBounds(_ bounds: ClosedRange<InstanceCapacity>)
-  /// Measures what it uses; called four times a second, by one task at a time.
+  /// Measures what it uses; called four times a second.
   func measure() async -> EngineUsage
   /// Whether somebody besides the connections of `connect` would be cut off by its end, or is about to connect.
   ///
