@@ -21,7 +21,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let zoneOutage = FaultClass(rawValue: 1 << 6)
   /// The writer crashes, also in the middle of an opening.
   public static let writerCrash = FaultClass(rawValue: 1 << 7)
-  /// A second writer is started while the first one runs.
+  /// A second writer is started while the first one runs, or hangs.
   public static let twoWriters = FaultClass(rawValue: 1 << 8)
   /// Readers crash.
   public static let readerCrash = FaultClass(rawValue: 1 << 9)

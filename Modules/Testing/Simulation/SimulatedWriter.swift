@@ -80,6 +80,8 @@ final class SimulatedWriter {
   var vdl = LSN.zero
   var isFenced = false
   var isDead = false
+  /// Until when its process is stopped: it has no ticks and no new clients, and its messages wait for it.
+  var stoppedUntil = Instant.zero
 
   init(peer: PeerID, zone: ZoneID) {
     self.peer = peer

@@ -210,6 +210,11 @@ extension Simulation {
 
   private func startSecondWriter() -> Bool {
     guard metadata.isCreated, writers.count < 3 else { return false }
+    // In a quarter of the runs the first one hangs meanwhile, often for longer than its time limits.
+    if options.cachePages.isMultiple(of: 4), let writer = newestWriter {
+      writer.stoppedUntil = now.advanced(byNanoseconds: 2 * duration())
+      story.note(now, "\(writer.peer) is stopped until \(writer.stoppedUntil)")
+    }
     startWriter()
     return true
   }

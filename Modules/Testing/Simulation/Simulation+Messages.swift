@@ -50,6 +50,9 @@ extension Simulation {
     } else if to == Simulation.probe {
       probeAnswered(bytes, from: from)
     } else if let writer = writers.first(where: { $0.peer == to }) {
+      guard now >= writer.stoppedUntil else {
+        return queue.push(.deliver(from: from, to: to, bytes: bytes), at: writer.stoppedUntil)
+      }
       deliver(bytes, toWriter: writer)
     } else if let writer = writers.first(where: { $0.archiver?.peer == to }) {
       writer.archiver?.machine.receive(bytes, vdl: writer.vdl)

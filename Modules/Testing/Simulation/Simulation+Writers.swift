@@ -114,6 +114,7 @@ extension Simulation {
   func tickInstance(_ peer: PeerID) {
     if let writer = writers.first(where: { $0.peer == peer }) {
       guard !writer.isDead else { return }
+      guard now >= writer.stoppedUntil else { return queue.push(.instanceTick(peer), at: writer.stoppedUntil) }
       if writer.writer != nil {
         stepWriter(writer) { [bytes = changingCacheBytes] machine, effects, now in
           if let bytes { machine.resizeCache(bytes: bytes) }
