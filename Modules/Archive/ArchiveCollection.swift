@@ -36,19 +36,24 @@ package struct ArchiveCollection: Sendable {
   /// Plans a collection.
   ///
   /// - Parameters:
-  ///   - all: every object of the history, also those that are announced.
+  ///   - listed: every object of the history, also those that are announced.
   ///   - runs: those of this volume; what another copy of it has written is left alone.
-  ///   - underWay: what the names of the parts begin with, of bases that were being written while `all` was listed.
+  ///   - underWay: what the names of the parts begin with, of bases that were being written while they were listed.
   ///   - number: tells this collection's announcements from all others.
   package init(
-    of all: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
+    of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
     number: UInt64
   ) {
+    // An archiver that was replaced may have had the list of a base on its way, which came when its parts had been
+    // collected. It must not count in the place of a base that is whole.
+    let bases = listed.names(in: "base/").compactMap(ArchiveBase.init(name:))
+    let hollow = bases.filter { $0.run != head.run && listed.names(in: $0.partPrefix).isEmpty }.map(\.name)
+    let all = listed.without(hollow)
     self.all = all
     announcement = ArchiveName.trash + hexadecimal(number, digits: 16)
     announcements = Array(all.names(in: ArchiveName.trash))
     let stretches = all.stretches(upTo: head)
-    doomed = Set(all.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
+    doomed = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
     switch kept {
     case .window(let start, let budget): doomed.subtract(all.needed(upTo: head, since: start, budget: budget))
     case .newestBase:
@@ -58,6 +63,7 @@ package struct ArchiveCollection: Sendable {
     }
     // The archiver goes on meanwhile.
     doomed = doomed.filter { name in !underWay.contains { name.hasPrefix($0) } && !all.isBeyond(head, name) }
+    for base in bases where !doomed.contains(base.name) { doomed.subtract(all.names(of: base)) }
   }
 
   /// What is left when it has ended.
@@ -94,8 +100,17 @@ package struct ArchiveCollection: Sendable {
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     for position in Set(pins.filter { $0.pin.expires >= now }.map(\.pin.position)) {
-      guard let plan = all.plan(to: position) else { continue }
+      guard let plan = all.plan(to: position) else {
+        spareLateBase(of: position)
+        continue
+      }
       doomed.subtract(all.plantedBug == .collectLogOfSnapshot ? all.names(of: plan.base) : all.names(of: plan))
     }
+  }
+  /// Keeps all that a position could need whose base has got its list since the objects were listed.
+  private mutating func spareLateBase(of position: ArchivePosition) {
+    let layers = all.steps(backFrom: position).map(\.layer)
+    doomed.subtract(layers.map(\.name))
+    doomed.subtract(all.objects(of: Set(layers.map(\.through.run))).filter { $0.hasPrefix("pages/") })
   }
 }

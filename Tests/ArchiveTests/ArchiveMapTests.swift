@@ -13,6 +13,34 @@ import Testing
   }
   private func map(_ names: [String]) -> ArchiveMap { ArchiveMap(Dictionary(names.map { ($0, 100) }) { $1 }) }
 
+  /// What a collection deletes that keeps everything from time 100 on.
+  private func deleted(of names: [String], upTo head: ArchivePosition, held: ArchivePosition? = nil) -> Set<String> {
+    var collection = ArchiveCollection(
+      of: map(names), upTo: head, keeping: .window(since: 100, budget: .max), runs: [1, 2], underWay: [], number: 1)
+    var deleted: Set<String> = []
+    while let step = collection.next() {
+      if case .delete(let name) = step, names.contains(name) { deleted.insert(name) }
+      if case .readPins = step, let held { collection.spare([("s", ArchivePin(held, time: 0, owner: "s"))], now: 0) }
+    }
+    return deleted
+  }
+  // The list of a base can land when the archiver that wrote it has been replaced.
+  @Test func aBaseBeyondTheHeadKeepsItsParts() {
+    let late = base(5, 15, 1)
+    let names = [log(at(0, 0), at(10, 1)), log(at(10, 1), at(20, 1)), late.name, late.partName(0)]
+    #expect(deleted(of: names, upTo: at(10, 1)) == [])
+  }
+  @Test func aListWhosePartsWereCollectedDoesNotTakeThePlaceOfAWholeBase() {
+    let (whole, hollow) = (base(2, 5, 1), base(12, 15, 1))
+    let layers = [log(at(0, 0), at(10, 1)), log(at(10, 1), at(20, 1)), log(at(20, 1), at(30, 2))]
+    #expect(deleted(of: layers + [whole.name, whole.partName(0), hollow.name], upTo: at(30, 2)) == [hollow.name])
+  }
+  @Test func aSnapshotKeepsABaseWhoseListCameAfterTheCollectorsLook() {
+    let names = [log(at(0, 0), at(10, 1)), base(2, 5, 1).partName(0), log(at(20, 0), at(30, 2))]
+    #expect(deleted(of: names, upTo: at(30, 2)) == Set(names.prefix(2)))
+    #expect(deleted(of: names, upTo: at(30, 2), held: at(8, 1)) == [])
+  }
+
   @Test func aBaseCountsFromItsEndAndNeedsTheLogFromItsBegin() {
     let layers = [log(at(0, 0), at(10, 1)), log(at(10, 1), at(20, 1)), log(at(20, 1), at(30, 1))]
     let all = map(layers + [base(5, 25, 1).name])

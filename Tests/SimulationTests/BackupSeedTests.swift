@@ -8,6 +8,15 @@ import Testing
     return Simulation.run(options)
   }
 
+  @Test(
+    "I20: a base that a replaced archiver ends late is not collected in part",
+    arguments: [101, 219, 697, 904] as [UInt64])
+  func lateBase(seed: UInt64) {
+    var options = SimulationOptions(seed: seed)
+    options.isBackedUp = true
+    #expect(Simulation.run(options).violations.isEmpty)
+  }
+
   @Test("I12 to I14, I20, I21, I23: commits are restored, held, cloned and returned to, whatever fails")
   func seedsPass() {
     var sum = SimulationCampaign.Summary()

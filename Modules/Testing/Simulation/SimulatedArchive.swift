@@ -91,8 +91,8 @@ final class SimulatedArchiver {
   var batchesPerLoss: UInt64 = 30
   /// Whether the commit is made with which a run begins, so that it gets a layer.
   var isNoted = false
-  /// The collection under way, and where its window begins.
-  var collection: (machine: ArchiveCollection, start: UInt64)?
+  /// The collection under way, where its window begins, and the objects that it has seen.
+  var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
 
   init(peer: PeerID, run: UInt32, machine: LogArchiver, archived: ArchivePosition, isRestorable: Bool) {
     (self.peer, self.run, self.machine) = (peer, run, machine)

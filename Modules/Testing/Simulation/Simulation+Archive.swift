@@ -155,19 +155,22 @@ extension Simulation {
   /// Begins a collection now and then, and takes its steps: holds come in between.
   private func collect(_ archiver: SimulatedArchiver) {
     guard archiver.archived.run != 0, archiveChance.chance(1, in: archiver.collection == nil ? 8 : 3) else { return }
-    guard let (begun, start) = archiver.collection else {
+    guard let (begun, start, listed) = archiver.collection else {
       let start = wallClock - Self.window
       let machine = ArchiveCollection(
         of: sink.all, upTo: archiver.archived, keeping: .window(since: start, budget: .max),
         runs: Array(1..<nextInstance), underWay: [], number: archiveChance.next())
-      return archiver.collection = (machine, start)
+      return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
-    let before = archives.offers(in: sink, sink.map, upTo: archiver.archived)
+    // A base that a replaced archiver has ended since offers states of which the collector knows only by their holds.
+    let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
+      $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
+    }
     let goesOn = step(&machine)
     let after = archives.offers(in: sink, sink.map, upTo: archiver.archived)
     archives.collected(before: before, after: after, since: start, &verdicts)
-    archiver.collection = goesOn ? (machine, start) : nil
+    archiver.collection = goesOn ? (machine, start, listed) : nil
     if !goesOn { join(in: archiver.run) }
   }
   /// Takes one step, or some that delete; whether there are more.
