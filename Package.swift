@@ -28,6 +28,7 @@ let package = Package(
     .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
     .library(name: "BorealisS3", targets: ["BorealisS3"]),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
+    .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
     .executable(name: "borealis", targets: ["BorealisCommandLine"]),
   ],
   traits: [
@@ -167,8 +168,9 @@ let package = Package(
       name: "BorealisConformance",
       dependencies: [
         "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet",
-        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+        "BorealisEndpointResolver", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
+        "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
 
     // MARK: Plugins, by the seam that they serve
@@ -191,6 +193,13 @@ let package = Package(
     .target(
       name: "BorealisS3", dependencies: ["BorealisBackup", "BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
       path: "Plugins/BackupSink/S3", exclude: ["C"]),
+    .systemLibrary(
+      name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
+      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisTCP",
+      dependencies: ["BorealisCore", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisTCP"],
+      path: "Plugins/Transport/TCP", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisSQLite", path: "Plugins/ComputeEngine/SQLite/C", pkgConfig: "sqlite3",
       providers: [.apt(["libsqlite3-dev"]), .brew(["sqlite3"])]),
@@ -428,6 +437,11 @@ let package = Package(
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisWire"],
       path: "Tests/StorageNodeTests", resources: [.copy("Fixtures")]),
     .testTarget(name: "TidyTests", path: "Tests/TidyTests"),
+    .testTarget(
+      name: "TransportTests",
+      dependencies: [
+        "Borealis", "BorealisConformance", "BorealisCore", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+      ], path: "Tests/TransportTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "VolumeHostTests",
       dependencies: [

@@ -1,0 +1,118 @@
+public import BorealisMetadataStore
+import BorealisCore
+import Synchronization
+
+/// The checks that every `MetadataStore` has to pass; the numbers are those of the protocol's contract.
+///
+///     @Test(arguments: MetadataStoreConformance.checks)
+///     func conforms(check: MetadataStoreConformance.Check) throws { try check.run { MyStore(at: emptyPlace) } }
+///
+/// They block, and cannot cut a store's power.
+public enum MetadataStoreConformance {
+  /// Opens the store anew, as another process would; always the same one, which is empty at first.
+  public typealias Open = @Sendable () throws -> any MetadataStore
+
+  /// One named check.
+  public struct Check: Sendable, CustomStringConvertible {
+    /// The name, beginning with the number in the contract where it has one.
+    public let name: String
+    let body: @Sendable (@escaping Open) throws -> Void
+
+    /// Runs the check.
+    ///
+    /// - Throws: the reason why the store does not pass.
+    public func run(_ open: @escaping Open) throws(ConformanceFailure) {
+      do { try body(open) } catch { throw ConformanceFailure(check: name, reason: "\(error)") }
+    }
+    /// The name.
+    public var description: String { name }
+  }
+
+  /// All checks.
+  public static let checks: [Check] = [
+    Check(name: "a volume is created once, and read as it was given", body: createsOnce),
+    Check(name: "an unfinished creation is replaced, and cannot be finished then", body: replacesCreation),
+    Check(name: "1 an epoch advances from the present one alone, as far as is asked", body: advances),
+    Check(name: "1 no two callers get one epoch", body: racesHaveOneWinner),
+    Check(name: "2 whoever opens it anew finds what a call has returned", body: keepsWhatItSaid),
+  ]
+}
+
+private func metadata(isBeingCreated: Bool = false, pageSize: Int = 8192) -> VolumeMetadata {
+  var metadata = VolumeMetadata(
+    volume: VolumeID(0xFEDC_BA98_7654_3210), epoch: VolumeEpoch(1), pageSize: pageSize, extentPages: 1024,
+    groupPages: 1 << 20,
+    policy: "full-and-tail", allocationLimit: 1 << 44)
+  metadata.isBeingCreated = isBeingCreated
+  return metadata
+}
+
+private func demandError(_ code: MetadataStoreError.Code, _ what: String, _ call: () throws -> Void) throws {
+  do { try call() } catch let error as MetadataStoreError {
+    return try demand(error.code == code, "\(what) should be \(code), and is: \(error)")
+  }
+  throw Finding("\(what) should be \(code), and succeeded")
+}
+
+private func createsOnce(_ open: MetadataStoreConformance.Open) throws {
+  let store = try open()
+  try demand(try store.load() == nil, "an empty store has a volume")
+  try demandError(.notFound, "an epoch of no volume") { _ = try store.advanceEpoch(from: .zero) }
+  try store.create(metadata())
+  try demandError(.conflict, "a second volume") { try store.create(metadata(pageSize: 4096)) }
+  try demand(try store.load() == metadata(), "the metadata are not as they were given")
+}
+
+private func replacesCreation(_ open: MetadataStoreConformance.Open) throws {
+  let store = try open()
+  try store.create(metadata(isBeingCreated: true))
+  try store.create(metadata(isBeingCreated: true, pageSize: 4096))
+  try demandError(.conflict, "the end of a creation that was replaced") { try store.finishCreation(at: VolumeEpoch(1)) }
+  try store.finishCreation(at: VolumeEpoch(2))
+  try demandError(.conflict, "a second end of the creation") { try store.finishCreation(at: VolumeEpoch(2)) }
+  let found = try store.load()
+  try demand(found?.pageSize == 4096 && found?.isBeingCreated == false, "the second creation does not count")
+}
+
+private func advances(_ open: MetadataStoreConformance.Open) throws {
+  let store = try open()
+  try store.create(metadata())
+  try demand(try store.advanceEpoch(from: VolumeEpoch(1)) == VolumeEpoch(2), "epoch 2 does not follow 1")
+  for stale in [1, 3] as [UInt32] {
+    try demandError(.conflict, "a step from epoch \(stale) at 2") {
+      _ = try store.advanceEpoch(from: VolumeEpoch(stale))
+    }
+  }
+  try demand(
+    try store.advanceEpoch(from: VolumeEpoch(2), atLeast: VolumeEpoch(9)) == VolumeEpoch(9), "it stays below `atLeast`")
+  try demand(
+    try store.advanceEpoch(from: VolumeEpoch(9), atLeast: VolumeEpoch(4)) == VolumeEpoch(10), "`atLeast` takes it back")
+}
+
+private func racesHaveOneWinner(_ open: @escaping MetadataStoreConformance.Open) throws {
+  try open().create(metadata())
+  let given = Mutex<[VolumeEpoch]>([])
+  try onThreads(4) { _ in
+    let store = try open()
+    for _ in 0..<25 {
+      do throws(MetadataStoreError) {
+        let epoch = try store.advanceEpoch(from: try store.load()?.epoch ?? .zero)
+        given.withLock { $0.append(epoch) }
+      } catch { if error.code != .conflict { throw error } }
+    }
+  }
+  let epochs = given.withLock { $0 }
+  try demand(!epochs.isEmpty && Set(epochs).count == epochs.count, "an epoch was given twice, or none at all")
+}
+
+private func keepsWhatItSaid(_ open: MetadataStoreConformance.Open) throws {
+  let (store, other) = (try open(), try open())
+  try store.create(metadata(isBeingCreated: true))
+  try demand(try other.load() == metadata(isBeingCreated: true), "another opening does not find the new volume")
+  try store.finishCreation(at: VolumeEpoch(1))
+  let epoch = try store.advanceEpoch(from: VolumeEpoch(1))
+  for opened in [other, try open()] {
+    let found = try opened.load()
+    try demand(found?.epoch == epoch && found?.isBeingCreated == false, "another opening finds an older state")
+  }
+}

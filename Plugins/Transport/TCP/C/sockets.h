@@ -1,0 +1,93 @@
+#ifndef BOREALIS_TCP_SOCKETS_H
+#define BOREALIS_TCP_SOCKETS_H
+#include <errno.h>
+#include <fcntl.h>
+#include <netdb.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+/// Failures that are no errno value; functions here give them negated, as they do those.
+enum { BOREALIS_TCP_UNKNOWN_HOST = 100000, BOREALIS_TCP_NOT_LOOPBACK = 100001 };
+
+/// Has a descriptor never block, and not be inherited.
+static inline void borealis_tcp_detach(int descriptor) {
+  fcntl(descriptor, F_SETFD, FD_CLOEXEC);
+  fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | O_NONBLOCK);
+}
+
+static inline int borealis_tcp_prepare(int socket) {
+  if (socket < 0) return -errno;
+  int on = 1;
+  borealis_tcp_detach(socket);
+  setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+#ifdef SO_NOSIGPIPE
+  setsockopt(socket, SOL_SOCKET, SO_NOSIGPIPE, &on, sizeof on);
+#endif
+  return socket;
+}
+
+static inline int borealis_tcp_is_loopback(const struct sockaddr *address) {
+  if (address->sa_family == AF_INET) return ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == 127;
+  return address->sa_family == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)address)->sin6_addr);
+}
+
+static inline int borealis_tcp_connect(int socket, const struct addrinfo *to, int milliseconds) {
+  if (connect(socket, to->ai_addr, to->ai_addrlen) == 0) return 0;
+  if (errno != EINPROGRESS) return errno;
+  struct pollfd wait = {.fd = socket, .events = POLLOUT};
+  int failure = ETIMEDOUT;
+  socklen_t size = sizeof failure;
+  if (poll(&wait, 1, milliseconds) == 1) getsockopt(socket, SOL_SOCKET, SO_ERROR, &failure, &size);
+  return failure;
+}
+
+/// A socket that listens on the first address of a host that can be had, or is connected to the first one that answers
+/// within `milliseconds`. Blocks while the name is looked up.
+static inline int borealis_tcp_open(const char *host, const char *port, int listens, int loopback_only, int milliseconds) {
+  struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV}, *found;
+  if (getaddrinfo(host, port, &wanted, &found) != 0) return -BOREALIS_TCP_UNKNOWN_HOST;
+  int result = -BOREALIS_TCP_NOT_LOOPBACK, on = 1;
+  for (const struct addrinfo *one = found; one && result < 0; one = one->ai_next) {
+    if (loopback_only && !borealis_tcp_is_loopback(one->ai_addr)) continue;
+    int made = result = borealis_tcp_prepare(socket(one->ai_family, SOCK_STREAM, 0)), failure = 0;
+    if (made < 0) continue;
+    if (listens) {
+      setsockopt(made, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+      if (bind(made, one->ai_addr, one->ai_addrlen) != 0 || listen(made, 128) != 0) failure = errno;
+    } else {
+      failure = borealis_tcp_connect(made, one, milliseconds);
+    }
+    if (failure == 0) break;
+    close(made);
+    result = -failure;
+  }
+  freeaddrinfo(found);
+  return result;
+}
+
+static inline int borealis_tcp_accept(int listener) { return borealis_tcp_prepare(accept(listener, 0, 0)); }
+
+/// The port of a socket's own end.
+static inline uint16_t borealis_tcp_port(int socket) {
+  struct sockaddr_storage address = {0};
+  socklen_t size = sizeof address;
+  getsockname(socket, (struct sockaddr *)&address, &size);
+  return ntohs(
+      address.ss_family == AF_INET6 ? ((struct sockaddr_in6 *)&address)->sin6_port : ((struct sockaddr_in *)&address)->sin_port);
+}
+
+/// Sends what the socket takes now, and raises no signal where the other end has gone.
+static inline long borealis_tcp_send(int socket, const void *bytes, size_t count) {
+#ifdef MSG_NOSIGNAL
+  long sent = send(socket, bytes, count, MSG_NOSIGNAL);
+#else
+  long sent = send(socket, bytes, count, 0);
+#endif
+  return sent >= 0 ? sent : errno == EAGAIN || errno == EINTR ? 0 : -errno;
+}
+
+#endif

@@ -1,0 +1,98 @@
+#ifndef BOREALIS_TCP_TLS_H
+#define BOREALIS_TCP_TLS_H
+#include <openssl/err.h>
+#include <openssl/pem.h>
+#include <openssl/ssl.h>
+#include <openssl/x509v3.h>
+#include <string.h>
+
+// What Swift cannot call of OpenSSL 3 by itself, since much of that is macros.
+
+/// Why the last call of this thread has failed; the text lives for ever.
+static inline const char *borealis_tls_reason(const SSL *session) {
+  long verified = session ? SSL_get_verify_result(session) : X509_V_OK;
+  const char *reason = ERR_reason_error_string(ERR_peek_last_error());
+  ERR_clear_error();
+  return verified != X509_V_OK ? X509_verify_cert_error_string(verified) : reason ? reason : "no reason is given";
+}
+
+/// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands
+/// one of the authority there. Null where that fails.
+static inline SSL_CTX *borealis_tls_context(const char *bundle) {
+  SSL_CTX *context = SSL_CTX_new(TLS_method());
+  if (!context) return 0;
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, 0);
+  SSL_CTX_set_num_tickets(context, 0);
+  // A key with a password is refused, and no terminal is asked for one.
+  SSL_CTX_set_default_passwd_cb_userdata(context, "");
+  if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
+      SSL_CTX_use_certificate_file(context, bundle, SSL_FILETYPE_PEM) == 1 &&
+      SSL_CTX_use_PrivateKey_file(context, bundle, SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(context) == 1 &&
+      SSL_CTX_load_verify_locations(context, bundle, 0) == 1)
+    return context;
+  SSL_CTX_free(context);
+  return 0;
+}
+
+/// A session that reads from memory and writes to memory: its owner has the socket.
+static inline SSL *borealis_tls_session(SSL_CTX *context, int is_server) {
+  SSL *session = SSL_new(context);
+  if (!session) return 0;
+  SSL_set_bio(session, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
+  if (is_server) SSL_set_accept_state(session); else SSL_set_connect_state(session);
+  return session;
+}
+
+/// Writes the common name of the other end's certificate; its length, or -1.
+static inline int borealis_tls_peer_name(SSL *session, char *name, int size) {
+  X509 *peer = SSL_get0_peer_certificate(session);
+  return peer ? X509_NAME_get_text_by_NID(X509_get_subject_name(peer), NID_commonName, name, size) : -1;
+}
+
+static inline int borealis_tls_extend(X509 *certificate, X509 *issuer, int kind, const char *value) {
+  X509V3_CTX context;
+  X509V3_set_ctx(&context, issuer, certificate, 0, 0, 0);
+  X509_EXTENSION *extension = X509V3_EXT_conf_nid(0, &context, kind, value);
+  int is_added = extension && X509_add_ext(certificate, extension, -1) == 1;
+  X509_EXTENSION_free(extension);
+  return is_added;
+}
+
+/// Fills a certificate in and signs it; it is an authority's where it is its own issuer.
+static inline int borealis_tls_sign(
+    X509 *made, EVP_PKEY *key, X509 *issuer, EVP_PKEY *signer, const char *name, uint64_t serial, long days) {
+  int is_authority = issuer == made;
+  // It holds from yesterday, since clocks differ.
+  return X509_set_version(made, 2) && ASN1_INTEGER_set_uint64(X509_get_serialNumber(made), serial) &&
+         X509_gmtime_adj(X509_getm_notBefore(made), -86400) && X509_gmtime_adj(X509_getm_notAfter(made), days * 86400) &&
+         X509_NAME_add_entry_by_NID(
+             X509_get_subject_name(made), NID_commonName, MBSTRING_UTF8, (const unsigned char *)name, -1, -1, 0) &&
+         X509_set_issuer_name(made, X509_get_subject_name(issuer)) && X509_set_pubkey(made, key) &&
+         borealis_tls_extend(made, issuer, NID_subject_key_identifier, "hash") &&
+         (is_authority || borealis_tls_extend(made, issuer, NID_authority_key_identifier, "keyid")) &&
+         borealis_tls_extend(made, issuer, NID_basic_constraints, is_authority ? "critical,CA:TRUE,pathlen:0" : "critical,CA:FALSE") &&
+         borealis_tls_extend(made, issuer, NID_key_usage, is_authority ? "critical,keyCertSign" : "critical,digitalSignature") &&
+         X509_sign(made, signer, EVP_sha256());
+}
+
+/// Makes a key and its certificate, as PEM that the caller frees; null where that fails.
+///
+/// With `authority`, the PEM of an earlier call without one, that signs it and its certificate follows; else it is an
+/// authority itself.
+static inline char *borealis_tls_issue(const char *authority, const char *name, uint64_t serial, long days) {
+  BIO *in = authority ? BIO_new_mem_buf(authority, -1) : 0, *out = BIO_new(BIO_s_mem());
+  EVP_PKEY *key = EVP_EC_gen("P-256"), *signer = in ? PEM_read_bio_PrivateKey(in, 0, 0, "") : 0;
+  X509 *made = X509_new(), *issuer = signer ? PEM_read_bio_X509(in, 0, 0, 0) : 0;
+  int is_able = out && key && made && (!authority || (issuer && X509_check_ca(issuer) && X509_check_private_key(issuer, signer)));
+  char *text = 0;
+  if (is_able && borealis_tls_sign(made, key, issuer ? issuer : made, signer ? signer : key, name, serial, days) &&
+      PEM_write_bio_PrivateKey(out, key, 0, 0, 0, 0, 0) && PEM_write_bio_X509(out, made) &&
+      (!issuer || PEM_write_bio_X509(out, issuer))) {
+    long count = BIO_get_mem_data(out, &text);
+    text = strndup(text, count);
+  }
+  X509_free(made), X509_free(issuer), EVP_PKEY_free(key), EVP_PKEY_free(signer), BIO_free(in), BIO_free(out);
+  return text;
+}
+
+#endif

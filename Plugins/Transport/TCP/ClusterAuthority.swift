@@ -1,0 +1,47 @@
+import BorealisSystem
+import CBorealisTCP
+
+/// The certificate authority of one cluster: it makes the bundles by which its processes know each other.
+///
+/// Whoever has its file can join the cluster as anything. No process needs that file to run.
+public struct ClusterAuthority: Sendable {
+  /// What a process may be.
+  public enum Role: String, Sendable {
+    /// It runs storage nodes.
+    case node
+    /// It runs writers and readers, and cannot pass for a storage node.
+    case host
+  }
+  private static let days = 3650
+  private let path: String
+
+  /// Takes the authority in a file, or makes it there, for ten years; durable on return, and for its owner alone.
+  public init(at path: String) throws(TCPError) {
+    self.path = path
+    guard !Files.exists(path) else { return }
+    let text = try issue("Borealis authority \(UInt32.random(in: 1...UInt32.max))", by: nil)
+    do { try Files.writeOnce(text, to: path, mode: 0o600) } catch { throw TCPError(.certificates, path, error.detail) }
+  }
+
+  /// Writes a new key, its certificate and the authority's to one file; durable on return, and for its owner alone.
+  ///
+  /// - Parameters:
+  ///   - role: what its holder may be.
+  ///   - name: for people, up to 59 characters.
+  ///   - bundle: the file, for `TCPOptions.Security.mutualTLS`.
+  public func makeBundle(for role: Role, named name: String, at bundle: String) throws(TCPError) {
+    guard bundle != path else { throw TCPError(.certificates, path, "is the authority itself; give another file") }
+    guard let authority = Files.text(of: path) else { throw TCPError(.certificates, path, "cannot be read") }
+    let text = try issue("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", by: authority)
+    do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
+  }
+
+  private func issue(_ name: String, by authority: String?) throws(TCPError) -> String {
+    guard let text = borealis_tls_issue(authority, name, .random(in: 1...UInt64.max), Self.days) else {
+      throw TCPError(
+        .certificates, path, "is no authority that can sign (\(String(cString: borealis_tls_reason(nil))))")
+    }
+    defer { free(text) }
+    return String(cString: text)
+  }
+}

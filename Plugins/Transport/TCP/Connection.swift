@@ -1,0 +1,166 @@
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+import BorealisWire
+import CBorealisTCP
+
+/// One connection, from its handshake to its end, on a thread of its own: it greets, reads and delivers, sends what
+/// others have left in the outbox, and watches for signs of life.
+struct Connection {
+  /// Signs of life that may be missed.
+  private static let patience: UInt64 = 5
+  /// Bytes that somebody may send before having greeted, with the handshake of TLS.
+  private static let strangerBytesMax = 32 << 10
+
+  private let socket: Int32
+  private let outlet: Outlet
+  private let exchange: Exchange
+  /// The address and the lane that were dialled; nil where the other end has dialled.
+  private let dialled: (address: TCPAddress, lane: Lane)?
+  private var reader = FrameReader()
+  private var hasSaidHello = false
+  /// Whether the other end has greeted, and whether it has named its peers.
+  private var isGreeted = false
+  private var isReady = false
+  private var mayHaveNodes = true
+  private var bytesOfStranger = 0
+
+  /// Takes the socket over, and returns when the connection has ended: why, and whether it had been of use.
+  static func run(_ socket: Int32, dialled: (address: TCPAddress, lane: Lane)?, _ exchange: Exchange)
+    -> (reason: TCPError, wasReady: Bool)
+  {
+    let subject = dialled?.address.description ?? "a peer"
+    let tls = exchange.tls.flatMap { TLSSession($0, isServer: dialled == nil) }
+    guard (tls == nil) == (exchange.tls == nil),
+      let outlet = Outlet(socket, tls: tls, limit: exchange.options.outboxBytes)
+    else {
+      close(socket)
+      return (TCPError(.unreachable, subject, "this process has no open files or no memory left"), false)
+    }
+    defer { outlet.close() }
+    guard exchange.enter(outlet, isDialled: dialled != nil) else {
+      return (TCPError(.unreachable, subject, "the transport takes no connection now"), false)
+    }
+    var connection = Connection(socket: socket, outlet: outlet, exchange: exchange, dialled: dialled)
+    do throws(FrameError) {
+      let reason = try connection.serve()
+      exchange.leave(outlet)
+      return (TCPError(.unreachable, subject, reason), connection.isReady)
+    } catch {
+      connection.refuse(error)
+      exchange.leave(outlet)
+      return (TCPError(.refused, subject, error.reason), false)
+    }
+  }
+  private init(socket: Int32, outlet: Outlet, exchange: Exchange, dialled: (address: TCPAddress, lane: Lane)?) {
+    (self.socket, self.outlet, self.exchange, self.dialled) = (socket, outlet, exchange, dialled)
+  }
+
+  /// Returns why the connection was lost; throws why one end has refused the other.
+  private mutating func serve() throws(FrameError) -> String {
+    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 16)
+    defer { buffer.deallocate() }
+    let interval = exchange.options.pingMilliseconds
+    // Rounds are counted and not time: a process that did not run has heard nothing by its own fault.
+    var (silentRounds, nextRound) = (UInt64(0), SystemClock.now.advanced(byMilliseconds: interval))
+    var waits = [
+      pollfd(fd: socket, events: 0, revents: 0), pollfd(fd: outlet.alarm, events: Int16(POLLIN), revents: 0),
+    ]
+    try take(UnsafeRawBufferPointer(rebasing: buffer[..<0]))
+    while true {
+      waits[0].events = Int16(outlet.flush() ? POLLIN | POLLOUT : POLLIN)
+      let now = SystemClock.now
+      poll(&waits, 2, Int32(clamping: max(nextRound, now).nanoseconds(since: now) / 1_000_000 + 1))
+      if waits[1].revents != 0 { _ = read(outlet.alarm, buffer.baseAddress, 64) }
+      if waits[0].revents & ~Int16(POLLOUT) != 0 {
+        let count = recv(socket, buffer.baseAddress, buffer.count, 0)
+        if count == 0 { return "the other end has closed the connection" }
+        if count < 0, errno != EAGAIN, errno != EINTR { return Files.reason() }
+        if count > 0 { try take(UnsafeRawBufferPointer(rebasing: buffer[..<count])) }
+        // A stranger cannot stay by sending a byte now and then.
+        if count > 0, isGreeted { silentRounds = 0 }
+      }
+      guard SystemClock.now >= nextRound else { continue }
+      (silentRounds, nextRound) = (silentRounds + 1, SystemClock.now.advanced(byMilliseconds: interval))
+      guard silentRounds <= Self.patience else {
+        return "it has given no sign of life for \(Self.patience * interval) ms"
+      }
+      if isGreeted { outlet.add(Frame(kind: .ping)) }
+    }
+  }
+
+  private mutating func take(_ bytes: UnsafeRawBufferPointer) throws(FrameError) {
+    let name = try outlet.take(bytes, into: &reader, naming: !hasSaidHello)
+    if !hasSaidHello, outlet.tls == nil || name != nil {
+      let options = exchange.options
+      mayHaveNodes = name?.hasPrefix(ClusterAuthority.Role.node.rawValue + " ") ?? true
+      outlet.add(Hello(versions: options.versions, lane: dialled?.lane ?? .express, cluster: options.cluster).frame)
+      hasSaidHello = true
+    }
+    var messages: [Outgoing] = []
+    // All that has come is one burst: a node flushes once for it.
+    defer { if !messages.isEmpty { exchange.local.send(messages) } }
+    while let frame = try reader.next() {
+      if frame.kind == .refuse {
+        throw FrameError(reason: "it refuses this process: \(Self.printable(frame.body))", isTheirs: true)
+      }
+      guard isGreeted else {
+        try greet(Hello(frame))
+        continue
+      }
+      if frame.kind == .message {
+        messages.append(Outgoing(to: frame.peer, bytes: frame.body))
+      } else {
+        try heed(frame)
+      }
+    }
+    guard !isGreeted else { return }
+    bytesOfStranger += bytes.count
+    if bytesOfStranger > Self.strangerBytesMax { throw FrameError(reason: "it sends much, and no greeting") }
+  }
+
+  private mutating func greet(_ hello: Hello) throws(FrameError) {
+    let (own, theirs) = (exchange.options.versions, hello.versions)
+    guard hello.cluster.utf8.elementsEqual(exchange.options.cluster.utf8.prefix(255)) else {
+      throw FrameError(
+        reason:
+          "it belongs to cluster '\(Self.printable(Array(hello.cluster.utf8)))', not to '\(exchange.options.cluster)'")
+    }
+    guard own.overlaps(theirs) else {
+      throw FrameError(
+        reason: "it speaks versions \(theirs.lowerBound) to \(theirs.upperBound) of the protocol, and this process "
+          + "\(own.lowerBound) to \(own.upperBound); upgrade the older one")
+    }
+    (isGreeted, reader.bodyMax) = (true, Frame.bodyMax)
+    exchange.admit(outlet, lane: dialled?.lane ?? hello.lane)
+  }
+
+  private mutating func heed(_ frame: Frame) throws(FrameError) {
+    switch frame.kind {
+    case .register:
+      guard mayHaveNodes || frame.peer.node == nil else {
+        throw FrameError(reason: "it says that it has \(frame.peer), and its certificate is not that of a storage node")
+      }
+      guard exchange.learn(frame.peer, at: outlet) else { throw FrameError(reason: "it names too many peers") }
+    case .unregister: exchange.forget(frame.peer, at: outlet)
+    case .ping:
+      if !isReady, let dialled { exchange.note(.connected, of: dialled.address, dialled.lane) }
+      isReady = true
+    case .hello, .message, .refuse: throw FrameError(reason: "it has greeted twice")
+    }
+  }
+
+  /// Tells the other end why, and gives that a moment: a socket that is closed with unread bytes takes it back.
+  private func refuse(_ error: FrameError) {
+    guard !error.isTheirs else { return }
+    if hasSaidHello { outlet.add(Frame(kind: .refuse, body: Array(error.reason.utf8.prefix(Frame.strangerBodyMax)))) }
+    outlet.flush()
+    shutdown(socket, Int32(SHUT_WR))
+    var (wait, rest) = (pollfd(fd: socket, events: Int16(POLLIN), revents: 0), [UInt8](repeating: 0, count: 4096))
+    for _ in 0..<10 where poll(&wait, 1, 20) == 1 && recv(socket, &rest, rest.count, 0) <= 0 { return }
+  }
+  /// What the other end has written stays text in a log.
+  private static func printable(_ bytes: [UInt8]) -> String {
+    String(decoding: bytes.map { (32..<127).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
+  }
+}

@@ -1,0 +1,116 @@
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+
+/// What the threads of one transport share: who is here, and by which connections the others are reached.
+final class Exchange: Sendable {
+  /// How the dialling of an address has gone.
+  enum Dialling: Sendable {
+    case connected
+    case failed(TCPError)
+  }
+  private struct Line: Sendable {
+    let outlet: Outlet
+    let isDialled: Bool
+    /// Its lane; nil until the other end has greeted.
+    var lane: Lane?
+    var peers: Set<PeerID> = []
+  }
+  private struct State: Sendable {
+    /// The oldest first.
+    var lines: [Line] = []
+    var registered: [PeerID] = []
+    var diallings: [TCPAddress: [Lane: Dialling]] = [:]
+    var isStopped = false
+  }
+  /// Connections of others that have not greeted yet; the oldest gives way, so that idle strangers keep nobody out.
+  private static let strangersMax = 64
+  private static let (linesMax, peersMax) = (1024, 4096)
+
+  let options: TCPOptions
+  let tls: TLSContext?
+  /// Delivers to the peers of this process.
+  let local = InProcessTransport()
+  private let state = Guarded(State())
+
+  init(_ options: TCPOptions) throws(TCPError) {
+    self.options = options
+    if case .mutualTLS(let bundle) = options.security { tls = try TLSContext(bundle: bundle) } else { tls = nil }
+  }
+
+  // MARK: Connections
+
+  /// Whether a new connection is taken.
+  func enter(_ outlet: Outlet, isDialled: Bool) -> Bool {
+    state.withLock { state in
+      guard !state.isStopped, isDialled || state.lines.count < Self.linesMax else { return false }
+      state.lines.append(Line(outlet: outlet, isDialled: isDialled))
+      for line in state.lines.filter({ $0.lane == nil && !$0.isDialled }).dropLast(Self.strangersMax) {
+        line.outlet.cut()
+      }
+      return true
+    }
+  }
+  /// The other end has greeted: it hears of all peers here, and from now on of each change.
+  func admit(_ outlet: Outlet, lane: Lane) {
+    change(outlet) { line, registered in
+      line.lane = lane
+      for peer in registered { outlet.add(Frame(kind: .register, peer: peer)) }
+      outlet.add(Frame(kind: .ping))
+    }
+  }
+  func leave(_ outlet: Outlet) { state.withLock { $0.lines.removeAll { $0.outlet === outlet } } }
+  /// False where the other end has too many.
+  func learn(_ peer: PeerID, at outlet: Outlet) -> Bool {
+    change(outlet) { line, _ in
+      line.peers.insert(peer)
+      return line.peers.count <= Self.peersMax
+    } ?? true
+  }
+  func forget(_ peer: PeerID, at outlet: Outlet) { change(outlet) { line, _ in _ = line.peers.remove(peer) } }
+  @discardableResult
+  private func change<T>(_ outlet: Outlet, _ body: (inout Line, [PeerID]) -> T) -> T? {
+    state.withLock { state in
+      let registered = state.registered
+      return state.lines.firstIndex { $0.outlet === outlet }.map { body(&state.lines[$0], registered) }
+    }
+  }
+
+  func note(_ dialling: Dialling, of address: TCPAddress, _ lane: Lane) {
+    state.withLock { $0.diallings[address, default: [:]][lane] = dialling }
+  }
+  /// Connected where both lanes are; nil while a first try is under way, and none has failed.
+  func dialling(of address: TCPAddress) -> Dialling? {
+    let lanes = state.withLock { state in Lane.allCases.compactMap { state.diallings[address]?[$0] } }
+    for case .failed(let error) in lanes { return .failed(error) }
+    return lanes.count == Lane.allCases.count ? .connected : nil
+  }
+
+  var isStopped: Bool { state.withLock { $0.isStopped } }
+  func stop() {
+    state.withLock { state in
+      state.isStopped = true
+      for line in state.lines { line.outlet.cut() }
+    }
+  }
+
+  // MARK: Peers
+
+  /// Tells all others that a peer is here, or no longer; within the lock, so that they hear of changes in order.
+  func announce(_ peer: PeerID, isHere: Bool) {
+    state.withLock { state in
+      state.registered.removeAll { $0 == peer }
+      if isHere { state.registered.append(peer) }
+      for line in state.lines where line.lane != nil {
+        line.outlet.send(Frame(kind: isHere ? .register : .unregister, peer: peer))
+      }
+    }
+  }
+  /// The newest connection that leads to a peer, on that lane where there is one.
+  func outlet(to peer: PeerID, _ lane: Lane) -> Outlet? {
+    state.withLock { state in
+      let exact = state.lines.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
+      return (exact ?? state.lines.lastIndex { $0.peers.contains(peer) }).map { state.lines[$0].outlet }
+    }
+  }
+}

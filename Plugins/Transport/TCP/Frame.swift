@@ -1,0 +1,122 @@
+import BorealisCore
+
+/// One unit of what travels on a connection; `Documentation/Network.md` has the bytes.
+struct Frame: Hashable, Sendable {
+  enum Kind: UInt8, CaseIterable, Sendable {
+    /// The first frame of each end: a `Hello`.
+    case hello = 1
+    /// Bytes for `peer`.
+    case message
+    /// `peer` is at the sender, or no longer.
+    case register, unregister
+    /// A sign of life. The first one follows the peers that were there at the greeting.
+    case ping
+    /// The last frame: why the sender ends the connection, for people.
+    case refuse
+  }
+  static let headerBytes = 20
+  /// Bytes of a body: those of the largest envelope, and before the other end has greeted.
+  static let (bodyMax, strangerBodyMax) = (64 << 20, 1024)
+
+  var kind: Kind
+  var peer = PeerID(rawValue: 0)
+  var body: [UInt8] = []
+
+  func encode(into bytes: inout [UInt8]) {
+    let start = bytes.count
+    bytes.appendInteger(UInt32(body.count))
+    bytes.appendInteger(UInt32(kind.rawValue))
+    bytes.appendInteger(peer.value)
+    let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[start...])) }
+    bytes.appendInteger(CRC32C.checksum(body, seed: head))
+    bytes += body
+  }
+}
+
+/// Why bytes are no frames; the connection cannot go on.
+struct FrameError: Error, Hashable {
+  let reason: String
+  /// Whether the other end has said so, and needs not be told.
+  var isTheirs = false
+}
+
+/// Cuts a stream into frames.
+///
+/// It keeps only what has come, whatever length a header claims.
+struct FrameReader: Sendable {
+  /// The longest body that it takes.
+  var bodyMax = Frame.strangerBodyMax
+  private var bytes: [UInt8] = []
+  private var offset = 0
+
+  mutating func add(_ more: UnsafeRawBufferPointer) {
+    if offset == bytes.count {
+      bytes.removeAll(keepingCapacity: bytes.capacity <= 1 << 20)
+    } else if offset > 0 {
+      bytes.removeFirst(offset)
+    }
+    offset = 0
+    bytes += more
+  }
+
+  /// The next frame; nil where it has not all come yet.
+  mutating func next() throws(FrameError) -> Frame? {
+    guard bytes.count - offset >= Frame.headerBytes else { return nil }
+    func number<T: FixedWidthInteger & BitwiseCopyable>(at place: Int, _: T.Type) -> T {
+      T(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset + place, as: T.self) })
+    }
+    let (count, start) = (Int(number(at: 0, UInt32.self)), offset + Frame.headerBytes)
+    guard let kind = UInt8(exactly: number(at: 4, UInt32.self)).flatMap(Frame.Kind.init) else {
+      throw FrameError(reason: "it sends what is no frame of Borealis; is that the right port, with the same security?")
+    }
+    guard count <= (kind == .message ? bodyMax : Frame.strangerBodyMax) else {
+      throw FrameError(reason: "it announces a frame of \(count) bytes, which is too long")
+    }
+    guard bytes.count - start >= count else { return nil }
+    let body = Array(bytes[start..<start + count])
+    let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[offset..<start - 4])) }
+    guard CRC32C.checksum(body, seed: head) == number(at: 16, UInt32.self) else {
+      throw FrameError(reason: "a frame has come damaged")
+    }
+    defer { offset = start + count }
+    return Frame(kind: kind, peer: PeerID(rawValue: number(at: 8, UInt64.self)), body: body)
+  }
+}
+
+/// One of the two connections between two processes: an acknowledgement must not wait behind a megabyte of pages.
+enum Lane: UInt8, CaseIterable, Sendable {
+  case express, bulk
+
+  /// By the kind of an envelope: images and runs of pages, and what nodes copy from each other, are bulk.
+  init(of message: [UInt8]) { self = message.count > 5 && [6, 22, 24, 34].contains(message[5]) ? .bulk : .express }
+}
+
+/// What each end says first.
+struct Hello: Hashable, Sendable {
+  var versions: ClosedRange<UInt16>
+  var lane: Lane
+  var cluster: String
+
+  var frame: Frame {
+    var body: [UInt8] = []
+    body.appendInteger(versions.lowerBound)
+    body.appendInteger(versions.upperBound)
+    let name = cluster.utf8.prefix(255)
+    return Frame(kind: .hello, body: body + [lane.rawValue, UInt8(name.count)] + name)
+  }
+}
+
+extension Hello {
+  /// Reads a greeting; later versions may say more after the name.
+  init(_ frame: Frame) throws(FrameError) {
+    let body = frame.body
+    guard frame.kind == .hello, body.count >= 6, body.count >= 6 + Int(body[5]), let lane = Lane(rawValue: body[4])
+    else {
+      throw FrameError(reason: "it has not begun with a greeting")
+    }
+    let (lowest, highest) = (UInt16(body[0]) | UInt16(body[1]) << 8, UInt16(body[2]) | UInt16(body[3]) << 8)
+    guard lowest <= highest else { throw FrameError(reason: "its greeting names no version") }
+    self.init(
+      versions: lowest...highest, lane: lane, cluster: String(decoding: body[6...].prefix(Int(body[5])), as: UTF8.self))
+  }
+}

@@ -1,0 +1,111 @@
+import BorealisSystem
+import CBorealisTCP
+
+/// The sending half of a connection: any thread writes to the socket itself, and none waits for it.
+///
+/// What the socket does not take stays in the outbox, and the connection's own thread is woken for it.
+final class Outlet: Sendable {
+  private struct State: Sendable {
+    /// -1 once it is closed: its number may be another file's by then.
+    var socket: Int32
+    var outbox: [UInt8] = []
+    /// Bytes of the outbox that the socket has taken.
+    var sent = 0
+    /// A frame before it is encrypted.
+    var plain: [UInt8] = []
+    /// Whether the connection's thread knows that bytes wait.
+    var isWatched = false
+  }
+  /// Bytes of a buffer that are kept for the next frame.
+  private static let keptBytes = 1 << 20
+
+  let tls: TLSSession?
+  /// Becomes readable when bytes begin to wait.
+  let alarm: Int32
+  private let bell: Int32
+  private let limit: Int
+  private let state: Guarded<State>
+
+  /// Takes the socket over; nil where this process has no open files left.
+  init?(_ socket: Int32, tls: TLSSession?, limit: Int) {
+    var ends: [Int32] = [-1, -1]
+    guard pipe(&ends) == 0 else { return nil }
+    for end in ends { borealis_tcp_detach(end) }
+    (alarm, bell, self.tls, self.limit) = (ends[0], ends[1], tls, limit)
+    state = Guarded(State(socket: socket))
+  }
+
+  /// Adds a frame to the outbox; false where a message finds no room, or the connection is over.
+  @discardableResult
+  func add(_ frame: Frame) -> Bool {
+    state.withLock { state in
+      let waiting = state.outbox.count - state.sent
+      guard state.socket >= 0, frame.body.count <= Frame.bodyMax else { return false }
+      // Other frames are small and few, and the other end could not do without them.
+      if frame.kind == .message, waiting > 0, waiting + frame.body.count > limit { return false }
+      guard let tls else {
+        frame.encode(into: &state.outbox)
+        return true
+      }
+      var plain: [UInt8] = []
+      swap(&plain, &state.plain)
+      frame.encode(into: &plain)
+      let isEncrypted = plain.withUnsafeBytes { tls.encrypt($0, into: &state.outbox) }
+      plain.removeAll(keepingCapacity: plain.capacity <= Self.keptBytes)
+      state.plain = plain
+      return isEncrypted
+    }
+  }
+
+  /// Gives the socket what it takes now; whether bytes are left.
+  @discardableResult
+  func flush() -> Bool {
+    state.withLock { state in
+      guard state.socket >= 0, state.sent < state.outbox.count else { return false }
+      let (socket, from) = (state.socket, state.sent)
+      let count = state.outbox.withUnsafeBytes {
+        borealis_tcp_send(socket, $0.baseAddress?.advanced(by: from), $0.count - from)
+      }
+      // Where the connection is broken, its thread finds that out by reading.
+      state.sent = count < 0 ? state.outbox.count : from + count
+      guard state.sent < state.outbox.count else {
+        state.outbox.removeAll(keepingCapacity: state.outbox.capacity <= Self.keptBytes)
+        (state.sent, state.isWatched) = (0, false)
+        return false
+      }
+      if state.sent > state.outbox.count / 2 {
+        state.outbox.removeFirst(state.sent)
+        state.sent = 0
+      }
+      if !state.isWatched { _ = write(bell, "!", 1) }
+      state.isWatched = true
+      return true
+    }
+  }
+  func send(_ frame: Frame) { if add(frame) { flush() } }
+
+  /// Gives a reader what has come on the socket; the name in the other end's certificate, once that is known.
+  func take(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, naming: Bool) throws(FrameError) -> String?
+  {
+    guard let tls else {
+      reader.add(bytes)
+      return nil
+    }
+    return try state.withLock { state throws(FrameError) in
+      try tls.decrypt(bytes, into: &reader, outbox: &state.outbox)
+      return naming ? tls.peerName : nil
+    }
+  }
+
+  /// Has the connection's thread end it; from any thread.
+  func cut() { state.withLock { if $0.socket >= 0 { shutDownSocket($0.socket) } } }
+  /// For the connection's own thread, once.
+  func close() {
+    state.withLock { state in
+      for descriptor in [state.socket, alarm, bell] { closeDescriptor(descriptor) }
+      state = State(socket: -1)
+    }
+  }
+}
+
+private func closeDescriptor(_ descriptor: Int32) { close(descriptor) }

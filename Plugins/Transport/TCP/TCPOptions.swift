@@ -1,0 +1,95 @@
+public import BorealisCore
+import BorealisSystem
+import CBorealisTCP
+
+/// A host, by name or number, and a port.
+public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
+  /// The name, or an address of IPv4 or IPv6.
+  public let host: String
+  /// The port; to listen, 0 is any that is free.
+  public let port: UInt16
+
+  /// Makes an address.
+  public init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
+  /// `host:port`, with brackets around an address of IPv6.
+  public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
+
+  /// A socket that listens here, or is connected to here; blocks for some seconds at most.
+  func open(listening: Bool, _ security: TCPOptions.Security) throws(TCPError) -> Int32 {
+    let socket = borealis_tcp_open(host, "\(port)", listening ? 1 : 0, security == .loopback ? 1 : 0, 2000)
+    guard socket < 0 else { return socket }
+    switch Int(-socket) {
+    case BOREALIS_TCP_UNKNOWN_HOST: throw TCPError(.unreachable, self, "no host has this name")
+    case BOREALIS_TCP_NOT_LOOPBACK:
+      throw TCPError(
+        .refused, self, "is no address of this machine's loopback; give certificates, or choose `.insecure`")
+    case _ where listening: throw TCPError(.cannotListen, self, "\(Files.reason(-socket)); choose another address")
+    default: throw TCPError(-socket == ECONNREFUSED ? .nobodyListens : .unreachable, self, Files.reason(-socket))
+    }
+  }
+}
+
+/// What a `TCPTransport` listens on, whom it dials, and how it knows them.
+public struct TCPOptions: Sendable {
+  /// Who may talk to it.
+  public enum Security: Hashable, Sendable {
+    /// Any process of this machine, without encryption.
+    case loopback
+    /// Anybody who reaches it, without encryption: they can read and change all data.
+    case insecure
+    /// Whoever has a certificate of the authority in this file, which `ClusterAuthority` makes; by TLS 1.3.
+    case mutualTLS(bundle: String)
+  }
+  /// The cluster's name, up to 255 bytes; processes of another one are refused.
+  public var cluster: String
+  /// Who may talk to it.
+  public var security: Security
+  /// Where others dial it; nil: it only dials.
+  public var listening: TCPAddress?
+  /// Where peers of other processes are found; each address is dialled at once, and whenever it was lost.
+  ///
+  /// Peers of processes that dial this one need no entry.
+  public var routes: [PeerID: TCPAddress] = [:]
+  /// Bytes that may wait for one connection; beyond them messages are dropped.
+  ///
+  /// One of any size is taken where none waits.
+  public var outboxBytes = 16 << 20
+  /// The versions of the protocol that it speaks.
+  package var versions: ClosedRange<UInt16> = 1...1
+  /// Time between two signs of life on a connection, in milliseconds.
+  ///
+  /// After five of them without any it is given up, and so is one that has not greeted by then.
+  package var pingMilliseconds: UInt64 = 1000
+
+  /// Describes a transport that neither listens nor dials yet.
+  public init(cluster: String, security: Security = .loopback) { (self.cluster, self.security) = (cluster, security) }
+}
+
+/// Why a transport cannot begin, or has no connection to an address.
+public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The kinds of failure.
+  public enum Code: String, Hashable, Sendable {
+    /// The address is in use, or not this machine's.
+    case cannotListen
+    /// The host says that no process is at that port.
+    case nobodyListens
+    /// The host gives no answer, or the connection was lost.
+    case unreachable
+    /// One end does not take the other: for its certificate, its cluster, its version, or bytes that make no sense.
+    case refused
+    /// A file of keys and certificates cannot be read or written.
+    case certificates
+  }
+  /// The kind of failure.
+  public let code: Code
+  /// The address or the file.
+  public let subject: String
+  /// What happened, and what to do.
+  public let detail: String
+
+  init(_ code: Code, _ subject: some CustomStringConvertible, _ detail: String) {
+    (self.code, self.subject, self.detail) = (code, "\(subject)", detail)
+  }
+  /// One line for people.
+  public var description: String { "\(subject): \(detail)" }
+}

@@ -1,0 +1,154 @@
+public import BorealisCore
+public import BorealisTransport
+public import BorealisWire
+import BorealisSystem
+import CBorealisTCP
+import Synchronization
+
+/// Carries messages between processes over TCP, with mutual TLS 1.3 where they leave the machine.
+///
+///     var options = TCPOptions(cluster: "orders", security: .mutualTLS(bundle: "/etc/borealis/db1.pem"))
+///     options.listening = TCPAddress(host: "10.0.0.1", port: 7400)
+///     options.routes[.node(NodeID(1))] = TCPAddress(host: "10.0.0.2", port: 7400)
+///     let transport = try TCPTransport(options)
+///
+/// A sender writes to the socket on its own thread, and never waits for a peer: where too much waits for one, or there
+/// is no connection, the message is dropped and counted. Whoever needs an answer asks again, as on any transport. Peers
+/// of the same process get their messages by a call.
+public final class TCPTransport: Transport {
+  /// The first and the longest pause before an address is dialled again, in milliseconds.
+  private static let (pauseMin, pauseMax): (UInt64, UInt64) = (10, 1000)
+
+  /// Where it listens, with the port that it was given; nil where it does not.
+  public let address: TCPAddress?
+  private let exchange: Exchange
+  private let acceptor = Mutex<WorkerThread?>(nil)
+  private let messages = Atomic<UInt64>(0)
+  private let bytesSent = Atomic<UInt64>(0)
+  private let dropped = Atomic<UInt64>(0)
+
+  /// Listens, and begins to dial; it does not wait for anybody, but blocks while its own name is looked up.
+  ///
+  /// - Throws: `.cannotListen`, `.certificates`; `.refused` for an address beyond the loopback without a word on
+  ///   security.
+  public init(_ options: TCPOptions) throws(TCPError) {
+    let exchange = try Exchange(options)
+    self.exchange = exchange
+    if let wanted = options.listening {
+      let listener = try wanted.open(listening: true, options.security)
+      address = TCPAddress(host: wanted.host, port: borealis_tcp_port(listener))
+      acceptor.withLock { $0 = WorkerThread("tcp listener") { Self.accept(on: listener, exchange) } }
+    } else {
+      address = nil
+    }
+    for other in Set(options.routes.values) where other != address {
+      for lane in Lane.allCases { _ = WorkerThread("tcp \(lane)") { Self.dial(other, lane, exchange) } }
+    }
+  }
+  deinit { stop() }
+
+  /// Ends all connections, and dials no more; its port is free on return.
+  ///
+  /// What waits in an outbox is lost.
+  public func stop() {
+    exchange.stop()
+    acceptor.withLock { $0.take() }?.join()
+  }
+
+  /// Why there is no connection to an address of its routes; nil where there is one, or the first try is under way.
+  public func trouble(with address: TCPAddress) -> TCPError? {
+    if case .failed(let error)? = exchange.dialling(of: address) { error } else { nil }
+  }
+
+  // MARK: Transport
+
+  /// Delivers later messages for `peer` to `receiver`, and tells the other processes.
+  public func register(_ peer: PeerID, _ receiver: any MessageReceiver) {
+    exchange.local.register(peer, receiver)
+    exchange.announce(peer, isHere: true)
+  }
+  /// Ends delivery to `peer`, and tells the other processes.
+  public func unregister(_ peer: PeerID) {
+    exchange.local.unregister(peer)
+    exchange.announce(peer, isHere: false)
+  }
+  /// Sends up to 64 MiB, or drops them.
+  public func send(_ bytes: [UInt8], to peer: PeerID) {
+    count(bytes)
+    guard !exchange.local.isListening(peer) else { return exchange.local.send(bytes, to: peer) }
+    enqueue(bytes, for: peer)?.flush()
+  }
+  /// Sends them with one call of the system for each connection.
+  public func send(_ messages: [Outgoing]) {
+    var (own, outlets) = ([Outgoing](), [Outlet]())
+    for message in messages {
+      count(message.bytes)
+      if exchange.local.isListening(message.to) {
+        own.append(message)
+      } else if let outlet = enqueue(message.bytes, for: message.to), !outlets.contains(where: { $0 === outlet }) {
+        outlets.append(outlet)
+      }
+    }
+    for outlet in outlets { outlet.flush() }
+    if !own.isEmpty { exchange.local.send(own) }
+  }
+  private func count(_ bytes: [UInt8]) {
+    messages.wrappingAdd(1, ordering: .relaxed)
+    bytesSent.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
+  }
+  private func enqueue(_ bytes: [UInt8], for peer: PeerID) -> Outlet? {
+    if let outlet = exchange.outlet(to: peer, Lane(of: bytes)),
+      outlet.add(Frame(kind: .message, peer: peer, body: bytes))
+    {
+      return outlet
+    }
+    dropped.wrappingAdd(1, ordering: .relaxed)
+    return nil
+  }
+
+  /// What has been sent so far; dropped are also those that came for a peer that had gone.
+  public var statistics: TransportStatistics {
+    TransportStatistics(
+      messages: messages.load(ordering: .relaxed), bytes: bytesSent.load(ordering: .relaxed),
+      dropped: dropped.load(ordering: .relaxed) + exchange.local.statistics.dropped)
+  }
+  /// False where the peer's process says that it has none such, where nobody listens at its address, and where there is
+  /// neither a connection nor a route to it.
+  public func isListening(_ peer: PeerID) -> Bool {
+    if exchange.local.isListening(peer) || exchange.outlet(to: peer, .express) != nil { return true }
+    guard let route = exchange.options.routes[peer], route != address else { return false }
+    return switch exchange.dialling(of: route) {
+    case .connected: false
+    case .failed(let error): error.code != .nobodyListens
+    case nil: true
+    }
+  }
+
+  // MARK: Threads
+
+  private static func accept(on listener: Int32, _ exchange: Exchange) {
+    defer { close(listener) }
+    var wait = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
+    while !exchange.isStopped {
+      guard poll(&wait, 1, 100) == 1 else { continue }
+      let socket = borealis_tcp_accept(listener)
+      if socket >= 0 { _ = WorkerThread("tcp peer") { _ = Connection.run(socket, dialled: nil, exchange) } }
+      // A flood of connections must not make threads faster than they end; and without open files nothing helps but
+      // time.
+      usleep(socket >= 0 ? 1000 : 50_000)
+    }
+  }
+  private static func dial(_ address: TCPAddress, _ lane: Lane, _ exchange: Exchange) {
+    var pause = pauseMin
+    while !exchange.isStopped {
+      do throws(TCPError) {
+        let socket = try address.open(listening: false, exchange.options.security)
+        let (reason, wasReady) = Connection.run(socket, dialled: (address, lane), exchange)
+        if wasReady { pause = pauseMin }
+        throw reason
+      } catch { exchange.note(.failed(error), of: address, lane) }
+      ThreadSignal().wait(milliseconds: .random(in: pause / 2...pause))
+      pause = min(pauseMax, 2 * pause)
+    }
+  }
+}

@@ -1,0 +1,66 @@
+import BorealisCore
+import Foundation
+import Testing
+
+@testable import BorealisTCP
+
+@Suite struct FrameTests {
+  private static let sample = [
+    Hello(versions: 1...1, lane: .bulk, cluster: "orders").frame, Frame(kind: .register, peer: .node(NodeID(3))),
+    Frame(kind: .ping),
+    Frame(kind: .message, peer: .instance(7), body: [1, 2, 3]), Frame(kind: .unregister, peer: .node(NodeID(3))),
+    Frame(kind: .refuse, body: Array("no".utf8)),
+  ]
+  private func encoded(_ frames: [Frame]) -> [UInt8] { frames.reduce(into: []) { $1.encode(into: &$0) } }
+  /// The frames of a stream that comes in pieces of any size, up to the first error.
+  private func read(_ bytes: [UInt8], _ random: inout DeterministicGenerator) -> (frames: [Frame], hasFailed: Bool) {
+    var (reader, frames, rest) = (FrameReader(), [Frame](), bytes[...])
+    while !rest.isEmpty {
+      let count = 1 + random.index(60)
+      rest.prefix(count).withUnsafeBytes { reader.add($0) }
+      rest = rest.dropFirst(count)
+      do { while let frame = try reader.next() { frames.append(frame) } } catch { return (frames, true) }
+    }
+    return (frames, false)
+  }
+
+  @Test func version1IsAsItWas() throws {
+    let path = try #require(Bundle.module.url(forResource: "Fixtures/frames-1.hex", withExtension: nil))
+    let digits = try String(contentsOf: path, encoding: .utf8).filter(\.isHexDigit)
+    #expect(encoded(Self.sample).map { hexadecimal(UInt64($0), digits: 2) }.joined() == digits)
+    #expect(try Hello(Self.sample[0]) == Hello(versions: 1...1, lane: .bulk, cluster: "orders"))
+  }
+
+  @Test("A stream that was changed gives the frames before the change, and none that nobody has sent")
+  func fuzzed() {
+    var (random, failures) = (DeterministicGenerator(seed: 1), 0)
+    let whole = encoded(Self.sample)
+    #expect(read(whole, &random).frames == Self.sample)
+    for _ in 0..<20_000 {
+      var bytes = whole
+      let place = random.index(bytes.count)
+      switch random.index(4) {
+      case 0: bytes[place] ^= 1 << random.index(8)
+      case 1: bytes.insert(UInt8(random.index(256)), at: place)
+      case 2: bytes.remove(at: place)
+      default:
+        bytes.replaceSubrange(
+          place..., with: (0..<100).map { _ in random.chance(1, in: 2) ? 0 : UInt8(random.index(256)) })
+      }
+      let (frames, hasFailed) = read(bytes, &random)
+      #expect(Self.sample.starts(with: frames))
+      if hasFailed { failures += 1 }
+      // A greeting is read from any bytes without a trap.
+      _ = try? Hello(Frame(kind: .hello, body: Array(bytes[min(place, bytes.count)...].prefix(random.index(20)))))
+    }
+    #expect(failures > 10_000)
+  }
+
+  @Test func aStrangersLongFrameIsRefusedByItsHeader() {
+    var reader = FrameReader()
+    encoded([Frame(kind: .message, body: [UInt8](repeating: 0, count: 1025))]).prefix(20).withUnsafeBytes {
+      reader.add($0)
+    }
+    #expect(throws: FrameError.self) { try reader.next() }
+  }
+}

@@ -1,0 +1,193 @@
+import Borealis
+import BorealisConformance
+import BorealisSystem
+import Foundation
+import Synchronization
+import Testing
+
+@testable import BorealisTCP
+
+func eventually(_ what: String, _ condition: () -> Bool) throws {
+  struct Late: Error { let what: String }
+  let deadline = Date() + 120
+  while !condition() {
+    guard Date() < deadline else { throw Late(what: what) }
+    usleep(5000)
+  }
+}
+
+/// The settings of processes of one cluster, with bundles in a directory where they encrypt.
+struct TestNetwork {
+  let directory: String
+  let isEncrypted: Bool
+
+  func options(_ role: ClusterAuthority.Role = .node, authority: String = "authority") throws -> TCPOptions {
+    var options = TCPOptions(cluster: "orders")
+    if role == .node { options.listening = TCPAddress(host: "127.0.0.1", port: 0) }
+    guard isEncrypted else { return options }
+    let bundle = "\(directory)/\(UUID().uuidString).pem"
+    try ClusterAuthority(at: "\(directory)/\(authority).pem").makeBundle(for: role, named: "test", at: bundle)
+    options.security = .mutualTLS(bundle: bundle)
+    return options
+  }
+  /// A host that dials an address for node 0.
+  func host(dialling address: TCPAddress?, _ change: (inout TCPOptions) throws -> Void = { _ in }) throws
+    -> TCPTransport
+  {
+    var options = try options(.host)
+    options.routes[.node(NodeID(0))] = address
+    try change(&options)
+    return try TCPTransport(options)
+  }
+  static func with(encrypted: Bool, _ body: (TestNetwork) throws -> Void) throws {
+    try withTemporaryDirectory { try body(TestNetwork(directory: $0, isEncrypted: encrypted)) }
+  }
+}
+
+private final class Tally: MessageReceiver {
+  private let number = Atomic(0)
+  var count: Int { number.load(ordering: .relaxed) }
+  func receive(_ bytes: [UInt8]) { number.add(1, ordering: .relaxed) }
+}
+
+@Suite(.serialized) struct TCPTests {
+  private let node = PeerID.node(NodeID(0))
+  private func arrives(_ bytes: [UInt8] = [1], from sender: TCPTransport, at tally: Tally) throws {
+    let before = tally.count
+    try eventually("a message arrives") {
+      sender.send(bytes, to: node)
+      return tally.count > before
+    }
+  }
+
+  @Test(arguments: TransportConformance.checks, [false, true])
+  func conforms(check: TransportConformance.Check, isEncrypted: Bool) throws {
+    try TestNetwork.with(encrypted: isEncrypted) { network in
+      let far = try TCPTransport(network.options())
+      try check.run(try network.host(dialling: far.address), far)
+    }
+  }
+
+  @Test(arguments: [false, true]) func onlyTLSHidesTheBytes(isEncrypted: Bool) throws {
+    try TestNetwork.with(encrypted: isEncrypted) { network in
+      let (far, tally, secret) = (try TCPTransport(network.options()), Tally(), Array("a secret of the shop".utf8))
+      far.register(node, tally)
+      let proxy = try LinkProxy(to: try #require(far.address))
+      try arrives(secret, from: try network.host(dialling: proxy.address), at: tally)
+      #expect(proxy.overheard.contains(secret) == !isEncrypted)
+    }
+  }
+
+  @Test(
+    "Who does not belong is refused with the reason",
+    arguments: ["TLS has failed", "cluster 'orders'", "versions 1 to 1", "TLS"])
+  func refusals(reason: String) throws {
+    try TestNetwork.with(encrypted: true) { network in
+      let (far, tally) = (try TCPTransport(network.options()), Tally())
+      far.register(node, tally)
+      let address = try #require(far.address)
+      let near = try network.host(dialling: address) { options in
+        if reason == "TLS has failed" { options.security = try network.options(.host, authority: "other").security }
+        if reason.hasPrefix("cluster") { options.cluster = "shop" }
+        if reason.hasPrefix("versions") { options.versions = 2...3 }
+        if reason == "TLS" { options.security = .loopback }
+      }
+      try eventually("it is refused") {
+        near.send([1], to: node)
+        return near.trouble(with: address).map { reason == "TLS" || $0.code == .refused && $0.detail.contains(reason) }
+          ?? false
+      }
+      #expect(tally.count == 0)
+      try arrives(from: try network.host(dialling: address) { $0.versions = 1...2 }, at: tally)
+    }
+  }
+
+  @Test func aHostCannotPassForANode() throws {
+    try TestNetwork.with(encrypted: true) { network in
+      let (far, tally) = (try TCPTransport(network.options()), Tally())
+      let (near, address) = (try network.host(dialling: far.address), try #require(far.address))
+      near.register(.node(NodeID(5)), tally)
+      try eventually("it is refused") {
+        far.send([1], to: .node(NodeID(5)))
+        return near.trouble(with: address)?.detail.contains("not that of a storage node") == true
+      }
+      #expect(tally.count == 0)
+    }
+  }
+
+  @Test func wrongSettingsAreTold() throws {
+    try TestNetwork.with(encrypted: false) { network in
+      let first = try TCPTransport(network.options())
+      var options = try network.options()
+      options.listening = first.address
+      #expect(#expect(throws: TCPError.self) { try TCPTransport(options) }?.code == .cannotListen)
+      // No socket is made for it.
+      options.listening = TCPAddress(host: "0.0.0.0", port: 0)
+      #expect(#expect(throws: TCPError.self) { try TCPTransport(options) }?.code == .refused)
+      let junk = network.directory + "/junk"
+      try "no key".write(toFile: junk, atomically: true, encoding: .utf8)
+      for path in [junk, junk + "-missing"] {
+        let options = TCPOptions(cluster: "orders", security: .mutualTLS(bundle: path))
+        #expect(#expect(throws: TCPError.self) { try TCPTransport(options) }?.code == .certificates)
+      }
+      #expect(throws: TCPError.self) {
+        try ClusterAuthority(at: junk).makeBundle(for: .node, named: "a", at: junk + "2")
+      }
+    }
+  }
+
+  @Test("A peer that has ended is known not to listen, and is found again")
+  func restart() throws {
+    try TestNetwork.with(encrypted: true) { network in
+      var options = try network.options()
+      let (first, tally) = (try TCPTransport(options), Tally())
+      let near = try network.host(dialling: first.address)
+      try eventually("its process has no such peer") { !near.isListening(node) }
+      first.register(node, tally)
+      try arrives(from: near, at: tally)
+      first.stop()
+      try eventually("nobody listens") { !near.isListening(node) }
+      options.listening = first.address
+      let second = try TCPTransport(options)
+      second.register(node, tally)
+      try arrives(from: near, at: tally)
+      second.stop()
+    }
+  }
+
+  @Test("A black hole holds no sender up and fills no memory; the connection is given up, and made anew")
+  func blackHole() throws {
+    try TestNetwork.with(encrypted: true) { network in
+      let (far, tally) = (try TCPTransport(network.options()), Tally())
+      far.register(node, tally)
+      let proxy = try LinkProxy(to: try #require(far.address))
+      let near = try network.host(dialling: proxy.address) { ($0.outboxBytes, $0.pingMilliseconds) = (1 << 20, 400) }
+      try arrives(from: near, at: tally)
+      proxy.play(.blackHole)
+      let (before, message) = (near.statistics.dropped, [UInt8](repeating: 1, count: 1 << 20))
+      for _ in 0..<200 { near.send(message, to: node) }
+      #expect(near.statistics.dropped - before > 100)
+      try eventually("it is given up") { near.trouble(with: proxy.address)?.detail.contains("no sign of life") == true }
+      #expect(near.isListening(node))
+      proxy.play(.none)
+      try arrives(from: near, at: tally)
+    }
+  }
+
+  @Test("Strangers who say nothing, or too much, keep nobody out")
+  func strangers() throws {
+    try TestNetwork.with(encrypted: true) { network in
+      let (far, tally) = (try TCPTransport(network.options()), Tally())
+      far.register(node, tally)
+      let address = try #require(far.address)
+      let sockets = try (0..<100).map { _ in try address.open(listening: false, .loopback) }
+      defer { for socket in sockets { close(socket) } }
+      _ = send(sockets[99], [UInt8](repeating: 0x16, count: 50_000), 50_000, Int32(MSG_NOSIGNAL))
+      try arrives(from: try network.host(dialling: address), at: tally)
+      var rest = [UInt8](repeating: 0, count: 100)
+      for socket in sockets {
+        try eventually("a stranger is sent away") { recv(socket, &rest, rest.count, 0) == 0 || errno == ECONNRESET }
+      }
+    }
+  }
+}
