@@ -113,6 +113,7 @@ bench: setup-server
 	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis bench volume
 	.build/release/borealis bench sqlite
+	.build/release/borealis bench capacity
 
 # PostgreSQL's: data that fits in its memory, then more than that, with turns long enough for checkpoints; thirty failovers; readers
 # of 5 GiB, which take 46 GB of disk for a while. Some two hours.
