@@ -38,6 +38,8 @@ public struct VolumeAccess: Sendable {
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
   /// Bytes that are free on the disks of most nodes, each; nil where that is not known.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
+  /// Nanoseconds after which a read fails, where the nodes' store may pause for longer than a disk does; else nil.
+  package var readTimeout: UInt64?
   /// Opens the pages that a volume's header says it inherits, and blocks while it does.
   ///
   /// It is nil where no backup can be reached.

@@ -65,6 +65,7 @@ public final class VolumeReaderHost: MessageReceiver {
     writer = .instance(epoch.value)
     var configuration = VolumeReaderConfiguration()
     configuration.pageSize = pageSize
+    configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
     configuration.reportsLapsedReadPoints = true
     configuration.cacheBytes = Int(clamping: cacheBytes.value)
     configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize

@@ -223,6 +223,7 @@ extension VolumeWriterHost {
     configuration.readPointBytesMax = min(configuration.readPointBytesMax, access.limits.logBytes / 2)
     configuration.sendWindowBytes = min(configuration.sendWindowBytes, access.limits.stagedBytes / 2)
     configuration.readAheadPages = ReadAheadThread.bytes / metadata.pageSize
+    configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
     configuration.policy = options.policy
     configuration.topology = access.topology
     configuration.repair = options.repair
