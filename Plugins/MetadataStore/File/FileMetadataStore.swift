@@ -19,33 +19,7 @@ public final class FileMetadataStore: MetadataStore {
   /// The metadata of the volume; nil where there is none, `.corrupt` where it fails its checksum.
   public func load() throws(MetadataStoreError) -> VolumeMetadata? {
     guard let bytes = try readFile() else { return nil }
-    let text = String(decoding: bytes, as: UTF8.self)
-    guard let marker = text.range(ofLast: "crc32c ") else {
-      throw MetadataStoreError(.corrupt, "\(path) has no checksum")
-    }
-    let body = Array(text.utf8.prefix(marker))
-    let sum = text.utf8.dropFirst(marker + 7).prefix(8)
-    guard UInt64(String(decoding: sum, as: UTF8.self), radix: 16) == UInt64(CRC32C.checksum(body)) else {
-      throw MetadataStoreError(.corrupt, "\(path) does not match its checksum; restore it from a copy")
-    }
-    var fields: [String: String] = [:]
-    for line in String(decoding: body, as: UTF8.self).split(separator: "\n") {
-      let parts = line.split(separator: " ", maxSplits: 1)
-      if parts.count == 2 { fields[String(parts[0])] = String(parts[1]) }
-    }
-    func number(_ name: String) throws(MetadataStoreError) -> UInt64 {
-      guard let value = fields[name].flatMap({ UInt64($0) }) else {
-        throw MetadataStoreError(.corrupt, "\(path) has no valid '\(name)'")
-      }
-      return value
-    }
-    guard try number("version") == 1 else { throw MetadataStoreError(.corrupt, "\(path) is of a later version") }
-    var metadata = VolumeMetadata(
-      volume: VolumeID(try number("volume")), epoch: VolumeEpoch(UInt32(clamping: try number("epoch"))),
-      pageSize: Int(clamping: try number("pageSize")), extentPages: Int(clamping: try number("extentPages")),
-      groupPages: Int(clamping: try number("groupPages")), policy: fields["policy"] ?? "",
-      allocationLimit: try number("allocationLimit"))
-    metadata.isBeingCreated = fields["creating"] != nil
+    let metadata = try VolumeMetadata(CheckedRecord(bytes, at: path))
     known.withLock { $0 = metadata }
     return metadata
   }
@@ -118,12 +92,7 @@ public final class FileMetadataStore: MetadataStore {
   }
 
   private func replace(_ m: VolumeMetadata) throws(MetadataStoreError) {
-    var text = "version 1\nvolume \(m.volume.value)\nepoch \(m.epoch)\npageSize \(m.pageSize)\n"
-    text += "extentPages \(m.extentPages)\ngroupPages \(m.groupPages)\npolicy \(m.policy)\n"
-    text += "allocationLimit \(m.allocationLimit)\n"
-    if m.isBeingCreated { text += "creating yes\n" }
-    text += "crc32c \(hexadecimal(UInt64(CRC32C.checksum(Array(text.utf8))), digits: 8))\n"
-    do throws(SystemError) { try Files.write(text, to: path, mode: 0o644) } catch {
+    do throws(SystemError) { try Files.write(m.record.text, to: path, mode: 0o644) } catch {
       throw MetadataStoreError(.unavailable, "\(error)", advice: systemAdvice(error.number))
     }
     known.withLock { $0 = m }
@@ -156,19 +125,5 @@ public final class FileMetadataStore: MetadataStore {
     let number = errno
     return MetadataStoreError(
       .unavailable, "\(what): \(String(cString: strerror(number)))", advice: systemAdvice(number))
-  }
-}
-
-extension String {
-  /// UTF-8 offset of the last occurrence of an ASCII `needle`.
-  fileprivate func range(ofLast needle: String) -> Int? {
-    let hay = Array(utf8)
-    let wanted = Array(needle.utf8)
-    guard hay.count >= wanted.count else { return nil }
-    for start in stride(from: hay.count - wanted.count, through: 0, by: -1)
-    where Array(hay[start..<start + wanted.count]) == wanted {
-      return start
-    }
-    return nil
   }
 }

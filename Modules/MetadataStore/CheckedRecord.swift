@@ -1,0 +1,72 @@
+import BorealisCore
+
+/// A few facts as text: lines of `name value`, of which the first is `version 1`, and the last one `crc32c` in
+/// hexadecimal over all bytes before that line.
+package struct CheckedRecord: Sendable {
+  private var fields: [(name: String, value: String)]
+  /// Where it was read, for errors.
+  private var place = ""
+
+  /// Makes a record; names have no blanks, and neither names nor values have line feeds.
+  package init(_ fields: [(name: String, value: String)]) { self.fields = [("version", "1")] + fields }
+
+  /// Reads a record that was found at `place`.
+  ///
+  /// - Throws: `.corrupt` where it fails its checksum, or is of a later version.
+  package init(_ bytes: [UInt8], at place: String) throws(MetadataStoreError) {
+    let marker = Array("crc32c ".utf8)
+    guard let end = bytes.indices.last(where: { bytes[$0...].starts(with: marker) }) else {
+      throw MetadataStoreError(.corrupt, "\(place) has no checksum")
+    }
+    let (body, sum) = (Array(bytes[..<end]), bytes[(end + marker.count)...].prefix(8))
+    guard UInt64(String(decoding: sum, as: UTF8.self), radix: 16) == UInt64(CRC32C.checksum(body)) else {
+      throw MetadataStoreError(.corrupt, "\(place) does not match its checksum; restore it from a copy")
+    }
+    self.place = place
+    fields = String(decoding: body, as: UTF8.self).split(separator: "\n").compactMap { line in
+      let parts = line.split(separator: " ", maxSplits: 1)
+      return parts.count == 2 ? (String(parts[0]), String(parts[1])) : nil
+    }
+    guard try number("version") == 1 else { throw MetadataStoreError(.corrupt, "\(place) is of a later version") }
+  }
+
+  /// The value of a field; nil where there is none.
+  package subscript(name: String) -> String? { fields.last { $0.name == name }?.value }
+
+  /// The value of a field that has to be a decimal number.
+  package func number(_ name: String) throws(MetadataStoreError) -> UInt64 {
+    guard let value = self[name].flatMap({ UInt64($0) }) else {
+      throw MetadataStoreError(.corrupt, "\(place) has no valid '\(name)'")
+    }
+    return value
+  }
+
+  /// The record as it is stored.
+  package var text: String {
+    let body = fields.map { "\($0.name) \($0.value)\n" }.joined()
+    return body + "crc32c \(hexadecimal(UInt64(CRC32C.checksum(Array(body.utf8))), digits: 8))\n"
+  }
+}
+
+extension VolumeMetadata {
+  /// Reads the metadata from its record.
+  package init(_ record: CheckedRecord) throws(MetadataStoreError) {
+    self.init(
+      volume: VolumeID(try record.number("volume")), epoch: VolumeEpoch(UInt32(clamping: try record.number("epoch"))),
+      pageSize: Int(clamping: try record.number("pageSize")),
+      extentPages: Int(clamping: try record.number("extentPages")),
+      groupPages: Int(clamping: try record.number("groupPages")), policy: record["policy"] ?? "",
+      allocationLimit: try record.number("allocationLimit"))
+    isBeingCreated = record["creating"] != nil
+  }
+
+  /// The metadata as every store writes it.
+  package var record: CheckedRecord {
+    let fields = [
+      ("volume", "\(volume.value)"), ("epoch", "\(epoch)"), ("pageSize", "\(pageSize)"),
+      ("extentPages", "\(extentPages)"), ("groupPages", "\(groupPages)"), ("policy", policy),
+      ("allocationLimit", "\(allocationLimit)"),
+    ]
+    return CheckedRecord(fields + (isBeingCreated ? [("creating", "yes")] : []))
+  }
+}
