@@ -45,8 +45,9 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///    overlapping ranges are never concurrent.
 /// 8. After `close` every call throws `.closed`; opening the same place again shows what was durable (and, without a
 ///    crash in between, everything written).
-/// 9. One place is open at most once: a second open throws `.locked`, until the first has closed or its process is
-///   gone.
+/// 9. One place is open at most once: a second open throws `.locked`, until the first has closed, or soon after its
+///   process is gone. Where a silent process cannot be told from one that is gone, it is shut out first: none of its
+///   changes succeeds after the second has opened.
 /// 10. A job that `begin` takes ends as `perform` would have ended it, and its lane hears of that once: also where the
 ///   backend is closed meanwhile, which waits for it. Jobs that were taken do not wait for one another.
 /// 11. `findLoss` says nothing as long as opening the place again would show what was written. It may be called beside
@@ -55,7 +56,9 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 ///   says false after `close`.
 ///
 /// Implementing: calls block the calling thread, which is one of the node's own, never one of Swift's pool. Only
-/// `readIfReady` and `begin` come from any thread.
+/// `readIfReady` and `begin` come from any thread. Reading again what was lately read or written has to cost
+/// microseconds: a node reads each of a page's records by itself, and counts on a cache, such as the system's for
+/// files.
 public protocol StorageBackend: Sendable {
   /// The file's size: one past the last byte ever written or reserved, less truncation.
   func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount

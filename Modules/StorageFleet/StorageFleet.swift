@@ -39,6 +39,8 @@ public final class StorageFleet: Sendable {
   let keeper = FleetKeeper()
   /// Held by whoever decides about a node that has lost its files.
   let losing = Guarded(())
+  /// What a place that other hosts reach, too, has added.
+  let sharing = Guarded(Sharing())
   /// The way to the nodes, without what only this object knows.
   private let plainAccess: VolumeAccess
 
@@ -179,6 +181,7 @@ public final class StorageFleet: Sendable {
   public func stop() {
     for node in topology { stop(node.node) }
     keeper.settle()
+    sharing.withLock { $0.atStop }?()
   }
 
   /// The running node, or nil.
@@ -205,6 +208,7 @@ public final class StorageFleet: Sendable {
   /// Whoever holds it keeps the fleet alive.
   public var access: VolumeAccess {
     var access = plainAccess
+    access.readTimeout = sharing.withLock { $0.readTimeout }
     access.whyDown = { [self] in startFailure(of: $0)?.detail }
     access.freeBytes = { [self] in
       let free = topology.compactMap { host($0.node)?.freeBytes }.sorted()
