@@ -5,15 +5,20 @@ SWIFT ?= swift
 # would have every file compiled again, so its hashing is fixed.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
-BUILD := -c release --traits Router,S3 --scratch-path .build
+# With CEPH=1 the tool and its package keep volumes in Ceph, too, and need librados for that.
+TRAITS := Router,S3
+ifeq ($(CEPH),1)
+TRAITS := $(TRAITS),RADOS
+endif
+BUILD := -c release --traits $(TRAITS) --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
-TEST_BUILD := --traits CommandLine,GRDB,Observability,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
+TEST_BUILD := --traits CommandLine,GRDB,Observability,RADOS,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
 SEEDS ?= 3000
 SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: package test-package setup-package setup setup-server setup-s3 tool test test-only sim examples lint format demo bench bench-postgresql planted-bugs mount-stress clean
+.PHONY: package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -54,17 +59,30 @@ setup-s3: setup-server
 	{ echo "the tests of S3 need MinIO: put 'minio' on the PATH, or install micromamba, then make again" >&2; exit 1; }; \
 	rm -rf .build-s3; "$$conda" create -q -y -p "$(CURDIR)/.build-s3" --override-channels -c conda-forge minio-server
 
+# Installs the header of librados, which the trait RADOS needs.
+setup-rados: setup
+	@if [ -f /usr/include/rados/librados.h ]; then exit 0; fi; \
+	if [ "$$(id -u)" != 0 ]; then echo "run 'sudo apt-get install librados-dev', then make again" >&2; exit 1; fi; \
+	apt-get update -q && apt-get install -y -q --no-install-recommends librados-dev
+
+# Installs the daemons and tools of Ceph, of which Tests/Ceph/cluster.sh starts a small one; the packages start nothing themselves.
+setup-ceph: setup-rados
+	@if command -v ceph-mon >/dev/null && command -v ceph-osd >/dev/null && command -v rados >/dev/null; then exit 0; fi; \
+	if [ "$$(id -u)" != 0 ]; then echo "run 'sudo apt-get install ceph-mon ceph-osd ceph-common', then make again" >&2; exit 1; fi; \
+	apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends ceph-mon ceph-osd ceph-common
+
 # Builds everything, runs every test, then the simulator (with SIM_MINUTES for so long) with pages, as a database and with a
 # backup, then the examples and, each for a moment, the benchmarks; and holds the build against what was released.
-test: setup-server setup-s3
+test: setup-server setup-s3 setup-ceph
 	BOREALIS_TEST_BUILD=1 $(SWIFT_BUILD) $(TEST_BUILD) --build-tests
 	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug
 
 # For a changed line: `make test-only SUITES=VolumeTests [FILTER=name]` builds only those suites and what they need, without
 # optimisation and file by file, and runs them.
-test-only: setup-server $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3)
+test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) $(if $(findstring RADOSTests,$(SUITES)),setup-ceph)
 	BOREALIS_SUITES=$(SUITES) $(SWIFT_BUILD) $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
-	.build-quick/debug/borealisPackageTests.xctest --testing-library swift-testing $(if $(FILTER),--filter '$(FILTER)')
+	$(if $(findstring RADOSTests,$(SUITES)),Tests/Ceph/cluster.sh run) .build-quick/debug/borealisPackageTests.xctest \
+	  --testing-library swift-testing $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')
 
 # Builds the examples and runs each: it ends by itself, and fails where what it says is not so.
 examples: setup-server
@@ -89,7 +107,7 @@ demo: setup
 	.build/release/ClusterDemo
 
 # The command line tool: .build/release/borealis.
-tool: setup-server
+tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
 	$(SWIFT_BUILD) $(BUILD) --product borealis
 
 # A Debian package of the tool, with Swift's runtime in it: .build/package/borealis_VERSION_ARCHITECTURE.deb.
@@ -114,6 +132,12 @@ bench: setup-server
 	.build/release/borealis bench volume
 	.build/release/borealis bench sqlite
 	.build/release/borealis bench capacity
+
+# The figures of Documentation/Ceph.md, on a small Ceph that is started for them.
+bench-ceph: setup-ceph
+	$(MAKE) tool CEPH=1
+	Tests/Ceph/cluster.sh run sh -ec 'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
+	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
 # PostgreSQL's: data that fits in its memory, then more than that, with turns long enough for checkpoints; thirty failovers; readers
 # of 5 GiB, which take 46 GB of disk for a while. Some two hours.

@@ -12,8 +12,8 @@ import PackageDescription
 /// Modules that programs could import with each of these products when they were released.
 let formerModules = ["BorealisRuntime", "BorealisCoordinator"]
 
-// Arrows point upwards in the list of targets. Modules/ depends on nothing but the toolchain, a plugin on modules alone,
-// and only products put plugins together. Documentation/Architecture.md has the plan of the house.
+// Arrows point upwards in the list of targets. Modules/ depends on nothing but the toolchain, a plugin on modules
+// alone, and only products put plugins together. Documentation/Architecture.md has the plan of the house.
 let package = Package(
   name: "borealis",
   products: [
@@ -24,6 +24,7 @@ let package = Package(
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
     .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
+    .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
     .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
     .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
     .library(name: "BorealisS3", targets: ["BorealisS3"]),
@@ -40,6 +41,9 @@ let package = Package(
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
     .trait(
       name: "Observability", description: "BorealisObservability: swift-log and swift-metrics",
+      enabledTraits: ["CommandLine"]),
+    .trait(
+      name: "RADOS", description: "BorealisRADOS: volumes in a pool of Ceph (the system's librados)",
       enabledTraits: ["CommandLine"]),
     .trait(
       name: "Router", description: "BorealisRouter: endpoints as TCP addresses and DNS names (swift-nio)",
@@ -181,6 +185,13 @@ let package = Package(
       dependencies: [
         "BorealisCore", "BorealisStorageBackend", "BorealisSystem", "CBorealisFlushRing", "CBorealisSystem",
       ], path: "Plugins/StorageBackend/Files", exclude: ["C"]),
+    .systemLibrary(name: "CBorealisRADOS", path: "Plugins/StorageBackend/RADOS/C", providers: [.apt(["librados-dev"])]),
+    .target(
+      name: "BorealisRADOS",
+      dependencies: [
+        "BorealisCluster", "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "CBorealisRADOS",
+      ], path: "Plugins/StorageBackend/RADOS", exclude: ["C"]),
     .target(
       name: "BorealisFileMetadataStore", dependencies: ["BorealisCore", "BorealisMetadataStore", "BorealisSystem"],
       path: "Plugins/MetadataStore/File"),
@@ -285,7 +296,8 @@ let package = Package(
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
     .target(
-      name: "BorealisClusterDirectory", dependencies: ["Borealis", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
+      name: "BorealisClusterDirectory",
+      dependencies: ["Borealis", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
       path: "Plugins/Products/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -304,8 +316,8 @@ let package = Package(
       name: "BorealisLaboratory",
       dependencies: [
         "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMount", "BorealisPostgreSQL",
-        "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench",
-        "CBorealisSQLite",
+        "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem",
+        "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/Laboratory", exclude: ["C"]),
     .target(name: "CBorealisStandardFiles", path: "Plugins/Products/CommandLine/C"),
@@ -397,6 +409,9 @@ let package = Package(
         "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
       ], path: "Tests/PostgreSQLTests"),
     .testTarget(
+      name: "RADOSTests", dependencies: ["Borealis", "BorealisConformance", "BorealisRADOS", "BorealisSystem"],
+      path: "Tests/RADOSTests"),
+    .testTarget(
       name: "ReplicationPolicyTests",
       dependencies: ["BorealisConformance", "BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
       path: "Tests/ReplicationPolicyTests"),
@@ -460,8 +475,9 @@ let package = Package(
 
 // MARK: - How the targets are built
 
-/// `make test` builds without optimisation, and sets this to have the package's own libraries and its tool optimised all
-/// the same: the simulator and the crash harness do real work, and other packages, examples and tests only call them.
+/// `make test` builds without optimisation, and sets this to have the package's own libraries and its tool optimised
+/// all the same: the simulator and the crash harness do real work, and other packages, examples and tests only call
+/// them.
 let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
 /// `make test-only SUITES=…` names the test targets that are built, with commas between them.
 if let suites = Context.environment["BOREALIS_SUITES"]?.split(separator: ",").map(String.init), !suites.isEmpty {

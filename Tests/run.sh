@@ -32,6 +32,7 @@ machines='^(Core|Wire|ReplicationPolicy|StorageNode|Volume|Simulation|Archive|Ti
 mounts='^MountTests\.'
 router='^RouterTests\.'
 sinks='^BackupSinkTests\.'
+ceph='^RADOSTests\.'
 clusters='^(Cluster|ClusterSeam|Control|Observability|PostgreSQL|Backup)Tests\.'
 
 campaign() { if [ -n "${SIM_MINUTES:-}" ]; then echo "--minutes $SIM_MINUTES"; else echo "--seeds $1"; fi; }
@@ -44,7 +45,7 @@ computing() {
   part backup nice -n 19 "$build/borealis" sim --backup $(campaign 1000)
 }
 waiting() {
-  part threads "${tests[@]}" --skip "$machines|$mounts|$router|$sinks|$clusters"
+  part threads "${tests[@]}" --skip "$machines|$mounts|$router|$sinks|$ceph|$clusters"
   part mounts "${tests[@]}" --filter "$mounts"
   part router "${tests[@]}" --no-parallel --filter "$router"
   part sinks "${tests[@]}" --filter "$sinks"
@@ -53,6 +54,7 @@ waiting() {
   part rounds rounds
   part capacity Tests/Capacity/use.py "$build/borealis"
   part kills Tests/Large/kills.py "$build/borealis" 96 4
+  part ceph Tests/Ceph/cluster.sh run Tests/Ceph/run.sh "$build"
   part examples examples
   part benchmarks benchmarks
   part released Tests/Released/run.sh "$build/borealis"

@@ -38,6 +38,7 @@ extension ClusterFile {
     take(\.identifier)
     take(\.engine)
     take(\.replication)
+    take(\.storage)
     take(\.spares)
     take(\.zones)
     take(\.parameters)

@@ -7,7 +7,7 @@ import Foundation
 extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun", "backupTo", "backupDays", "backupSpool", "storageTier", "readerScaling",
+    "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling",
   ]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]

@@ -38,6 +38,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var engine = "sqlite"
   /// The replication policy, fixed when the volume is made.
   public var replication = "aurora"
+  /// Where the volume is, `rados:POOL` or `rados:POOL/NAME`; nil for files in the directory.
+  public var storage: String?
   /// Storage nodes that stand by.
   public var spares = 0
   /// The zones.
@@ -164,7 +166,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     case let other?: throw ControlError("'\(other)' is no storage tier; there are: standard, io-optimized")
     }
   }
-  /// The cluster that is described, with its data in `directory`.
+  /// The cluster that is described, with its data in `directory`, or where `storage` says.
   ///
   /// - Parameter server: the engine, where the file names another one than SQLite.
   /// - Throws: for a class, policy or engine that is not known here.
@@ -182,7 +184,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
       throw ControlError("replication policy '\(replication)' is not known here; there are: \(known)")
     }
-    configuration.storage = Storage(.files(at: directory), replication: policy, spares: spares, tier: try tier())
+    configuration.storage = Storage(try place(in: directory), replication: policy, spares: spares, tier: try tier())
     configuration.backup = try backup(in: directory)
     for instance in instances {
       let size: any CapacityScaler

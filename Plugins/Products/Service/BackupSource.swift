@@ -59,11 +59,12 @@ package struct BackupSource: Sendable {
   ///   - described: the new cluster; it gets the backup's engine, and the parameters of the cluster that was named.
   ///   - isCopied: the cluster copies all pages once it runs, and then stands on its own.
   ///   - isLive: PostgreSQL goes on with the subscriptions and the archiving of the original.
+  ///   - storage: the place of the volume, where `described` names one.
   ///   - expires: when the hold on the backup ends by itself, in nanoseconds since 1970.
   @discardableResult
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool, isLive: Bool = false,
-    expires: UInt64 = .max
+    storage: StorageAddress? = nil, expires: UInt64 = .max
   ) throws -> VolumeOrigin {
     let path = URL(fileURLWithPath: directory).standardizedFileURL.path
     guard Files.names(in: path).isEmpty else { throw ControlError("\(directory) is not empty: give a new directory") }
@@ -88,23 +89,31 @@ package struct BackupSource: Sendable {
     }
     try ClusterDirectory.prepare(begun)
     defer { Files.removeAll(begun) }
+    let shared = try storage.map { try SharedDirectory.takeEmpty($0, for: begun, configuration.storage.replication) }
+    defer { shared?.storage.release() }
     let owner = "\(new.identifier) in \(path)"
     let origin = try wait {
       try await history.origin(at: point, for: owner, isCopied: isCopied, expires: expires, places)
     }
     do {
-      try makeVolume(configuration.storage, in: begun, from: origin)
+      try makeVolume(configuration.storage, in: begun, shared, from: origin)
       try new.save(in: begun)
+      try shared?.store()
       try Files.move(begun, to: path)
     } catch {
+      try? shared?.storage.remove()
       release(origin)
       throw error
     }
     return origin
   }
-  private func makeVolume(_ storage: Storage, in directory: String, from origin: VolumeOrigin) throws {
-    let fleet = try StorageFleet.files(
-      at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
+  private func makeVolume(
+    _ storage: Storage, in directory: String, _ shared: SharedDirectory?, from origin: VolumeOrigin
+  ) throws {
+    let fleet =
+      try shared?.fleet(storage)
+      ?? StorageFleet.files(
+        at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     defer { fleet.stop() }
     var (access, options) = (fleet.access, storage.volume)
     access.findOrigins(in: places, own: nil)

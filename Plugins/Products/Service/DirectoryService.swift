@@ -12,6 +12,8 @@ package struct DirectoryService: Sendable {
   private let showsServerLog: Bool
   /// The file to which the load is appended; nil: it is not recorded.
   package var tracePath: String?
+  /// The shared storage that was asked for; nil: as the directory says.
+  package var storage: StorageAddress?
   #if Router
     /// What leads clients to the instances of a server engine.
     package var forwarding = Forwarding.automatic
@@ -35,32 +37,48 @@ package struct DirectoryService: Sendable {
     OpenFileLimit.raise()
     MemoryScore.protect()
     let lease = try await UpLease.take(directory)
+    // Before signals are caught: nothing is lost where Ctrl-C ends this wait at once.
+    let shared = try await SharedDirectory.take(directory, telling: storage)
+    do { try await run(describe, lease, shared) } catch {
+      await shared?.end()
+      throw error
+    }
+    await shared?.end()
+  }
+
+  /// Runs the cluster that this process has become the one to run.
+  private func run(_ describe: () throws -> ClusterFile, _ lease: ClusterLease, _ shared: SharedDirectory?) async throws
+  {
     let stopping = StopSignal()
+    shared?.storage.onTaken { stopping.raise() }
     let file = try describe()
     try UpLease.checkCopy(directory, file)
     var wasMeantToRun = false
     do throws(ControlError) { wasMeantToRun = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
-    do { try await run(file, stopping) } catch {
+    do { try await run(file, stopping, shared) } catch {
       // One that was killed is still meant to run, and one that has never run is not.
       if !wasMeantToRun { lease.clear() }
       await LineWriter.output.finish()
       await LineWriter.errors.finish()
-      throw error
+      throw shared?.takeover ?? error
     }
     lease.clear()
     await LineWriter.output.finish(milliseconds: 10_000)
     await LineWriter.errors.finish()
+    if let takeover = shared?.takeover { throw takeover }
   }
 
   /// Starts the cluster and serves it until somebody stops it.
-  private func run(_ described: ClusterFile, _ stopping: StopSignal) async throws {
+  private func run(_ described: ClusterFile, _ stopping: StopSignal, _ shared: SharedDirectory?) async throws {
     var file = described
-    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog)
+    let room = await onThread { shared?.watchRoom() }
+    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, sharedRoom: room)
     var configuration = try file.configuration(in: directory, engine: engine?.engine)
     file.addSpool(to: &configuration, in: directory)
     try PortCheck.check(file, in: directory)
-    let keeper = FileKeeper(file, directory: directory)
+    let keeper = FileKeeper(file, directory: directory, shared: shared)
     try configuration.validate()
+    try await shared?.lend(to: &configuration.storage)
     let recorder = try tracePath.map(LoadRecorder.init)
     if file.isBegun == true { try await keeper.make() }
     // Who asks how it is, or wants it to stop, gets an answer from now on.
@@ -133,17 +151,21 @@ package struct DirectoryService: Sendable {
     }
     await stopping.wait()
     server.beginStop()
-    try? await keeper.save(cluster)
+    if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await listening?.stop()
     await cluster.stop()
     counting.cancel()
     await usage.saveOrWarn()
     await saving.value
+    await keeper.shared?.storeOrWarn()
     await report.finish()
   }
   private func advice(_ file: ClusterFile) -> String {
     let backup = "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n"
-    return (file.backupTo == nil ? backup : "") + adviceOnCopies(file)
+    let takeover = file.storage.map {
+      "  Should this host die, `borealis up DIRECTORY --storage \($0)` takes the cluster over on another one.\n"
+    }
+    return (takeover ?? "") + (file.backupTo == nil ? backup : "") + adviceOnCopies(file)
   }
   /// What several copies cost where they share a disk; the nodes' folders may be links to others.
   private func adviceOnCopies(_ file: ClusterFile) -> String {

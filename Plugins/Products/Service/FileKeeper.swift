@@ -15,15 +15,35 @@ final class FileKeeper: Sendable {
   }
   private let state: Mutex<State>
   private let directory: String
+  /// Keeps a copy for the next host, where the volume is in shared storage.
+  let shared: SharedDirectory?
+  private let isCopyBehind = Atomic(false)
   private let isRetrying = Atomic(false)
 
   /// - Parameter file: what the cluster was started with.
-  init(_ file: ClusterFile, directory: String) {
+  init(_ file: ClusterFile, directory: String, shared: SharedDirectory? = nil) {
+    self.shared = shared
     state = Mutex(State(known: file, written: file))
     self.directory = directory
   }
   /// Has it written anew where somebody deletes it: the next start would make another cluster in its place.
-  func keepFile(of cluster: Cluster) { cluster.fleet.keepFiles { [weak self] in self?.restore() ?? [] } }
+  func keepFile(of cluster: Cluster) {
+    cluster.fleet.keepFiles { [weak self] in
+      defer { self?.keepCopy() }
+      return self?.restore() ?? []
+    }
+  }
+  /// Has shared storage keep what people or servers have changed in the directory; tells the first failure of a row.
+  private func keepCopy() {
+    guard let shared else { return }
+    do throws(ControlError) {
+      try shared.store()
+      isCopyBehind.store(false, ordering: .relaxed)
+    } catch {
+      guard !shared.storage.isTaken, !isCopyBehind.exchange(true, ordering: .relaxed) else { return }
+      LineWriter.errors.add("warning: the next host would find an older copy of this directory: \(error)")
+    }
+  }
   private func restore() -> [StorageFleetEvent] {
     let path = ClusterFile.path(in: directory)
     guard access(directory, F_OK) == 0, access(path, F_OK) != 0, errno == ENOENT else { return [] }
@@ -41,6 +61,7 @@ final class FileKeeper: Sendable {
       state.withLock { state in Result { try state.known.save(in: directory) } }
     }
     try result.get()
+    try await shared?.storeOnThread()
   }
   /// Notes what `change` makes of what is known; durable on return.
   func change(_ change: @escaping @Sendable (inout ClusterFile) -> Void) async throws {
@@ -61,6 +82,7 @@ final class FileKeeper: Sendable {
       }
     }
     try result.get()
+    try await shared?.storeOnThread()
   }
 
   /// Writes it; durable on return.

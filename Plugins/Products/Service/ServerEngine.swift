@@ -13,8 +13,13 @@ package struct ServerEngine {
 
   /// Makes the engine that a cluster's file names; nil for SQLite, which needs none.
   ///
-  /// - Parameter showsLog: every line of the servers' logs is shown, not only what needs an eye.
-  package init?(_ file: ClusterFile, in directory: String, showsLog: Bool = false) throws {
+  /// - Parameters:
+  ///   - showsLog: every line of the servers' logs is shown, not only what needs an eye.
+  ///   - sharedRoom: tells the room of a volume that is not in the directory, where that is known.
+  package init?(
+    _ file: ClusterFile, in directory: String, showsLog: Bool = false,
+    sharedRoom: (@Sendable () -> MountCapacity)? = nil
+  ) throws {
     switch file.engine {
     case "sqlite": return nil
     case "postgresql":
@@ -29,7 +34,8 @@ package struct ServerEngine {
       }
       let path = URL(fileURLWithPath: directory).standardizedFileURL.path
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
-      options.room = { MountCapacity(ofDiskWith: path, copies: copies) }
+      options.room = sharedRoom
+      if file.storage == nil { options.room = { MountCapacity(ofDiskWith: path, copies: copies) } }
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
       cluster = file.identifier
     default:

@@ -29,7 +29,8 @@ struct NewClusterOptions: ParsableArguments {
     var options = first
     options.name = first.name ?? card.cluster
     let file = try backup.applied(to: try options.cluster(in: directory), in: directory)
-    try opened.makeCluster(file, in: directory, at: point, isCopied: isCopied, isLive: live)
+    try opened.makeCluster(
+      file, in: directory, at: point, isCopied: isCopied, isLive: live, storage: try first.address())
     let word = ShellWord.quoted(directory)
     print("\(file.identifier) in \(directory) shows \(point.described); `borealis up \(word)` starts it")
     print(

@@ -18,11 +18,33 @@ struct FirstStartOptions: ParsableArguments {
       "The class of the instances, such as db.r6g.large, or a range: 'serverless 0.5-16'. Default: \(InstanceClass.localSmall.name)."
   )
   var size: String?
-  @Option(help: "Replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora.")
+  @Option(
+    help: """
+      Replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora; with --storage \
+      single, and with --zone-pools majority.
+      """)
   var replication: String?
   @Option(help: "Storage nodes that stand by for those that are lost. Default: 0.") var spares: Int?
+  @Option(
+    help: ArgumentHelp(
+      "Keep the volume in Ceph, rados:POOL or rados:POOL/NAME, where any host can take the cluster over. Default: in the directory.",
+      valueName: "place"))
+  var storage: String?
+  @Option(
+    help: ArgumentHelp(
+      "With --storage: a pool of one copy for each zone, comma-separated; commits then do not wait for a silent disk.",
+      valueName: "pools"))
+  var zonePools: String?
+
+  /// The shared storage that is asked for; nil where none is.
+  func address() throws(ControlError) -> StorageAddress? {
+    guard let storage else { return nil }
+    return try StorageAddress(
+      storage, zonePools: zonePools?.split(separator: ",", omittingEmptySubsequences: false).map(String.init) ?? [])
+  }
 
   func validate() throws {
+    if zonePools != nil, storage == nil { throw ValidationError("--zone-pools needs --storage rados:POOL") }
     if port == UInt16.max { throw ValidationError("--port is at most 65534: the readers' is the next one") }
   }
 
@@ -41,7 +63,9 @@ struct FirstStartOptions: ParsableArguments {
     let readers = readers ?? 1
     guard readers >= 0 else { throw ControlError("--readers is 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
-    file.replication = replication ?? file.replication
+    file.storage = try address()?.text ?? known?.storage
+    file.replication =
+      replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")
     file.spares = spares ?? 0
     file.engine = engine ?? file.engine
     file.isBegun = true
@@ -50,7 +74,7 @@ struct FirstStartOptions: ParsableArguments {
     if let known, (known.engine, known.replication) != (file.engine, file.replication) {
       throw ControlError(
         "\(directory) was begun with --engine \(known.engine) --replication \(known.replication): give the same again, or "
-          + "remove the directory")
+          + "remove the directory" + (known.storage.map { " and what is in \($0)" } ?? ""))
     }
     return file
   }

@@ -17,6 +17,9 @@ struct UpCommand: AsyncParsableCommand {
       backup, --reader-scaling and --tier count whenever they are given, and stay.
 
       With --engine postgresql the instances are PostgreSQL servers, the one that is installed, on mounts of the volume.
+
+      With --storage rados:POOL the volume and cluster.json are kept in Ceph. The same command on another host, with any \
+      new directory, takes the cluster over where this one is dead or silent, and is refused while it runs.
       """)
 
   @Argument(help: "The cluster's directory.") var directory: String
@@ -37,6 +40,7 @@ struct UpCommand: AsyncParsableCommand {
   func run() async throws {
     var service = DirectoryService(directory, showsServerLog: verbose)
     service.tracePath = recordLoad
+    service.storage = try first.address()
     var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
     #if Router
       service.forwarding = forwarding ?? .automatic

@@ -23,9 +23,27 @@ struct BenchVolumeCommand: ParsableCommand {
   @Option(
     help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only: String?
   @Flag(help: "Leave out what takes minutes: open-1m, repair-256m, rss-4g.") var quick = false
+  @Option(
+    help: ArgumentHelp(
+      "Measure a volume in Ceph instead, rados:POOL, beside six copies on files; it is made and removed.",
+      valueName: "place"))
+  var storage: String?
+  @Option(
+    help: ArgumentHelp(
+      "With --storage: three pools of one copy, comma-separated, for the policy majority.", valueName: "pools"))
+  var zonePools: String?
   @OptionGroup var trial: TrialOption
 
   func run() throws {
+    if let storage {
+      #if RADOS
+        let benchmarks = try CephBenchmark(storage, zonePools: zonePools).all
+        return try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+      #else
+        throw ValidationError("this program was built without the trait RADOS, and cannot reach \(storage)")
+      #endif
+    }
+    guard zonePools == nil else { throw ValidationError("--zone-pools needs --storage rados:POOL") }
     let slow = ["open-1m", "repair-256m", "rss-4g"]
     try Benchmark.run(
       Benchmark.volume, only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)

@@ -36,7 +36,7 @@ enum ReadBenchmark {
     ]
   }
 
-  private static func sample(
+  static func sample(
     _ volume: Volume, count: Int, page: (inout DeterministicGenerator) -> PageID
   ) throws -> Latencies {
     var generator = DeterministicGenerator(seed: 4)

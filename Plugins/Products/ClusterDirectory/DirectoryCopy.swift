@@ -1,0 +1,99 @@
+import Borealis
+import BorealisSQLShell
+import BorealisSystem
+import Foundation
+
+/// What another host needs of a cluster's directory: `cluster.json`, the secrets of its servers, and `usage.json`.
+struct DirectoryCopy: Codable, Equatable, Sendable {
+  var format = 1
+  /// Tells this cluster from another one that was or will be in the same place.
+  var identity = UUID().uuidString
+  /// The text of `cluster.json`.
+  var cluster = ""
+  /// The texts of the files in the servers' folder `secrets`, by name.
+  var secrets: [String: String] = [:]
+  /// The text of `usage.json`; nil before there is one.
+  var usage: String?
+
+  /// While this file is there, the database may have another password than the one beside it.
+  private static let unsetMark = "superuser-password-unset"
+  /// No other names are written, whatever a copy says.
+  ///
+  /// The mark is read after the password, and written before it.
+  private static let secretNames = [
+    "superuser-password", "cluster-password", "ca.key", "ca.crt", "databases", unsetMark,
+  ]
+
+  init() {}
+  /// Reads a copy that was found at `place`.
+  init(_ text: String, at place: String) throws(ControlError) {
+    struct Head: Decodable { var format: Int }
+    let data = Data(text.utf8)
+    if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
+      throw ControlError("\(place) has format \(head.format); this program knows format 1")
+    }
+    guard let copy = try? JSONDecoder().decode(Self.self, from: data) else {
+      throw ControlError("\(place) is damaged: remove it, and start the cluster where its directory is whole")
+    }
+    self = copy
+  }
+
+  var text: String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+    return String(decoding: (try? encoder.encode(self)) ?? Data(), as: UTF8.self) + "\n"
+  }
+
+  /// What `cluster` says.
+  func file(at place: String) throws(ControlError) -> ClusterFile {
+    try ClusterFile.read(Data(cluster.utf8), path: place)
+  }
+
+  /// The text of a directory's `cluster.json`; nil where there is none, or it is no text.
+  static func cluster(in directory: String) -> String? {
+    FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap(ScriptText.decode)
+  }
+  private static func servers(of file: ClusterFile, in directory: String) -> String {
+    "\(directory)/postgresql/\(file.identifier)"
+  }
+  static func secrets(of file: ClusterFile, in directory: String) -> [String: String] {
+    var found: [String: String] = [:]
+    for name in secretNames { found[name] = Files.text(of: "\(servers(of: file, in: directory))/secrets/\(name)") }
+    return found
+  }
+
+  /// Takes in what a directory has now; what it lacks, or what somebody is just editing, stays as it was.
+  mutating func update(from directory: String) {
+    if let text = Files.text(of: UsageFile.path(in: directory)), text != usage,
+      (try? UsageFile.load(from: directory)) != nil
+    {
+      usage = text
+    }
+    guard let text = Self.cluster(in: directory), let file = try? ClusterFile.read(Data(text.utf8), path: ""),
+      file.storage != nil
+    else { return }
+    cluster = text
+    let found = Self.secrets(of: file, in: directory)
+    if found["superuser-password"] != nil { secrets[Self.unsetMark] = nil }
+    secrets.merge(found) { $1 }
+  }
+
+  /// Makes a directory's secrets those of this copy; durable on return.
+  func writeSecrets(of file: ClusterFile, in directory: String) throws(SystemError) {
+    let (servers, found) = (Self.servers(of: file, in: directory), Self.secrets(of: file, in: directory))
+    guard found != secrets, IdentifierRules.problem(of: file.identifier) == nil else { return }
+    if found["ca.crt"] != secrets["ca.crt"] {
+      // They are signed by an authority that clients do not know.
+      for instance in Files.names(in: servers) { Files.removeAll("\(servers)/\(instance)/certificates") }
+    }
+    try Files.makeDirectory(servers + "/secrets", mode: 0o711)
+    for name in Self.secretNames.reversed() where found[name] != secrets[name] {
+      let path = "\(servers)/secrets/\(name)"
+      guard let text = secrets[name] else {
+        Files.removeAll(path)
+        continue
+      }
+      try Files.write(text, to: path, mode: name == "ca.crt" ? 0o644 : 0o600)
+    }
+  }
+}

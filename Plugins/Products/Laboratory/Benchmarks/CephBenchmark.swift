@@ -1,0 +1,133 @@
+#if RADOS
+  import Borealis
+  import BorealisRADOS
+  import BorealisSystem
+  import Foundation
+
+  /// A volume in Ceph, with six copies on local files as the peer of each figure.
+  struct CephBenchmark: Sendable {
+    private let options: RADOSOptions
+    private let policy: any ReplicationPolicy
+
+    /// Describes the volume, which gets a name of its own unless the address has one.
+    init(_ address: String, zonePools: String?) throws {
+      var options = try RADOSOptions(address: address)
+      if !address.contains("/") { options.name = "bench-" + UUID().uuidString.prefix(8).lowercased() }
+      options.zonePools = zonePools?.split(separator: ",").map(String.init) ?? []
+      RADOSExit.skipDestructors()
+      self.options = options
+      policy = zonePools == nil ? SingleCopyPolicy() : MajorityPolicy()
+    }
+
+    var all: [Benchmark] {
+      [
+        Benchmark(names: ["commit-1", "commit-32"]) { try compare(in: $0, $1, Self.commit) },
+        Benchmark(names: ["load-256m", "open", "read-cold", "read-again"]) { try compare(in: $0, $1, Self.load) },
+      ]
+    }
+
+    /// Starts the nodes of a volume, and makes or opens it; the caller closes the one and stops the others.
+    private typealias Opening = (_ isNew: Bool) throws -> (StorageFleet, Volume)
+
+    /// Measures in Ceph, then on files.
+    private func compare(
+      in directory: String, _ effort: Effort, _ measure: (Opening, Effort) throws -> [Measurement]
+    ) throws -> [Measurement] {
+      func opening(_ policy: any ReplicationPolicy, _ start: @escaping () throws -> StorageFleet) -> Opening {
+        { isNew in
+          let fleet = try start()
+          var shape = VolumeOptions()
+          (shape.policy, shape.cacheBytes) = (policy, .mebibytes(4))
+          do {
+            return (
+              fleet, try isNew ? Volume.create(on: fleet, options: shape) : Volume.open(on: fleet, options: shape)
+            )
+          } catch {
+            fleet.stop()
+            throw error
+          }
+        }
+      }
+      let place = try RADOSVolume(options)
+      try place.check(policy)
+      // Held before it is looked at, so that what is removed in the end is nobody else's.
+      try place.hold()
+      defer { place.release() }
+      guard try place.metadata() == nil else {
+        throw BenchError("\(options.address) has a volume, and the benchmark removes its own: give another name")
+      }
+      let ours = Result {
+        let start = { try place.fleet(policy: policy, spares: 0, configuration: StorageNodeConfiguration()) {} }
+        return try measure(opening(policy, start), effort)
+      }
+      let removal = Result { try place.remove() }
+      let figures = try ours.get()
+      try removal.get()
+      defer { try? FileManager.default.removeItem(atPath: directory + "/peer") }
+      let peers = try measure(opening(AuroraPolicy()) { try StorageFleet.files(at: directory + "/peer") }, effort)
+      return zip(figures, peers).map { figure, peer in
+        var both = figure
+        (both.peer, both.ratio) = (peer.value, figure.value / peer.value)
+        both.note = "\(figure.note ?? ""); peer: six copies on files"
+        return both
+      }
+    }
+
+    private static func commit(_ open: Opening, _ effort: Effort) throws -> [Measurement] {
+      let (fleet, volume) = try open(true)
+      defer { fleet.stop() }
+      defer { volume.close() }
+      _ = try CommitBenchmark.clients(4, commits: effort(200), of: volume, seed: 7)
+      let one = Latencies(try CommitBenchmark.clients(1, commits: effort(4000), of: volume, seed: 1)[0])
+      let start = ContinuousClock.now
+      let many = try CommitBenchmark.clients(32, commits: effort(1000), of: volume, seed: 100).flatMap { $0 }
+      let (rate, each) = (Double(many.count) / (ContinuousClock.now - start).seconds, Latencies(many))
+      return [
+        Measurement(
+          name: "commit-1", value: one.microseconds(0.5), unit: "us", note: note("p99 %.0f us", one.microseconds(0.99))),
+        Measurement(
+          name: "commit-32", value: rate, unit: "1/s",
+          note: note("p50 %.0f us, p99 %.0f us", each.microseconds(0.5), each.microseconds(0.99))),
+      ]
+    }
+
+    private static func load(_ open: Opening, _ effort: Effort) throws -> [Measurement] {
+      let pages = UInt64(effort(32_768, least: 1024))
+      let rate = try fill(open, pages: pages)
+      let start = ContinuousClock.now
+      let (fleet, volume) = try open(false)
+      defer { fleet.stop() }
+      defer { volume.close() }
+      let seconds = (ContinuousClock.now - start).seconds
+      // So few that hardly two share a block of the node's cache, and more than the volume's own cache holds.
+      let reads = try (0..<2).map { _ in
+        try ReadBenchmark.sample(volume, count: effort(1000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
+      }
+      return [
+        Measurement(name: "load-256m", value: rate, unit: "MiB/s", note: "whole pages, durable every 2 MiB"),
+        Measurement(name: "open", value: seconds, unit: "s", note: "after that load: nodes started, volume recovered"),
+      ]
+        + zip(["read-cold", "read-again"], reads).map { name, sample in
+          Measurement(
+            name: name, value: sample.microseconds(0.5), unit: "us",
+            note: note("p99 %.0f us", sample.microseconds(0.99)))
+        }
+    }
+
+    /// Makes a volume of so many random pages; the MiB a second at which they became durable.
+    private static func fill(_ open: Opening, pages: UInt64) throws -> Double {
+      let (fleet, volume) = try open(true)
+      defer { fleet.stop() }
+      defer { volume.close() }
+      var generator = DeterministicGenerator(seed: 3)
+      var image = [UInt8](repeating: 0, count: volume.metadata.pageSize)
+      let start = ContinuousClock.now
+      for index in 0..<pages {
+        for k in stride(from: 0, to: image.count, by: 8) { image.storeInteger(generator.next(), at: k) }
+        let last = try volume.write { $0.write(PageID(object: ObjectID(1), index: index), at: 0, image) }
+        if index % 256 == 255 || index == pages - 1 { try volume.waitUntilDurable(last) }
+      }
+      return Double(pages) * Double(image.count) / 1_048_576 / (ContinuousClock.now - start).seconds
+    }
+  }
+#endif

@@ -1,0 +1,53 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+
+// What `borealis up` does with shared storage. Its calls block, so they are made on threads of their own.
+extension SharedDirectory {
+  /// Takes the storage of the cluster in a directory, and tells the terminal what it waits for; nil for one on files.
+  static func take(_ directory: String, telling given: StorageAddress?) async throws -> SharedDirectory? {
+    let telling = Task {
+      guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }
+      LineWriter.output.add("waiting for Ceph, or for an answer of the process that has had the cluster last")
+    }
+    defer { telling.cancel() }
+    let shared = try await onThread(throwing: { () throws(ControlError) in try take(directory, given: given) })
+    for warning in shared?.warnings ?? [] { LineWriter.errors.add("warning: \(warning)") }
+    return shared
+  }
+
+  /// Makes this the place of a cluster's volume, unless its policy does not fit.
+  func lend(to described: inout Storage) async throws {
+    let policy = described.replication
+    try await onThread(throwing: { [self] () throws(ControlError) in try check(policy) })
+    described.place = place
+  }
+
+  /// Gives what tells a server's mount the room of the storage, or nil where that is not known; blocks.
+  func watchRoom() -> (@Sendable () -> MountCapacity)? {
+    guard let room = storage.watchRoom() else { return nil }
+    return {
+      let (total, free) = room()
+      return MountCapacity(total: total, free: free)
+    }
+  }
+
+  /// Has the storage keep what the directory says now; durable on return.
+  func storeOnThread() async throws { try await onThread(throwing: { [self] () throws(ControlError) in try store() }) }
+
+  func storeOrWarn() async {
+    guard !storage.isTaken else { return }
+    do { try await storeOnThread() } catch { LineWriter.errors.add("warning: \(error)") }
+  }
+
+  /// Why the cluster has ended, where that is because another process has taken it.
+  var takeover: ControlError? {
+    guard storage.isTaken else { return nil }
+    return ControlError(
+      "another process has taken the cluster in \(storage.address) over while this one was silent; nothing that was "
+        + "acknowledged is lost, and this one has written nothing there since", .taken)
+  }
+
+  /// Lets other hosts have the cluster.
+  func end() async { await onThread { [self] in storage.release() } }
+}

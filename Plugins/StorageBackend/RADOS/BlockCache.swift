@@ -1,0 +1,200 @@
+#if RADOS
+  import BorealisCore
+  import BorealisStorageBackend
+  import BorealisSystem
+
+  /// What a storage node has lately read or written, in blocks: the part that the system's page cache plays for files.
+  ///
+  /// A block knows which of its bytes it has. A write always counts, and what is fetched from Ceph only fills the gaps:
+  /// so a fetch that is overtaken by a write cannot bring old bytes back. The lock is never held while Ceph is asked.
+  final class BlockCache: Sendable {
+    /// Bytes of a block; an object holds a whole number of them.
+    static let blockBytes: UInt64 = 64 << 10
+    /// Blocks that are fetched before they are asked for, at most.
+    private static let aheadMax: UInt64 = 15
+
+    fileprivate struct Key: Hashable {
+      var file: StorageFile
+      var index: UInt64
+    }
+    private final class Block: @unchecked Sendable {
+      // @unchecked: only touched under the cache's lock.
+      var key: Key
+      /// Mapped by itself: what a thread has from `malloc` goes back to that thread's arena, and each of many threads
+      /// would come to keep as much as the whole cache.
+      let bytes: UnsafeMutableRawPointer
+      /// The offsets of the file that it has.
+      var known = ByteRanges()
+      /// It has bytes that Ceph has not been sent yet, and has to stay.
+      var isUnsent = false
+      var wasUsed = false
+      /// Its position in the ring.
+      var place = 0
+
+      init(_ key: Key) {
+        let mapped = mmap(nil, Int(blockBytes), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+        guard let mapped, mapped != MAP_FAILED else { fatalError("there is no memory for the cache of a storage node") }
+        (self.key, bytes) = (key, mapped)
+      }
+      deinit { munmap(bytes, Int(blockBytes)) }
+
+      var range: Range<UInt64> { key.index * blockBytes..<(key.index + 1) * blockBytes }
+      /// Copies its part of `wanted` into `buffer`, which stands for all of that.
+      func copy(_ wanted: Range<UInt64>, into buffer: UnsafeMutableRawBufferPointer) {
+        let part = wanted.clamped(to: range)
+        buffer.baseAddress?.advanced(by: Int(part.lowerBound - wanted.lowerBound))
+          .copyMemory(from: bytes + Int(part.lowerBound - range.lowerBound), byteCount: part.count)
+        wasUsed = true
+      }
+      /// Takes `part` from `source`, which begins at the file's offset `start`.
+      func take(_ part: Range<UInt64>, from source: UnsafeRawPointer, at start: UInt64) {
+        (bytes + Int(part.lowerBound - range.lowerBound))
+          .copyMemory(from: source + Int(part.lowerBound - start), byteCount: part.count)
+        known.insert(part)
+      }
+    }
+    private struct State: Sendable {
+      var blocks: [Key: Block] = [:]
+      /// All blocks, and the next one that may have to go: one that was used since the hand last passed it stays.
+      var ring: [Block] = []
+      var hand = 0
+      var unsent: [StorageFile: [Block]] = [:]
+    }
+    private let state = Guarded(State())
+    /// Blocks that are kept; those that are unsent may be more.
+    private let capacity: Int
+
+    init(capacity: ByteCount) { self.capacity = max(1, Int(clamping: capacity.value / Self.blockBytes)) }
+
+    private static func indices(_ range: Range<UInt64>) -> ClosedRange<UInt64> {
+      range.lowerBound / blockBytes...(range.upperBound - 1) / blockBytes
+    }
+
+    /// Fills `buffer`, which is not empty, if all of its bytes are here; else false, with anything in it.
+    func readIfKnown(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+      let wanted = offset..<offset + UInt64(buffer.count)
+      return state.withLock { state in
+        for index in Self.indices(wanted) {
+          guard let block = state.blocks[Key(file: file, index: index)],
+            block.known.covers(wanted.clamped(to: block.range))
+          else { return false }
+          block.copy(wanted, into: buffer)
+        }
+        return true
+      }
+    }
+
+    /// Fills `buffer`, which is not empty, and has `fetch` bring the blocks that lack something of it, in one piece.
+    ///
+    /// Where the file is being read in its order, the piece goes on beyond the buffer, but begins no block at `limit`.
+    func read(
+      _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer, limit: UInt64,
+      fetch: (UInt64, UnsafeMutableRawBufferPointer) throws(RADOSFailure) -> Void
+    ) throws(RADOSFailure) {
+      let wanted = offset..<offset + UInt64(buffer.count)
+      // These very blocks answer, also where they leave the cache meanwhile: they have what was unsent at this moment.
+      let (blocks, lacking) = state.withLock { state in
+        let blocks = Self.indices(wanted).map { block(Key(file: file, index: $0), &state) }
+        let lacking = blocks.filter { !$0.known.covers(wanted.clamped(to: $0.range)) }
+        return (blocks, lacking + (lacking.last.map { blocksAhead(of: $0.key, limit: limit, &state) } ?? []))
+      }
+      if let start = lacking.first?.range.lowerBound, let end = lacking.last?.range.upperBound {
+        let fetched = UnsafeMutableRawPointer.allocate(byteCount: Int(end - start), alignment: 16)
+        defer { fetched.deallocate() }
+        try fetch(start, UnsafeMutableRawBufferPointer(start: fetched, count: Int(end - start)))
+        state.withLock { _ in
+          for block in lacking {
+            var gaps = ByteRanges(block.range)
+            for range in block.known.ranges { gaps.remove(range) }
+            for gap in gaps.ranges { block.take(gap, from: fetched, at: start) }
+          }
+        }
+      }
+      state.withLock { _ in for block in blocks { block.copy(wanted, into: buffer) } }
+    }
+
+    /// New blocks behind one that is fetched: nearly as many as are here in a row before it.
+    ///
+    /// A scan so soon asks Ceph once for many blocks, and reads at random hardly fetch any for nothing.
+    private func blocksAhead(of key: Key, limit: UInt64, _ state: inout State) -> [Block] {
+      func isHere(_ index: UInt64) -> Bool { state.blocks[Key(file: key.file, index: index)] != nil }
+      let most = min(Self.aheadMax, UInt64(capacity / 4))
+      let before = (key.index - min(key.index, most + 1)..<key.index).reversed().prefix(while: isHere).count
+      let ahead = (key.index + 1..<key.index + UInt64(max(1, before))).prefix {
+        $0 * Self.blockBytes < limit && !isHere($0)
+      }
+      return ahead.map { block(Key(file: key.file, index: $0), &state) }
+    }
+
+    /// Takes in a write that is not empty; one that is unsent stays until `markSent`.
+    func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer, isUnsent: Bool) {
+      guard let source = bytes.baseAddress else { return }
+      let written = offset..<offset + UInt64(bytes.count)
+      state.withLock { state in
+        for index in Self.indices(written) {
+          let block = block(Key(file: file, index: index), &state)
+          block.take(written.clamped(to: block.range), from: source, at: offset)
+          guard isUnsent, !block.isUnsent else { continue }
+          block.isUnsent = true
+          state.unsent[file, default: []].append(block)
+        }
+      }
+    }
+
+    /// Ceph has all writes of the file.
+    func markSent(_ file: StorageFile) {
+      state.withLock { state in
+        for block in state.unsent.removeValue(forKey: file) ?? [] { block.isUnsent = false }
+      }
+    }
+
+    /// Drops the blocks that a range touches, after Ceph has changed it; the file has no unsent writes.
+    func forget(_ file: StorageFile, _ range: Range<UInt64>) {
+      guard !range.isEmpty else { return }
+      let indices = Self.indices(range)
+      state.withLock { state in
+        let touched =
+          indices.count < state.ring.count
+          ? indices.compactMap { state.blocks[Key(file: file, index: $0)] }
+          : state.ring.filter { $0.key.file == file && indices.contains($0.key.index) }
+        for block in touched { remove(block, &state) }
+      }
+    }
+
+    /// Gives all memory back.
+    func removeAll() { state.withLock { $0 = State() } }
+
+    /// The block of a key, which is made where there is none.
+    private func block(_ key: Key, _ state: inout State) -> Block {
+      if let found = state.blocks[key] { return found }
+      // After two turns of the hand only unsent blocks are left.
+      var steps = 2 * state.ring.count
+      var evicted: Block?
+      while state.ring.count >= capacity, steps > 0 {
+        steps -= 1
+        state.hand = (state.hand + 1) % state.ring.count
+        let old = state.ring[state.hand]
+        guard !old.wasUsed, !old.isUnsent else {
+          old.wasUsed = false
+          continue
+        }
+        remove(old, &state)
+        evicted = old
+      }
+      // The memory of the one that went is used again, unless a read still has it.
+      let new = (isKnownUniquelyReferenced(&evicted) ? evicted : nil) ?? Block(key)
+      (new.key, new.known) = (key, ByteRanges())
+      new.place = state.ring.count
+      state.ring.append(new)
+      state.blocks[key] = new
+      return new
+    }
+    private func remove(_ block: Block, _ state: inout State) {
+      state.blocks[block.key] = nil
+      let last = state.ring.removeLast()
+      guard last !== block else { return }
+      state.ring[block.place] = last
+      last.place = block.place
+    }
+  }
+#endif

@@ -1,0 +1,63 @@
+// The system's librados. Only a build with the trait RADOS imports this, and so needs its header.
+#ifndef BOREALIS_RADOS_H
+#define BOREALIS_RADOS_H
+
+#include <errno.h>
+#include <rados/librados.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+// Ends the process at once. Only the standard output is flushed: a thread that waits for input has that stream locked.
+static inline void borealis_rados_leave(int status) {
+  fflush(stdout);
+  _exit(status);
+}
+
+// Sends one command to the monitors. The caller frees `answer` and `remark` with rados_buffer_free.
+static inline int borealis_rados_command(rados_t cluster, const char *command, char **answer, size_t *answer_length,
+                                         char **remark, size_t *remark_length) {
+  return rados_mon_command(cluster, &command, 1, "", 0, answer, answer_length, remark, remark_length);
+}
+
+// Who has an exclusive lock: three strings, each ended by a zero.
+struct borealis_rados_locker {
+  char client[256], cookie[256], address[256];
+};
+
+// Returns 1 and fills `locker` where the lock is held, 0 where it is free, and a negative error number otherwise.
+static inline int borealis_rados_find_locker(rados_ioctx_t io, const char *object, const char *lock,
+                                             struct borealis_rados_locker *locker) {
+  char tag[256];
+  int exclusive;
+  size_t lengths[4] = {sizeof tag, sizeof locker->client, sizeof locker->cookie, sizeof locker->address};
+  return (int)rados_list_lockers(io, object, lock, &exclusive, tag, &lengths[0], locker->client, &lengths[1],
+                                 locker->cookie, &lengths[2], locker->address, &lengths[3]);
+}
+
+// Asks those who watch an object for a sign of life. Returns 1 and puts the beginning of the first answer into `said`,
+// ended by a zero; 0 where nobody has answered in time; and a negative error number otherwise.
+static inline int borealis_rados_call_watchers(rados_ioctx_t io, const char *object, uint64_t milliseconds, char *said,
+                                               size_t capacity) {
+  char *reply = NULL;
+  size_t length = 0, answer_count = 0, silence_count = 0;
+  struct notify_ack_t *answers = NULL;
+  struct notify_timeout_t *silences = NULL;
+  int result = rados_notify2(io, object, "", 0, milliseconds, &reply, &length);
+  // One that has answered counts, also beside another one that is silent.
+  if (result == -ETIMEDOUT) result = 0;
+  if (result == 0 && length > 0) {
+    result = rados_decode_notify_response(reply, length, &answers, &answer_count, &silences, &silence_count);
+    if (result == 0 && answer_count > 0) {
+      size_t count = answers[0].payload_len < capacity ? answers[0].payload_len : capacity - 1;
+      if (count > 0) memcpy(said, answers[0].payload, count);
+      said[count] = 0;
+      result = 1;
+    }
+    rados_free_notify_response(answers, answer_count, silences);
+  }
+  rados_buffer_free(reply);
+  return result;
+}
+
+#endif

@@ -1,0 +1,66 @@
+#if RADOS
+  import BorealisMetadataStore
+  import BorealisStorageBackend
+  import BorealisSystem
+
+  /// The object that says of each of a node's files which object is its last one.
+  ///
+  /// A file's size is that of all objects before the last one, as if they were full, and that of the last one. So only
+  /// a write that begins another object costs a change of the header.
+  final class NodeHeader: Sendable {
+    private let objects: RADOSObjects
+    private let name: String
+    /// By the number of the file; held while the object is written.
+    private let lasts: Guarded<[UInt64]>
+
+    /// The header's name, which is also where the node's lock is.
+    static func name(of node: String) -> String { node + ".header" }
+
+    /// Reads the header of a node whose lock is held, or writes the first one.
+    init(of node: String, in objects: RADOSObjects) throws(StorageBackendError) {
+      let name = Self.name(of: node)
+      (self.objects, self.name) = (objects, name)
+      let bytes = try opening { () throws(RADOSFailure) in try objects.contents(of: name) }
+      var found = [UInt64](repeating: 0, count: StorageFile.allCases.count)
+      if bytes.isEmpty {
+        for file in StorageFile.allCases {
+          let first = ObjectRow.name(of: node, file, 0)
+          guard try opening({ () throws(RADOSFailure) in try objects.size(of: first) }) != nil else { continue }
+          throw .refusal(
+            "\(objects.place(of: name)) was removed, and the node's other objects cannot be read without it",
+            "let a spare take the node's place, or restore the volume from its backup")
+        }
+        try opening { [found] () throws(RADOSFailure) in try Self.write(found, to: name, in: objects) }
+      } else {
+        do throws(MetadataStoreError) {
+          let record = try CheckedRecord(bytes, at: objects.place(of: name))
+          for file in StorageFile.allCases { found[Int(file.rawValue)] = try record.number("\(file)") }
+        } catch { throw .unreadable(error) }
+      }
+      lasts = Guarded(found)
+    }
+
+    func last(of file: StorageFile) -> UInt64 { lasts.withLock { $0[Int(file.rawValue)] } }
+
+    /// Notes another last object; durable on return.
+    func setLast(_ index: UInt64, of file: StorageFile) throws(RADOSFailure) {
+      try lasts.withLock { lasts throws(RADOSFailure) in
+        var new = lasts
+        new[Int(file.rawValue)] = index
+        try Self.write(new, to: name, in: objects)
+        lasts = new
+      }
+    }
+
+    /// Says so where the header is gone, or the pool with it.
+    func findLoss() -> StorageBackendError? {
+      do throws(RADOSFailure) { if try objects.size(of: name) ?? 0 > 0 { return nil } } catch { return nil }
+      return StorageBackendError(.lost, operation: "look", file: nil, detail: "\(objects.place(of: name)) was removed")
+    }
+
+    private static func write(_ lasts: [UInt64], to name: String, in objects: RADOSObjects) throws(RADOSFailure) {
+      let record = CheckedRecord(zip(StorageFile.allCases, lasts).map { ("\($0)", "\($1)") })
+      try objects.perform(ObjectChange().ifPresent().replace(with: record.text), on: name, whenFull: .force)
+    }
+  }
+#endif

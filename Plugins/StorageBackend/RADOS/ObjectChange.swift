@@ -1,0 +1,63 @@
+#if RADOS
+  import CBorealisRADOS
+
+  /// Steps that Ceph applies to one object in their order, all of them or none.
+  ///
+  /// Each step copies the bytes that it is given. A change is performed once.
+  final class ObjectChange: @unchecked Sendable {
+    // @unchecked: whoever builds a change hands it on, or keeps it behind a lock; two threads never have it at once.
+    let operation: rados_write_op_t = rados_create_write_op()
+    private(set) var isRemoval = false
+
+    /// A failed comparison gives this error number, or a higher one that tells where the bytes differ.
+    static let mismatch: Int32 = 4095
+
+    deinit { rados_release_write_op(operation) }
+
+    @discardableResult
+    func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) -> ObjectChange {
+      rados_write_op_write(operation, bytes.baseAddress?.assumingMemoryBound(to: CChar.self), bytes.count, offset)
+      return self
+    }
+    /// Makes `text` all that the object holds.
+    func replace(with text: String) -> ObjectChange {
+      rados_write_op_write_full(operation, text, text.utf8.count)
+      return self
+    }
+    /// Cuts the object or extends it with zeros, and makes it where it is missing.
+    func resize(to size: UInt64) -> ObjectChange {
+      rados_write_op_create(operation, LIBRADOS_CREATE_IDEMPOTENT, nil)
+      rados_write_op_truncate(operation, size)
+      return self
+    }
+    /// Frees a range of an object of `size` bytes, and leaves that size as it is.
+    func zero(_ range: Range<UInt64>, ofSize size: UInt64) -> ObjectChange {
+      // Ceph cuts an object whose end is zeroed, and to extend it again in the same change crashes the disks' daemons
+      // of an erasure-coded pool. So the last byte is written instead.
+      let end = min(range.upperBound, size - 1)
+      if end > range.lowerBound { rados_write_op_zero(operation, range.lowerBound, end - range.lowerBound) }
+      if range.upperBound == size { rados_write_op_write(operation, [0], 1, size - 1) }
+      return self
+    }
+    func remove() -> ObjectChange {
+      rados_write_op_remove(operation)
+      isRemoval = true
+      return self
+    }
+    /// Has the change fail with ENOENT where the object is missing.
+    func ifPresent() -> ObjectChange {
+      rados_write_op_assert_exists(operation)
+      return self
+    }
+    /// Has the change fail with EEXIST where the object is there.
+    func ifMissing() -> ObjectChange {
+      rados_write_op_create(operation, LIBRADOS_CREATE_EXCLUSIVE, nil)
+      return self
+    }
+    /// Has the change fail with `mismatch` unless the object begins with `bytes`.
+    func ifBeginning(with bytes: [UInt8]) -> ObjectChange {
+      rados_write_op_cmpext(operation, bytes.map { CChar(truncatingIfNeeded: $0) }, bytes.count, 0, nil)
+      return self
+    }
+  }
+#endif

@@ -1,0 +1,232 @@
+#if RADOS
+  import BorealisStorageBackend
+  import BorealisSystem
+  import Synchronization
+
+  /// One file of a storage node as a row of objects; what an object lacks, or one that is missing, reads as zeros.
+  ///
+  /// 1. No object lies behind the one that the header calls the last: the header grows first, and shrinks last. A crash
+  ///   in between leaves a size between the old and the new one, and bytes that were cut off never come back.
+  /// 2. Only a change that makes an object longer can find the pool full. It is made at once, so that its caller hears.
+  /// 3. All other writes are gathered, and go to Ceph at the next sync as one change for each object: a change costs
+  ///   milliseconds, however small it is. Until then the cache has them.
+  final class ObjectRow: Sendable {
+    /// Bytes of an object.
+    static let objectBytes: UInt64 = 4 << 20
+    /// Bytes of a file at most, so that no sum of offsets overflows.
+    static let bytesMax: UInt64 = 1 << 60
+    /// So much is gathered at most, each write counted as a block of the cache at least.
+    private static let gatheredMax: UInt64 = 16 << 20
+
+    private struct State: Sendable {
+      var last: UInt64
+      /// The sizes of the objects that were asked for or changed; 0 also for one that is missing.
+      var sizes: [UInt64: UInt64]
+      var gathered: [UInt64: ObjectChange] = [:]
+      var gatheredBytes: UInt64 = 0
+      /// After this nobody knows what Ceph has, so nothing is changed any more.
+      var failure: RADOSFailure?
+    }
+    /// Held throughout a change; reads do without.
+    private let state: Guarded<State>
+    /// The file's size: stored with release after the cache has the bytes below it, and loaded with acquire.
+    private let end: Atomic<UInt64>
+    private let file: StorageFile
+    private let node: String
+    private let objects: RADOSObjects
+    private let header: NodeHeader
+    private let cache: BlockCache
+
+    static func name(of node: String, _ file: StorageFile, _ index: UInt64) -> String { "\(node).\(file).\(index)" }
+    private func name(_ index: UInt64) -> String { Self.name(of: node, file, index) }
+
+    init(
+      _ file: StorageFile, of node: String, in objects: RADOSObjects, _ header: NodeHeader, _ cache: BlockCache
+    ) throws(RADOSFailure) {
+      let last = header.last(of: file)
+      let size = try objects.size(of: Self.name(of: node, file, last)) ?? 0
+      (self.file, self.node, self.objects, self.header, self.cache) = (file, node, objects, header, cache)
+      state = Guarded(State(last: last, sizes: [last: size]))
+      end = Atomic(last * Self.objectBytes + size)
+    }
+
+    var size: UInt64 { end.load(ordering: .acquiring) }
+
+    /// The part of a range that lies in one object.
+    private struct Piece {
+      let object: UInt64
+      /// Offsets in the object.
+      let inner: Range<UInt64>
+      /// Offsets from the beginning of the range.
+      let outer: Range<Int>
+      var start: UInt64 { object * objectBytes + inner.lowerBound }
+    }
+    private static func pieces(_ range: Range<UInt64>) -> [Piece] {
+      guard !range.isEmpty else { return [] }
+      return (range.lowerBound / objectBytes...(range.upperBound - 1) / objectBytes).map { object in
+        let base = object * objectBytes
+        let part = range.clamped(to: base..<base + objectBytes)
+        return Piece(
+          object: object, inner: part.lowerBound - base..<part.upperBound - base,
+          outer: Int(part.lowerBound - range.lowerBound)..<Int(part.upperBound - range.lowerBound))
+      }
+    }
+
+    // MARK: Reading
+
+    /// Zeroes what lies beyond the end, and gives the part of `buffer` before it.
+    private func beforeEnd(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) -> UnsafeMutableRawBufferPointer
+    {
+      let size = size
+      let count = Int(min(UInt64(buffer.count), size - min(size, offset)))
+      UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(as: UInt8.self, repeating: 0)
+      return UnsafeMutableRawBufferPointer(rebasing: buffer[..<count])
+    }
+
+    func readIfReady(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
+      let wanted = beforeEnd(buffer, at: offset)
+      return wanted.isEmpty || cache.readIfKnown(file, at: offset, into: wanted)
+    }
+
+    func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(RADOSFailure) {
+      let wanted = beforeEnd(buffer, at: offset)
+      if wanted.isEmpty || cache.readIfKnown(file, at: offset, into: wanted) { return }
+      for piece in Self.pieces(offset..<offset + UInt64(wanted.count)) {
+        let part = UnsafeMutableRawBufferPointer(rebasing: wanted[piece.outer])
+        let limit = min(size, (piece.object + 1) * Self.objectBytes)
+        try cache.read(file, at: piece.start, into: part, limit: limit) { (start, blocks) throws(RADOSFailure) in
+          try objects.read(name(piece.object), at: start % Self.objectBytes, into: blocks)
+        }
+      }
+    }
+
+    // MARK: Changing
+
+    func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(RADOSFailure) {
+      guard !bytes.isEmpty else { return }
+      try checkEnd(min(offset, Self.bytesMax) + UInt64(bytes.count))
+      try changing { state throws(RADOSFailure) in
+        for piece in Self.pieces(offset..<offset + UInt64(bytes.count)) {
+          let part = UnsafeRawBufferPointer(rebasing: bytes[piece.outer])
+          if try piece.inner.upperBound <= size(of: piece.object, &state) {
+            let change = state.gathered[piece.object] ?? ObjectChange()
+            state.gathered[piece.object] = change.write(part, at: piece.inner.lowerBound)
+            state.gatheredBytes += max(UInt64(part.count), BlockCache.blockBytes)
+            cache.write(file, at: piece.start, part, isUnsent: true)
+            if state.gatheredBytes >= Self.gatheredMax { try send(&state) }
+          } else {
+            // What was gathered is older, and may overlap.
+            if state.gathered[piece.object] != nil { try send(&state) }
+            let change = ObjectChange().write(part, at: piece.inner.lowerBound)
+            try lengthen(piece.object, to: piece.inner.upperBound, by: change, &state) {
+              cache.write(file, at: piece.start, part, isUnsent: false)
+            }
+          }
+        }
+      }
+    }
+
+    func sync() throws(RADOSFailure) { try changing { state throws(RADOSFailure) in try send(&state) } }
+
+    func reserve(upTo wanted: UInt64) throws(RADOSFailure) {
+      try checkEnd(wanted)
+      try changing { state throws(RADOSFailure) in
+        // One object after the other: where the pool fills up in between, the file ends where the reservation does.
+        for piece in Self.pieces(min(size, wanted)..<wanted) {
+          let length = piece.inner.upperBound
+          try lengthen(piece.object, to: length, by: ObjectChange().resize(to: length), &state)
+        }
+      }
+    }
+
+    func release(from offset: UInt64, length: UInt64) throws(RADOSFailure) {
+      try changing { state throws(RADOSFailure) in
+        guard offset < size, length > 0 else { return }
+        let range = offset..<offset + min(length, size - offset)
+        try send(&state)
+        var changes: [(object: String, change: ObjectChange)] = []
+        for piece in Self.pieces(range) {
+          if piece.inner.count == Self.objectBytes, piece.object != state.last {
+            changes.append((name(piece.object), ObjectChange().remove()))
+            state.sizes[piece.object] = 0
+          } else if case let size = try size(of: piece.object, &state), piece.inner.lowerBound < size {
+            changes.append((name(piece.object), ObjectChange().zero(piece.inner.clamped(to: 0..<size), ofSize: size)))
+          }
+        }
+        defer { cache.forget(file, range) }
+        try objects.perform(changes)
+      }
+    }
+
+    func truncate(to wanted: UInt64) throws(RADOSFailure) {
+      try checkEnd(wanted)
+      try changing { state throws(RADOSFailure) in
+        let (before, last) = (size, wanted == 0 ? 0 : (wanted - 1) / Self.objectBytes)
+        let length = wanted - last * Self.objectBytes
+        if wanted > before { try lengthen(last, to: length, by: ObjectChange().resize(to: length), &state) }
+        guard wanted < before else { return }
+        try send(&state)
+        end.store(wanted, ordering: .releasing)
+        defer { cache.forget(file, wanted..<before) }
+        try objects.remove((last + 1..<state.last + 1).map(name))
+        try objects.perform([(name(last), ObjectChange().resize(to: length))])
+        if last != state.last { try header.setLast(last, of: file) }
+        state.last = last
+        state.sizes = state.sizes.filter { $0.key < last }
+        state.sizes[last] = length
+      }
+    }
+
+    private func checkEnd(_ end: UInt64) throws(RADOSFailure) {
+      guard end <= Self.bytesMax else {
+        throw RADOSFailure(number: EFBIG, subject: objects.place(of: "\(node).\(file)"))
+      }
+    }
+
+    /// Runs a change alone; after any failure but that of rule 2 there is none any more.
+    private func changing(_ body: (inout State) throws(RADOSFailure) -> Void) throws(RADOSFailure) {
+      try state.withLock { state throws(RADOSFailure) in
+        if let failure = state.failure { throw failure }
+        do throws(RADOSFailure) { try body(&state) } catch {
+          if !error.isFull { state.failure = error }
+          throw state.failure ?? error
+        }
+      }
+    }
+
+    private func size(of object: UInt64, _ state: inout State) throws(RADOSFailure) -> UInt64 {
+      if let known = object > state.last ? 0 : state.sizes[object] { return known }
+      let found = try objects.size(of: name(object)) ?? 0
+      state.sizes[object] = found
+      return found
+    }
+
+    /// Makes a change after which an object has `length` bytes, more than before; `then` runs before readers see them.
+    private func lengthen(
+      _ object: UInt64, to length: UInt64, by change: ObjectChange, _ state: inout State, then: () -> Void = {}
+    ) throws(RADOSFailure) {
+      if object > state.last {
+        try header.setLast(object, of: file)
+        (state.last, state.sizes[object]) = (object, 0)
+        end.store(object * Self.objectBytes, ordering: .releasing)
+      }
+      try objects.perform(change, on: name(object), whenFull: .fail)
+      state.sizes[object] = length
+      then()
+      if object == state.last { end.store(object * Self.objectBytes + length, ordering: .releasing) }
+    }
+
+    /// Makes the gathered writes durable.
+    private func send(_ state: inout State) throws(RADOSFailure) {
+      guard !state.gathered.isEmpty else { return }
+      let changes = state.gathered.map { (object: name($0.key), change: $0.value) }
+      (state.gathered, state.gatheredBytes) = ([:], 0)
+      do throws(RADOSFailure) { try objects.perform(changes) } catch {
+        // They are lost, also where the cause was want of room: no later sync may say that they are durable.
+        state.failure = error.isFull ? RADOSFailure(number: EIO, subject: error.subject) : error
+        throw error
+      }
+      cache.markSent(file)
+    }
+  }
+#endif

@@ -1,0 +1,57 @@
+#if RADOS
+  import BorealisCore
+  import BorealisSystem
+  import Foundation
+
+  /// How much the pools of a Ceph cluster can still take, as `ceph df` says.
+  ///
+  /// The figures come from Ceph's manager; in a cluster without one nothing is known.
+  final class PoolRoom: Sendable {
+    /// Bytes before the pool's own copies or parity are counted.
+    typealias Room = (total: ByteCount, free: ByteCount)
+    private struct State: Sendable {
+      var pools: [String: Room] = [:]
+      /// When the monitors may be asked again; nil while they are.
+      var next: Instant? = .zero
+    }
+    /// Ceph itself gathers the figures so often.
+    private static let intervalMilliseconds: UInt64 = 5000
+    private let state = Guarded(State())
+    private let connection: RADOSConnection
+
+    init(_ connection: RADOSConnection) { self.connection = connection }
+
+    /// What was last heard of a pool; never waits, and has a thread ask again where that is due.
+    func last(of pool: String) -> Room? {
+      state.withLock { state in
+        if let next = state.next, next <= SystemClock.now {
+          state.next = nil
+          _ = WorkerThread("ceph room") { [self] in refresh() }
+        }
+        return state.pools[pool]
+      }
+    }
+
+    /// Asks the monitors, and blocks; where they do not answer, what was heard before stays.
+    func refresh() {
+      let found = (try? connection.ask("df", ["detail": "detail"])).map(Self.rooms)
+      state.withLock { state in
+        state.pools.merge(found ?? [:]) { $1 }
+        state.next = SystemClock.now.advanced(byMilliseconds: Self.intervalMilliseconds)
+      }
+    }
+
+    private static func rooms(in answer: [String: Any]) -> [String: Room] {
+      var rooms: [String: Room] = [:]
+      for pool in answer["pools"] as? [[String: Any]] ?? [] {
+        guard let name = pool["name"] as? String, let figures = pool["stats"] as? [String: Any] else { continue }
+        func bytes(_ name: String) -> UInt64 { (figures[name] as? NSNumber)?.uint64Value ?? 0 }
+        let (stored, quota) = (bytes("stored"), bytes("quota_bytes"))
+        let free = min(bytes("max_avail"), quota == 0 ? .max : quota - min(quota, stored))
+        // A pool of which the disks have not told yet has zeros.
+        if stored + free > 0 { rooms[name] = (ByteCount(stored + free), ByteCount(free)) }
+      }
+      return rooms
+    }
+  }
+#endif

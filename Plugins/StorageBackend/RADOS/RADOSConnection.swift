@@ -1,0 +1,145 @@
+#if RADOS
+  import BorealisCore
+  import BorealisStorageBackend
+  import BorealisSystem
+  import CBorealisRADOS
+  import Foundation
+  import Synchronization
+
+  /// One client of a Ceph cluster: what Ceph shuts out as a whole.
+  ///
+  /// Everything that a process has of one volume shares a connection, so that one entry in the blocklist ends all of
+  /// its writes at once. A connection that was shut out is never made anew.
+  final class RADOSConnection: @unchecked Sendable {
+    // @unchecked: librados lets any thread use `cluster`, which lives as long as this object.
+    let cluster: rados_t
+    let options: RADOSOptions
+    /// The locks that this connection has or is taking: Ceph would give them to it a second time.
+    let locks = Guarded<Set<String>>([])
+    /// The addresses of the clients that this connection has shut out.
+    private let expelled = Guarded<Set<String>>([])
+    private let shutOut = Atomic(false)
+    private let listeners = Guarded<[@Sendable () -> Void]>([])
+
+    /// Ten years, where Ceph's default is an hour: a process that is stopped for longer than this could write again.
+    private static let blocklistSeconds = 10 * 365 * 86_400
+    /// How long the monitors are looked for, where Ceph's default is five minutes.
+    private static let monitorSeconds = 10
+
+    /// Connects to the monitors; blocks.
+    init(_ options: RADOSOptions) throws(StorageBackendError) {
+      try options.validate()
+      var made: rados_t?
+      guard rados_create2(&made, "ceph", options.clientName, 0) == 0, let made else {
+        throw .refusal("'\(options.clientName)' is no user of Ceph", "give a name such as client.borealis")
+      }
+      do throws(StorageBackendError) { try Self.connect(made, options) } catch {
+        rados_shutdown(made)
+        throw error
+      }
+      RADOSExit.watch()
+      (cluster, self.options) = (made, options)
+    }
+
+    deinit { RADOSExit.shutDown(cluster) }
+
+    private static func connect(_ cluster: rados_t, _ options: RADOSOptions) throws(StorageBackendError) {
+      let named = options.configurationFile ?? ProcessInfo.processInfo.environment["CEPH_CONF"]
+      let read = rados_conf_read_file(cluster, options.configurationFile)
+      // Without a file `CEPH_ARGS` may say all that is needed.
+      guard read == 0 || named == nil && read == -ENOENT else {
+        throw .refusal(
+          "Ceph's configuration \(named ?? "/etc/ceph/ceph.conf") cannot be read: \(String(cString: strerror(-read)))",
+          "copy ceph.conf from the Ceph cluster, and have CEPH_CONF name it")
+      }
+      guard rados_conf_parse_env(cluster, nil) == 0 else {
+        throw .refusal("CEPH_ARGS is not understood", "write options as for the tool `ceph`")
+      }
+      var monitors = [CChar](repeating: 0, count: 16 << 10)
+      rados_conf_get(cluster, "mon_host", &monitors, monitors.count)
+      guard monitors[0] != 0 else {
+        throw .refusal(
+          "\(options.address): no monitors of Ceph are known (mon_host)",
+          "copy ceph.conf and a keyring from the Ceph cluster to /etc/ceph, or have CEPH_CONF name the file")
+      }
+      rados_conf_set(cluster, "client_mount_timeout", "\(monitorSeconds)")
+      rados_conf_set(cluster, "rados_mon_op_timeout", "\(options.answerLimit.components.seconds)")
+      // Whatever the file says: a write that has timed out may still arrive, behind the one that has replaced it.
+      rados_conf_set(cluster, "rados_osd_op_timeout", "0")
+      let result = rados_connect(cluster)
+      guard result < 0 else { return }
+      let who = "the monitors of Ceph at \(text(of: monitors))"
+      if result == -ETIMEDOUT {
+        throw .refusal("\(who) have not answered within \(monitorSeconds) s", "see whether `ceph status` works here")
+      }
+      throw .refusal(
+        "\(who) do not let \(options.clientName) in: \(String(cString: strerror(-result)))",
+        "check the keyring, and the user (--id in CEPH_ARGS), with `ceph status`")
+    }
+
+    /// Gives back what a call of librados has returned, unless that is an error.
+    @discardableResult
+    func check(_ result: Int32, _ subject: @autoclosure () -> String) throws(RADOSFailure) -> Int {
+      guard result < 0 else { return Int(result) }
+      if result == -RADOSFailure.shutOut { noteShutOut() }
+      throw RADOSFailure(number: -result, subject: subject())
+    }
+
+    /// Asks the monitors, and gives their answer where that is an object of JSON.
+    @discardableResult
+    func ask(_ command: String, _ arguments: [String: Any] = [:]) throws(RADOSFailure) -> [String: Any] {
+      let whole = arguments.merging(["prefix": command, "format": "json"]) { $1 }
+      let question = (try? JSONSerialization.data(withJSONObject: whole, options: .withoutEscapingSlashes)) ?? Data()
+      return try ask(command, json: String(decoding: question, as: UTF8.self))
+    }
+    private func ask(_ command: String, json: String) throws(RADOSFailure) -> [String: Any] {
+      var (answer, remark): (UnsafeMutablePointer<CChar>?, UnsafeMutablePointer<CChar>?)
+      var (answerLength, remarkLength) = (0, 0)
+      defer { for buffer in [answer, remark] { rados_buffer_free(buffer) } }
+      try check(
+        borealis_rados_command(cluster, json, &answer, &answerLength, &remark, &remarkLength), "`ceph \(command)`")
+      guard let answer else { return [:] }
+      return (try? JSONSerialization.jsonObject(with: Data(bytes: answer, count: answerLength))) as? [String: Any]
+        ?? [:]
+    }
+
+    // MARK: Shutting out
+
+    /// Has Ceph refuse everything from the client at `address`.
+    ///
+    /// From the return on, an object that this connection has touched takes no write of that client: each request names
+    /// the newest map of the cluster that its sender knows, and a disk fetches that map before it answers.
+    func expel(_ address: String) throws(RADOSFailure) {
+      // The monitors ignore a time that is not written as a fraction.
+      let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
+      _ = try ask("osd blocklist add \(address)", json: order + #""expire": \#(Self.blocklistSeconds).0}"#)
+      try learnNewestMap()
+      expelled.withLock { _ = $0.insert(address) }
+    }
+    func hasExpelled(_ address: String) -> Bool { expelled.withLock { $0.contains(address) } }
+    func learnNewestMap() throws(RADOSFailure) {
+      try check(rados_wait_for_latest_osdmap(cluster), "the map of the OSDs")
+    }
+
+    /// Whether Ceph has said that somebody has shut this connection out.
+    var isShutOut: Bool { shutOut.load(ordering: .relaxed) }
+    /// Has `listener` called once, on a thread of its own, when that is or becomes so.
+    func onShutOut(_ listener: @escaping @Sendable () -> Void) {
+      listeners.withLock { $0.append(listener) }
+      if isShutOut { noteShutOut() }
+    }
+    private func noteShutOut() {
+      shutOut.store(true, ordering: .relaxed)
+      let waiting = listeners.withLock { listeners in
+        defer { listeners = [] }
+        return listeners
+      }
+      for listener in waiting { _ = WorkerThread("ceph takeover", listener) }
+    }
+  }
+
+  /// The text that a buffer of C holds before its first zero.
+  func text(of buffer: some Sequence<CChar>) -> String {
+    String(decoding: buffer.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+  }
+#endif

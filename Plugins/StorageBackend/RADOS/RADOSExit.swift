@@ -1,0 +1,56 @@
+#if RADOS
+  import BorealisSystem
+  import CBorealisRADOS
+
+  /// Keeps the end of the process and the threads of librados apart.
+  ///
+  /// `exit` destroys the static objects of librados, and a thread of it that runs then crashes the process. A
+  /// connection that is being shut down nearly always does; one that is idle does when one of its timers is due just
+  /// then.
+  package enum RADOSExit {
+    private struct State: Sendable {
+      var isWatched = false
+      var isExiting = false
+      var skipsDestructors = false
+      var shutdowns = 0
+    }
+    private static let state = Guarded(State())
+    /// How long `exit` waits for connections that are being shut down, which takes milliseconds.
+    private static let patienceMilliseconds = 5000
+
+    /// Has a process that has connected to Ceph end without the exit handlers from before that, once its output is
+    /// flushed.
+    ///
+    /// That is safe also with connections that are open, and is for programs that know that they need no such handler.
+    package static func skipDestructors() { state.withLock { $0.skipsDestructors = true } }
+
+    /// To be called after connecting: handlers run last to first, and this one has to run before those of librados.
+    static func watch() {
+      state.withLock { state in
+        if !state.isWatched { on_exit({ status, _ in RADOSExit.prepare(status) }, nil) }
+        state.isWatched = true
+      }
+    }
+
+    /// Shuts a connection down on a thread of its own, unless the process is ending.
+    ///
+    /// It waits for the threads of librados, and the caller may be one of those, or one of Swift's.
+    static func shutDown(_ cluster: rados_t) {
+      let address = UInt(bitPattern: cluster)
+      state.withLock { state in
+        guard !state.isExiting else { return }
+        state.shutdowns += 1
+        _ = WorkerThread("ceph end") {
+          rados_shutdown(rados_t(bitPattern: address))
+          Self.state.withLock { $0.shutdowns -= 1 }
+        }
+      }
+    }
+
+    private static func prepare(_ status: Int32) {
+      state.withLock { $0.isExiting = true }
+      if state.withLock({ $0.skipsDestructors }) { borealis_rados_leave(status) }
+      for _ in 0..<patienceMilliseconds where state.withLock({ $0.shutdowns > 0 }) { usleep(1000) }
+    }
+  }
+#endif

@@ -1,0 +1,65 @@
+#if RADOS
+  import BorealisCore
+  import BorealisMetadataStore
+  import BorealisStorageBackend
+  import BorealisSystem
+
+  /// What librados has answered instead of success; the one place that turns it into the errors of the seams.
+  struct RADOSFailure: Error, Sendable {
+    /// The system's number of the error.
+    let number: Int32
+    /// The object, or whatever else was asked for.
+    let subject: String
+
+    /// Ceph says this to a client on its blocklist.
+    static let shutOut = ESHUTDOWN
+
+    var isFull: Bool { number == ENOSPC || number == EDQUOT }
+    private var isForbidden: Bool { number == EPERM || number == EACCES }
+
+    private var explanation: (detail: String, advice: String) {
+      switch number {
+      case Self.shutOut:
+        ("\(subject): another process has taken the volume over", "this one writes nothing any more: end it")
+      case ENOSPC: ("\(subject): the pool is full", "give Ceph room (`ceph df`); the node heals by itself")
+      case EDQUOT: ("\(subject): the pool's quota is used up", "raise it (`ceph osd pool set-quota`)")
+      case ETIMEDOUT: ("\(subject): Ceph has not answered in time", "see what `ceph status` says, and try again")
+      case EPERM, EACCES:
+        (
+          "\(subject): Ceph does not allow it",
+          "check the user's key, and give it the capabilities mon 'profile rbd' and osd 'allow rwx pool=POOL'"
+        )
+      default: ("\(subject): \(String(cString: strerror(number)))", "see what `ceph health detail` says")
+      }
+    }
+
+    /// The error of a call of a storage backend.
+    func of(_ operation: String, _ file: StorageFile? = nil) -> StorageBackendError {
+      let code: StorageBackendError.Code =
+        isFull ? .noSpace : operation == "open" && isForbidden ? .cannotOpen : .inputOutput
+      return StorageBackendError(
+        code, operation: operation, file: file, detail: explanation.detail, advice: explanation.advice)
+    }
+
+    /// The error of a call of a metadata store.
+    var ofMetadata: MetadataStoreError {
+      MetadataStoreError(.unavailable, explanation.detail, advice: explanation.advice)
+    }
+  }
+
+  extension StorageBackendError {
+    /// A place that cannot be opened, and what to do about it.
+    static func refusal(_ detail: String, _ advice: String) -> StorageBackendError {
+      StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: detail, advice: advice)
+    }
+    /// A record that a place cannot be opened without, and that cannot be read.
+    static func unreadable(_ error: MetadataStoreError) -> StorageBackendError {
+      refusal(error.detail, "use the program that has written it, or restore the volume from its backup")
+    }
+  }
+
+  /// Runs `body` while its errors are those of opening a place.
+  func opening<T>(_ body: () throws(RADOSFailure) -> T) throws(StorageBackendError) -> T {
+    do { return try body() } catch { throw error.of("open") }
+  }
+#endif

@@ -1,0 +1,164 @@
+#if RADOS
+  import BorealisCore
+  import BorealisStorageBackend
+  import BorealisSystem
+  import CBorealisRADOS
+  import Foundation
+
+  /// Makes a connection the one user of a place, until it lets go or falls silent.
+  ///
+  /// Ceph's lock on an object names the holder and protects nothing. The holder also watches the object, and answers
+  /// whoever calls there. A holder that has not answered for `RADOSOptions.patience` is put on Ceph's blocklist, and
+  /// only then is its lock broken: so it does not matter whether it was dead, stopped or cut off.
+  final class RADOSLock: Sendable {
+    private let objects: RADOSObjects
+    private let object: String
+    /// The number of the watch; nil while there is none.
+    private let watch = Guarded<UInt64?>(nil)
+    private let ending = ThreadSignal()
+    private let keeper = Guarded<WorkerThread?>(nil)
+
+    /// The name of the lock, and its cookie.
+    private static let name = "borealis"
+    /// Time between two calls of a silent holder, and between two looks of a holder at its watch.
+    private static let roundMilliseconds: UInt64 = 1000
+    /// How often the lock may change hands while somebody tries to get it.
+    private static let holdersMax = 8
+    /// What this process answers.
+    private static let introduction: String = {
+      var host = [CChar](repeating: 0, count: 256)
+      gethostname(&host, host.count - 1)
+      return "process \(getpid()) on \(text(of: host))"
+    }()
+
+    private struct Holder: Equatable {
+      var client, cookie, address: String
+    }
+
+    /// Takes the lock on `object`, which is made where it is missing, until `release`; blocks.
+    ///
+    /// - Parameter place: what the lock stands for, for people.
+    /// - Throws: `.locked` where its holder answers.
+    init(_ object: String, in objects: RADOSObjects, of place: String) throws(StorageBackendError) {
+      (self.objects, self.object) = (objects, object)
+      func refusal(_ holder: String) -> StorageBackendError {
+        StorageBackendError(
+          .locked, operation: "open", file: nil, detail: "\(holder) has \(place)",
+          advice: "stop that process first; one that is dead or silent is taken over from")
+      }
+      let key = objects.place(of: object)
+      guard objects.connection.locks.withLock({ $0.insert(key).inserted }) else { throw refusal("this process") }
+      var holder: String?
+      do throws(RADOSFailure) { holder = try take() } catch {
+        objects.connection.locks.withLock { _ = $0.remove(key) }
+        throw error.of("open")
+      }
+      if let holder {
+        objects.connection.locks.withLock { _ = $0.remove(key) }
+        throw refusal(holder)
+      }
+      keeper.withLock { $0 = WorkerThread("ceph lock") { [self] in keep() } }
+    }
+
+    /// Lets go, and blocks; where Ceph refuses, the next one takes the lock as that of a dead process.
+    func release() {
+      guard let thread = keeper.withLock({ $0.take() }) else { return }
+      ending.raise()
+      thread.join()
+      endWatch()
+      rados_unlock(objects.context, object, Self.name, Self.name)
+      objects.connection.locks.withLock { _ = $0.remove(objects.place(of: object)) }
+    }
+
+    // MARK: Taking
+
+    /// Takes the lock; or says who has it and lives.
+    private func take() throws(RADOSFailure) -> String? {
+      let connection = objects.connection
+      for _ in 0..<Self.holdersMax {
+        let result = rados_lock_exclusive(objects.context, object, Self.name, Self.name, Self.introduction, nil, 0)
+        // EEXIST: this connection has not got rid of it the last time.
+        if result == 0 || result == -EEXIST {
+          // Somebody else may have shut out the holder before, and that has to count for this connection's reads, too.
+          try connection.learnNewestMap()
+          try beginWatch()
+          return nil
+        }
+        if result != -EBUSY { try check(result) }
+        guard let holder = try findHolder() else { continue }
+        if !connection.hasExpelled(holder.address) {
+          if let answer = try call(holder) { return answer }
+          guard try findHolder() == holder else { continue }
+          try connection.expel(holder.address)
+        }
+        let broken = rados_break_lock(objects.context, object, Self.name, holder.client, holder.cookie)
+        if broken != -ENOENT { try check(broken) }
+      }
+      return "one process after the other"
+    }
+
+    private func findHolder() throws(RADOSFailure) -> Holder? {
+      var found = borealis_rados_locker()
+      let count = borealis_rados_find_locker(objects.context, object, Self.name, &found)
+      guard count != -ENOENT, try check(count) > 0 else { return nil }
+      func string<T>(_ field: T) -> String { withUnsafeBytes(of: field) { text(of: $0.bindMemory(to: CChar.self)) } }
+      return Holder(client: string(found.client), cookie: string(found.cookie), address: string(found.address))
+    }
+
+    /// What the holder answers; nil where it is silent for too long, or has let go.
+    ///
+    /// Rounds are counted, not time: while Ceph itself is away a round does not end, and says nothing against the
+    /// holder.
+    private func call(_ holder: Holder) throws(RADOSFailure) -> String? {
+      for _ in 0..<objects.connection.options.patience.components.seconds {
+        let end = SystemClock.now.advanced(byMilliseconds: Self.roundMilliseconds)
+        var said = [CChar](repeating: 0, count: 300)
+        if try check(borealis_rados_call_watchers(objects.context, object, Self.roundMilliseconds, &said, said.count))
+          > 0
+        {
+          return String(text(of: said).filter { $0.isASCII && $0 >= " " })
+        }
+        guard try findHolder() == holder else { return nil }
+        // Where nobody watches the answer comes at once, and the holder may be about to.
+        ThreadSignal().wait(until: end)
+      }
+      return nil
+    }
+
+    @discardableResult
+    private func check(_ result: Int32) throws(RADOSFailure) -> Int {
+      try objects.connection.check(result, objects.place(of: object))
+    }
+
+    // MARK: Answering
+
+    private func beginWatch() throws(RADOSFailure) {
+      var number: UInt64 = 0
+      let answer: rados_watchcb2_t = { argument, call, watch, _, _, _ in
+        // The object is kept alive by its thread, and then by `release`, until no such call is under way any more.
+        guard let lock = argument.map({ Unmanaged<RADOSLock>.fromOpaque($0).takeUnretainedValue() }) else { return }
+        let words = RADOSLock.introduction
+        rados_notify_ack(lock.objects.context, lock.object, call, watch, words, Int32(words.utf8.count))
+      }
+      let argument = Unmanaged.passUnretained(self).toOpaque()
+      try check(rados_watch2(objects.context, object, &number, answer, { _, _, _ in }, argument))
+      watch.withLock { $0 = number }
+    }
+    private func endWatch() {
+      guard let number = watch.withLock({ $0.take() }) else { return }
+      rados_unwatch2(objects.context, number)
+      rados_watch_flush(objects.connection.cluster)
+    }
+
+    /// Renews the watch where Ceph has dropped it, as it does after half a minute without a sign of this process.
+    private func keep() {
+      while !ending.wait(milliseconds: Self.roundMilliseconds), !objects.connection.isShutOut {
+        if let number = watch.withLock({ $0 }), (try? check(rados_watch_check(objects.context, number))) != nil {
+          continue
+        }
+        endWatch()
+        try? beginWatch()
+      }
+    }
+  }
+#endif

@@ -1,0 +1,133 @@
+#if RADOS
+  import BorealisStorageBackend
+  import BorealisSystem
+  import CBorealisRADOS
+
+  /// The objects of one volume in one pool; every call blocks until Ceph has answered.
+  final class RADOSObjects: @unchecked Sendable {
+    // @unchecked: librados lets any thread use `context`, which is not changed after `init`.
+    let context: rados_ioctx_t
+    let connection: RADOSConnection
+    let pool: String
+
+    /// What a change does where the pool is full.
+    enum WhenFull {
+      /// It fails if it makes an object longer.
+      case fail
+      /// It is done all the same: it frees room, uses room that was reserved, or is a few bytes that an opening needs.
+      case force
+
+      fileprivate var flags: Int32 {
+        Int32(self == .fail ? LIBRADOS_OPERATION_FULL_TRY : LIBRADOS_OPERATION_FULL_FORCE)
+      }
+    }
+    /// Changes of different objects that are under way at once.
+    private static let flightMax = 16
+
+    init(_ connection: RADOSConnection, pool: String) throws(StorageBackendError) {
+      var made: rados_ioctx_t?
+      let result = rados_ioctx_create(connection.cluster, pool, &made)
+      guard result == 0, let made else {
+        guard result == -ENOENT else { throw RADOSFailure(number: -result, subject: "the pool '\(pool)'").of("open") }
+        throw .refusal("Ceph has no pool '\(pool)'", "see `ceph osd pool ls`, or make it: ceph osd pool create \(pool)")
+      }
+      var needsAlignment: Int32 = 0
+      rados_ioctx_pool_requires_alignment2(made, &needsAlignment)
+      guard needsAlignment == 0 else {
+        rados_ioctx_destroy(made)
+        throw .refusal(
+          "the erasure-coded pool '\(pool)' lets no object be changed in place",
+          "allow that: ceph osd pool set \(pool) allow_ec_overwrites true")
+      }
+      rados_ioctx_set_namespace(made, connection.options.name)
+      // Otherwise a call would wait until a full pool has room.
+      rados_set_pool_full_try(made)
+      (context, self.connection, self.pool) = (made, connection, pool)
+    }
+
+    deinit { rados_ioctx_destroy(context) }
+
+    /// An object's name for people.
+    func place(of object: String) -> String { "rados:\(pool)/\(connection.options.name)/\(object)" }
+
+    /// Runs calls whose end is not waited for beyond `RADOSOptions.answerLimit`: ETIMEDOUT then.
+    func inTime<T: Sendable>(_ body: @escaping @Sendable () throws(RADOSFailure) -> T) throws(RADOSFailure) -> T {
+      let silence = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'")
+      return try within(connection.options.answerLimit, or: silence, body)
+    }
+
+    /// Bytes of an object; nil where there is none.
+    func size(of object: String) throws(RADOSFailure) -> UInt64? {
+      var size: UInt64 = 0
+      let result = rados_stat(context, object, &size, nil)
+      if result == -ENOENT { return nil }
+      try connection.check(result, place(of: object))
+      return size
+    }
+
+    /// Fills `buffer` from `offset`, with zeros for what the object lacks; returns how many bytes it had.
+    @discardableResult
+    func read(_ object: String, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(RADOSFailure)
+      -> Int
+    {
+      let result = rados_read(
+        context, object, buffer.baseAddress?.assumingMemoryBound(to: CChar.self), buffer.count, offset)
+      let count = result == -ENOENT ? 0 : try connection.check(result, place(of: object))
+      UnsafeMutableRawBufferPointer(rebasing: buffer[count...]).initializeMemory(as: UInt8.self, repeating: 0)
+      return count
+    }
+
+    /// A small object, of `bytesMax` at most, as it was at one moment; empty where there is none.
+    func contents(of object: String, bytesMax: Int = 4096) throws(RADOSFailure) -> [UInt8] {
+      let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: bytesMax, alignment: 1)
+      defer { buffer.deallocate() }
+      return Array(buffer[..<(try read(object, at: 0, into: buffer))])
+    }
+
+    /// Makes a change, which is durable on return.
+    func perform(_ change: ObjectChange, on object: String, whenFull: WhenFull) throws(RADOSFailure) {
+      try connection.check(
+        rados_write_op_operate(change.operation, context, object, nil, whenFull.flags), place(of: object))
+    }
+
+    /// Makes changes of different objects side by side, also in a full pool; none is under way after the return.
+    func perform(_ changes: [(object: String, change: ObjectChange)]) throws(RADOSFailure) {
+      for first in stride(from: 0, to: changes.count, by: Self.flightMax) {
+        let flight = changes[first...].prefix(Self.flightMax)
+        let begun = flight.map { object, change in
+          var completion: rados_completion_t?
+          rados_aio_create_completion2(nil, nil, &completion)
+          let flags = WhenFull.force.flags
+          return (completion, rados_aio_write_op_operate(change.operation, context, completion, object, nil, flags))
+        }
+        let results = begun.map { completion, refusal in
+          defer { rados_aio_release(completion) }
+          guard refusal == 0 else { return refusal }
+          rados_aio_wait_for_complete(completion)
+          return rados_aio_get_return_value(completion)
+        }
+        for (entry, result) in zip(flight, results) where !(result == -ENOENT && entry.change.isRemoval) {
+          try connection.check(result, place(of: entry.object))
+        }
+      }
+    }
+
+    /// Removes objects, of which some may not be there.
+    func remove(_ objects: [String]) throws(RADOSFailure) {
+      try perform(objects.map { ($0, ObjectChange().remove()) })
+    }
+
+    /// The names of all objects; Ceph goes through the whole pool for them.
+    func names() throws(RADOSFailure) -> [String] {
+      var list: rados_list_ctx_t?
+      try connection.check(rados_nobjects_list_open(context, &list), place(of: ""))
+      defer { rados_nobjects_list_close(list) }
+      var (names, entry): ([String], UnsafePointer<CChar>?) = ([], nil)
+      while case let result = rados_nobjects_list_next(list, &entry, nil, nil), result != -ENOENT {
+        try connection.check(result, place(of: ""))
+        if let entry { names.append(String(cString: entry)) }
+      }
+      return names
+    }
+  }
+#endif

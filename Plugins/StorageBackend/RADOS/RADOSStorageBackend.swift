@@ -1,0 +1,135 @@
+#if RADOS
+  import BorealisCore
+  import BorealisStorageBackend
+  import BorealisSystem
+  import Synchronization
+
+  /// A storage node's files as objects in a pool of Ceph, replicated or erasure-coded.
+  ///
+  /// What is synced is as durable as the pool makes it. Calls wait while the disks that they need are away, however
+  /// long that takes. A backend whose process was silent for so long that another one has opened the place fails every
+  /// call with `.inputOutput`, and none of its changes reaches the pool.
+  ///
+  /// `StoragePlace.rados(pool:name:zonePools:)` puts a whole volume together from this.
+  public final class RADOSStorageBackend: StorageBackend {
+    private let objects: RADOSObjects
+    private let lock: RADOSLock
+    private let header: NodeHeader
+    private let cache: BlockCache
+    private let room: PoolRoom
+    /// By the number of the file.
+    private let rows: [ObjectRow]
+    // In one order with each other: `close` sees a call that has begun, or that call sees that the backend is closed.
+    private let calls = Atomic(0)
+    private let isClosed = Atomic(false)
+
+    /// Opens the files of `node` in `options.pool` on a connection of their own, empty the first time; blocks.
+    ///
+    /// Where a process that is dead or silent has them, this takes `options.patience`. The backend has to be closed.
+    /// - Throws: `.locked` where a process that answers has them; `.cannotOpen` where Ceph cannot be reached, does not
+    ///   let the user in, or has no such pool; `.inputOutput` where the pool does not answer within
+    ///   `options.answerLimit`; `.noSpace` for a new node in a full pool.
+    public static func open(_ node: NodeID, in options: RADOSOptions) throws(StorageBackendError) -> RADOSStorageBackend
+    {
+      let connection = try RADOSConnection(options)
+      return try open(node, in: options.pool, on: connection, PoolRoom(connection))
+    }
+
+    static func open(
+      _ node: NodeID, in pool: String, on connection: RADOSConnection, _ room: PoolRoom
+    ) throws(StorageBackendError) -> RADOSStorageBackend {
+      let silence = RADOSFailure(number: ETIMEDOUT, subject: "the pool '\(pool)'").of("open")
+      let limit = connection.options.answerLimit + connection.options.patience
+      return try within(limit, or: silence, late: { $0.close() }) { () throws(StorageBackendError) in
+        try RADOSStorageBackend("node-\(node.value)", in: RADOSObjects(connection, pool: pool), room)
+      }
+    }
+
+    private init(_ node: String, in objects: RADOSObjects, _ room: PoolRoom) throws(StorageBackendError) {
+      let lock = try RADOSLock(NodeHeader.name(of: node), in: objects, of: objects.place(of: node))
+      let cache = BlockCache(capacity: objects.connection.options.cacheBytes)
+      do throws(StorageBackendError) {
+        let header = try NodeHeader(of: node, in: objects)
+        rows = try opening { () throws(RADOSFailure) in
+          try StorageFile.allCases.map { file throws(RADOSFailure) in
+            try ObjectRow(file, of: node, in: objects, header, cache)
+          }
+        }
+        self.header = header
+      } catch {
+        lock.release()
+        throw error
+      }
+      (self.objects, self.lock, self.cache, self.room) = (objects, lock, cache, room)
+    }
+
+    /// Runs a call on a file, unless the backend is closed or shut out.
+    private func call<T>(
+      _ operation: String, _ file: StorageFile, _ body: (ObjectRow) throws(RADOSFailure) -> T
+    ) throws(StorageBackendError) -> T {
+      calls.add(1, ordering: .sequentiallyConsistent)
+      defer { calls.subtract(1, ordering: .sequentiallyConsistent) }
+      guard !isClosed.load(ordering: .sequentiallyConsistent) else {
+        throw StorageBackendError(.closed, operation: operation, file: file)
+      }
+      do throws(RADOSFailure) {
+        guard !objects.connection.isShutOut else {
+          throw RADOSFailure(number: RADOSFailure.shutOut, subject: objects.connection.options.address)
+        }
+        return try body(rows[Int(file.rawValue)])
+      } catch { throw error.of(operation, file) }
+    }
+
+    /// The file's size; Ceph is not asked.
+    public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
+      try call("size", file) { ByteCount($0.size) }
+    }
+    /// Reads from the cache, and from Ceph what that lacks.
+    public func read(
+      _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
+    ) throws(StorageBackendError) {
+      try call("read", file) { row throws(RADOSFailure) in try row.read(at: offset, into: buffer) }
+    }
+    /// Reads from the cache alone.
+    public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
+    {
+      (try? call("read", file) { $0.readIfReady(at: offset, into: buffer) }) ?? false
+    }
+    /// Writes at once where an object grows, and else with the next sync.
+    public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
+      throws(StorageBackendError)
+    {
+      try call("write", file) { row throws(RADOSFailure) in try row.write(at: offset, bytes) }
+    }
+    /// Returns when Ceph has acknowledged every change of the file, which it does once they are on its disks.
+    public func sync(_ file: StorageFile) throws(StorageBackendError) {
+      try call("sync", file) { row throws(RADOSFailure) in try row.sync() }
+    }
+    /// Makes the objects so long: a full pool goes on to take writes within them, from the room that Ceph keeps back.
+    public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
+      try call("reserve", file) { row throws(RADOSFailure) in try row.reserve(upTo: size.value) }
+    }
+    /// Removes whole objects and frees parts of others, also in a full pool.
+    public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
+      try call("release", file) { row throws(RADOSFailure) in try row.release(from: offset, length: length.value) }
+    }
+    /// Cuts the file, also in a full pool, or extends it.
+    public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
+      try call("truncate", file) { row throws(RADOSFailure) in try row.truncate(to: size.value) }
+    }
+    /// Says so where the node's header was removed, or its pool.
+    public func findLoss() -> StorageBackendError? { (try? call("look", .log) { _ in header.findLoss() }) ?? nil }
+    /// What the pool could still take some seconds ago, without waiting; nil where no manager of Ceph tells.
+    public var freeBytes: ByteCount? { room.last(of: objects.pool)?.free }
+
+    /// Waits for calls under way, sends what was written, and lets others open the place.
+    public func close() {
+      guard !isClosed.exchange(true, ordering: .sequentiallyConsistent) else { return }
+      while calls.load(ordering: .sequentiallyConsistent) > 0 { usleep(1000) }
+      // Nobody was promised these writes, so nobody is told where they fail.
+      for row in rows { try? row.sync() }
+      cache.removeAll()
+      lock.release()
+    }
+  }
+#endif

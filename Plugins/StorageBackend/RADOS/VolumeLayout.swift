@@ -1,0 +1,75 @@
+#if RADOS
+  import BorealisCore
+  import BorealisMetadataStore
+  import BorealisReplicationPolicy
+  import BorealisStorageBackend
+  import Foundation
+
+  /// Which volume is in a place, and in which pools its nodes are: the object `volume.id`, written once.
+  struct VolumeLayout: Sendable {
+    let volume: VolumeID
+    /// By zone; empty where the nodes are in the pool of this object.
+    let zonePools: [String]
+
+    static let object = "volume.id"
+
+    /// Reads the layout; nil where there is no volume.
+    static func load(from objects: RADOSObjects) throws(StorageBackendError) -> VolumeLayout? {
+      let bytes = try opening { () throws(RADOSFailure) in
+        try objects.inTime { () throws(RADOSFailure) in try objects.contents(of: object) }
+      }
+      guard !bytes.isEmpty else { return nil }
+      do throws(MetadataStoreError) {
+        let record = try CheckedRecord(bytes, at: objects.place(of: object))
+        let pools = record["zonePools"]?.split(separator: ",").map(String.init) ?? []
+        return VolumeLayout(volume: VolumeID(try record.number("volume")), zonePools: pools)
+      } catch { throw .unreadable(error) }
+    }
+
+    /// Writes the layout of a new volume; durable on return.
+    func create(in objects: RADOSObjects) throws(StorageBackendError) {
+      let pools = zonePools.isEmpty ? [] : [("zonePools", zonePools.joined(separator: ","))]
+      let text = CheckedRecord([("volume", "\(volume.value)")] + pools).text
+      try opening { () throws(RADOSFailure) in
+        try objects.inTime { () throws(RADOSFailure) in
+          try objects.perform(ObjectChange().ifMissing().replace(with: text), on: Self.object, whenFull: .fail)
+        }
+      }
+    }
+
+    /// Refuses a new volume whose copies would be wasted, or would all be lost with one disk.
+    static func check(
+      _ policy: any ReplicationPolicy, zonePools: [String], on connection: RADOSConnection
+    ) throws(StorageBackendError) {
+      let (options, copies) = (connection.options, policy.copies)
+      let ways =
+        "take the policy 'single', and leave the copies to Ceph; or give each of the \(policy.zones) zones a pool of one "
+        + "copy, on disks of its own (zonePools, --zone-pools)"
+      for pool in zonePools.isEmpty ? [options.pool] : zonePools {
+        // It says which pool is missing, or cannot be used.
+        _ = try RADOSObjects(connection, pool: pool)
+        guard copies > 1 else { continue }
+        let facts = try opening { () throws(RADOSFailure) in
+          try connection.ask("osd pool get", ["pool": pool, "var": "all"])
+        }
+        guard let size = (facts["size"] as? NSNumber)?.intValue, size > 1 else { continue }
+        let cost =
+          facts["erasure_code_profile"] == nil
+          ? "keeps \(size) of each, which makes \(copies * size) copies"
+          : "codes each into \(size) parts, which makes \(copies * size) parts"
+        throw .refusal(
+          "the policy '\(policy.name)' keeps \(copies) copies, and the pool '\(pool)' \(cost) of every write", ways)
+      }
+      if zonePools.isEmpty {
+        guard copies > 1 else { return }
+        throw .refusal(
+          "the policy '\(policy.name)' keeps \(copies) copies, and the pool '\(options.pool)' would spread each of them "
+            + "over the same disks: the loss of one disk would damage all", ways)
+      }
+      guard zonePools.count != policy.zones || Set(zonePools).count != policy.zones else { return }
+      throw .refusal(
+        "the policy '\(policy.name)' has \(policy.zones) zones, and their pools are said to be "
+          + zonePools.joined(separator: ", "), "name a pool of its own for each zone")
+    }
+  }
+#endif
