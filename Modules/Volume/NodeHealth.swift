@@ -52,6 +52,9 @@ struct NodeHealthTracker: Sendable, Equatable {
     return now.nanoseconds(since: nodes[i].lastHeard) < downAfter
   }
 
+  /// Whether any message of a node has come in.
+  func wasHeard(_ node: NodeID) -> Bool { index(of: node).map { nodes[$0].upSince != nil } ?? false }
+
   /// What the planner wants to know, ascending by node.
   func health(now: Instant) -> [RepairPlanner.NodeHealth] {
     nodes.map {

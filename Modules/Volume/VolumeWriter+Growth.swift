@@ -62,18 +62,21 @@ extension VolumeWriter {
     sendGrowth(now: now, into: &e)
   }
   /// On nodes that are up, where they suffice: a write quorum of the members has to answer.
+  ///
+  /// Otherwise members of other groups fill in, and not nodes that were replaced for being dead. Soon after an opening
+  /// those have not been silent for long, so a node that is no member counts only once it has been heard of.
   private func firstConfiguration(
     of group: ProtectionGroupID, now: Instant
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
-    let topology = configuration.topology
-    let nodes = repair?.nodes
-    let up = topology.filter { nodes?.isUp($0.node, now: now) ?? true }
-    if up.count < topology.count,
-      let found = try? configuration.policy.firstConfiguration(group: group, over: up, proposedBy: epoch)
-    {
-      return found
+    let (topology, policy) = (configuration.topology, configuration.policy)
+    if let nodes = repair?.nodes {
+      func isMember(_ node: NodeID) -> Bool { groups.contains { $0.configuration.index(of: node) != nil } }
+      let known = topology.filter { isMember($0.node) || nodes.wasHeard($0.node) && nodes.isUp($0.node, now: now) }
+      for some in [known.filter { nodes.isUp($0.node, now: now) }, known] {
+        if let found = try? policy.firstConfiguration(group: group, over: some, proposedBy: epoch) { return found }
+      }
     }
-    return try configuration.policy.firstConfiguration(group: group, over: topology, proposedBy: epoch)
+    return try policy.firstConfiguration(group: group, over: topology, proposedBy: epoch)
   }
   private mutating func stall(_ group: ProtectionGroupID, reason: String, into e: inout VolumeEffects) {
     growth.isStalled = true

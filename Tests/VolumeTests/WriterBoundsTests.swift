@@ -114,4 +114,33 @@ struct WriterBoundsTests {
     let group = try #require(volume.writer.configurations.dropFirst().first)
     #expect(dead.allSatisfy { group.index(of: $0) == nil })
   }
+
+  @Test(
+    "A new group is not placed on nodes that were never heard of: right after an opening, or where a member is down",
+    arguments: [false, true])
+  func growthAvoidsUnknownNodes(isMemberDown: Bool) throws {
+    var options = DurabilityTests.tiny(groups: 1)
+    options.spares = 3
+    options.writer.groupPages = 128
+    options.writer.topology = (1...9).map { NodePlacement(node: NodeID(UInt32($0)), zone: ZoneID(UInt8($0 % 3))) }
+    options.writer.repair = RepairPlanner.Settings()
+    let volume = TestVolume(options)
+    let members = Set(volume.writer.configurations[0].members.map(\.node))
+    // They were replaced long ago, which this writer does not know.
+    volume.down = Set(options.writer.topology.map(\.node)).subtracting(members)
+    if isMemberDown {
+      volume.down.insert(try #require(members.min()))
+      for _ in 0..<150 {
+        volume.tick(milliseconds: 100)
+        for node in members.subtracting(volume.down) { volume.writer.repair?.nodes.heard(node, now: volume.now) }
+        volume.settle()
+      }
+    }
+    for index in 0..<400 as Range<UInt64> where volume.writer.configurations.count == 1 {
+      _ = try? volume.commit(DurabilityTests.write(page(1, index * 8), 1))
+      volume.settle()
+    }
+    let group = try #require(volume.writer.configurations.dropFirst().first)
+    #expect(Set(group.members.map(\.node)) == members)
+  }
 }
