@@ -1,3 +1,6 @@
+// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+import CBorealisSystem
+
 /// Files and directories, for callers that take the system's errors as they are.
 package typealias Files = FileOperations<SystemError>
 

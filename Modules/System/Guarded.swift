@@ -1,3 +1,6 @@
+// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+import CBorealisSystem
+
 /// A value behind a lock, for the hot path of commits.
 ///
 /// `Synchronization.Mutex` takes a priority-inheriting futex on Linux: when it is contended, the kernel hands it over

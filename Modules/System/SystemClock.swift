@@ -1,3 +1,6 @@
+// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+import CBorealisSystem
+
 /// The clocks of the machine.
 package enum SystemClock {
   /// Nanoseconds of monotonic time.

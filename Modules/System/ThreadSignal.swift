@@ -1,3 +1,6 @@
+// CBorealisSystem declares `timespec`, too, and the compiler may take it from there.
+import CBorealisSystem
+
 /// Wakes one thread that has nothing to do: a flag, a mutex and a condition.
 ///
 /// A signal given while nobody waits is kept, so that a wake-up is never lost; several are kept as one.
