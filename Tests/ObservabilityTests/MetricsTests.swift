@@ -28,6 +28,23 @@
       try? factory.expectGauge(label, dimensions).lastValue
     }
 
+    @Test("the size and the load of an instance, and what is billed")
+    func load() async throws {
+      try await observed { cluster, factory in
+        try await cluster.writer.execute("CREATE TABLE t AS SELECT zeroblob(100000) AS v")
+        for label in ["borealis_memory_used_bytes", "borealis_working_set_bytes", "borealis_processors_used"] {
+          try await eventually("a load is measured") {
+            _ = try await cluster.writer.rows("SELECT v FROM t")
+            return last(factory, label, of("orders-1")) ?? 0 > 0
+          }
+        }
+        #expect(last(factory, "borealis_capacity_acu", of("orders-1")) == 0.125)
+        try await eventually("writes are billed") {
+          counted(factory, "borealis_volume_write_ios_total", [("cluster", "orders")]) > 0
+        }
+      }
+    }
+
     @Test("commits, queries, connections and commit latency of each instance")
     func statements() async throws {
       try await observed { cluster, factory in
