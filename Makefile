@@ -6,13 +6,13 @@ SWIFT ?= swift
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build
 SOURCES := $(wildcard Modules Plugins Tests Examples) Package.swift
 # With CEPH=1 the tool and its package keep volumes in Ceph, too, and need librados for that.
-TRAITS := Router,S3
+TRAITS := Etcd,Router,S3
 ifeq ($(CEPH),1)
 TRAITS := $(TRAITS),RADOS
 endif
 BUILD := -c release --traits $(TRAITS) --scratch-path .build
 # The tests have a build of their own, with all traits. Package.swift has it optimise the package's own code, and nothing else.
-TEST_BUILD := --traits CommandLine,GRDB,Observability,RADOS,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
+TEST_BUILD := --traits CommandLine,Etcd,GRDB,Observability,RADOS,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
 SEEDS ?= 3000
 SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package

@@ -38,6 +38,9 @@ let package = Package(
     .trait(name: "CommandLine", description: "the tool, borealis (swift-argument-parser)"),
     // Off unless asked for (`--traits GRDB`): then GRDB is not even fetched, which is most of a quick start's time.
     // Each brings the tool along, since traits that are named replace the default.
+    .trait(
+      name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl)",
+      enabledTraits: ["CommandLine"]),
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
     .trait(
       name: "Observability", description: "BorealisObservability: swift-log and swift-metrics",
@@ -80,6 +83,7 @@ let package = Package(
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
       path: "Modules/Transport"),
     .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/MetadataStore"),
+    .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/Leadership"),
     .target(name: "BorealisBackupSink", path: "Modules/BackupSink"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/ClusterModel"),
     .target(

@@ -12,26 +12,10 @@ public final class InMemoryMetadataStore: MetadataStore {
   public func load() throws(MetadataStoreError) -> VolumeMetadata? { metadata.withLock { $0 } }
 
   /// Records a new volume.
-  public func create(_ new: VolumeMetadata) throws(MetadataStoreError) {
-    let done = metadata.withLock { current in
-      if let current, !current.isBeingCreated { return false }
-      let epoch = current?.epoch.next ?? new.epoch
-      current = new
-      current?.epoch = epoch
-      return true
-    }
-    if !done { throw MetadataStoreError(.conflict, "the volume exists already; open it instead") }
-  }
+  public func create(_ new: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(new)) }
 
   /// Ends the creation.
-  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
-    let done = metadata.withLock { current in
-      guard current?.epoch == epoch, current?.isBeingCreated == true else { return false }
-      current?.isBeingCreated = false
-      return true
-    }
-    if !done { throw MetadataStoreError(.conflict, "the epoch is no longer \(epoch): somebody else has the volume") }
-  }
+  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
   /// Compare-and-swap of the epoch.
   public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
@@ -40,15 +24,14 @@ public final class InMemoryMetadataStore: MetadataStore {
 
   /// The same in one step, to an epoch that is not below `atLeast`.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
-    let result: Result<VolumeEpoch, MetadataStoreError> = metadata.withLock { current in
-      guard current != nil else { return .failure(MetadataStoreError(.notFound, "no volume was created here")) }
-      guard current?.epoch == from else {
-        return .failure(MetadataStoreError(.conflict, "the epoch is no longer \(from); load it again"))
-      }
-      let epoch = max(from.next, atLeast)
-      current?.epoch = epoch
-      return .success(epoch)
+    try change(.advance(from: from, atLeast: atLeast)).epoch
+  }
+
+  private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    try metadata.withLock { current throws(MetadataStoreError) in
+      let new = try change.applied(to: current)
+      current = new
+      return new
     }
-    return try result.get()
   }
 }

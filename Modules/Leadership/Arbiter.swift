@@ -1,0 +1,99 @@
+public import BorealisCore
+
+/// Decides when the writer moves to another host; the pure logic of `borealis control`.
+///
+/// Any number of them may run, and none leads: each proposes by a compare-and-swap of the appointment in the cluster's
+/// store, which lets the first one through. So no lease has to end before a lost machine is replaced.
+public struct Arbiter: Sendable {
+  /// Why a host is appointed.
+  public enum Reason: String, Hashable, Sendable {
+    case first = "no host was appointed yet"
+    case ended = "the writer's process has ended"
+    case silent = "nobody hears the writer's host"
+    case unreachable = "this control has not heard the writer's host for half a minute"
+    case cutOff = "the writer's host reaches no write quorum of storage nodes"
+    case failed = "the appointed host has no writer"
+    case forgotten = "the store has forgotten the appointment"
+  }
+  /// A compare-and-swap that is to be tried.
+  public struct Proposal: Hashable, Sendable {
+    /// What the store has to have.
+    public var expected: Appointment?
+    /// What it gets; hosts are told once the store has taken it.
+    public var appointment: Appointment
+    /// Why.
+    public var reason: Reason
+  }
+  private static let second: UInt64 = 1_000_000_000
+  /// How long a trouble has to last, in nanoseconds, and how long hosts have to tell of an appointment that they know.
+  private static let (troubleMax, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
+
+  /// What it has heard.
+  public var roll: HostRoll
+  /// What the store had when it was read last; the outer nil: it was not read, or did not answer.
+  private var stored: Appointment??
+  /// The appointed host has told of trouble since then.
+  private var trouble: (appointment: Appointment, since: Instant)?
+  private var firstHeardAt: Instant?
+
+  /// Knows nothing yet.
+  public init(now: Instant) { roll = HostRoll(now: now) }
+
+  /// Takes in what the store has, after a read or a swap.
+  public mutating func read(_ appointment: Appointment?, now: Instant) {
+    stored = .some(appointment)
+    roll.learn(appointment, now: now)
+  }
+  /// Notes that the store does not answer, or has refused a swap: nothing is proposed before the next `read`.
+  public mutating func loseStore() { stored = nil }
+
+  /// What is to be tried now; called at least ten times a second.
+  public mutating func decide(now: Instant) -> Proposal? {
+    roll.tick(now: now)
+    let hosts = roll.heard(now: now)
+    if !hosts.isEmpty, firstHeardAt == nil { firstHeardAt = now }
+    let reason = reasonToMove(hosts, now)
+    guard let stored else { return nil }
+    let current = roll.appointment
+    guard let reason, let next = successor(among: hosts, reason) else {
+      guard let current, current != stored else { return nil }
+      return Proposal(expected: stored, appointment: current, reason: .forgotten)
+    }
+    return Proposal(
+      expected: stored, appointment: Appointment(term: (current?.term ?? 0) &+ 1, host: next), reason: reason)
+  }
+
+  private mutating func reasonToMove(_ hosts: [HostState], _ now: Instant) -> Reason? {
+    guard let current = roll.appointment else {
+      // Hosts may know of one that the store has forgotten.
+      return firstHeardAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
+    }
+    guard let writer = hosts.first(where: { $0.name == current.host }) else {
+      trouble = nil
+      guard let silence = roll.silence(of: current.host, now: now) else { return .ended }
+      if silence >= Self.unreachableMax { return .unreachable }
+      // Where others hear it, or have not had the time to, this control may be the one that is cut off.
+      let isHeard = hosts.contains { $0.hearsWriter || $0.appointment != current }
+      let isNew = now.nanoseconds(since: roll.appointedAt) < HostRoll.silence
+      return silence >= HostRoll.silence && !isHeard && !isNew ? .silent : nil
+    }
+    guard writer.appointment == current, !writer.reachesQuorum || writer.duty == .failed || !writer.isCandidate else {
+      trouble = nil
+      return nil
+    }
+    // Nodes that come back are heard by one host a moment before the other: that must not count as a difference.
+    let isAlone = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
+    if trouble?.appointment != current || isAlone { trouble = (current, now) }
+    guard let trouble, now.nanoseconds(since: trouble.since) >= Self.troubleMax else { return nil }
+    return writer.reachesQuorum ? .failed : .cutOff
+  }
+
+  /// The best tier first, and within that the hosts in turn; one that has failed only where there is no other.
+  private func successor(among hosts: [HostState], _ reason: Reason) -> String? {
+    let current = roll.appointment?.host ?? ""
+    func rank(_ host: HostState) -> (Int, Int, Int, String) {
+      (host.name == current ? 1 : 0, reason == .failed ? 0 : host.tier, host.name > current ? 0 : 1, host.name)
+    }
+    return hosts.filter { $0.isCandidate && $0.reachesQuorum }.min { rank($0) < rank($1) }?.name
+  }
+}

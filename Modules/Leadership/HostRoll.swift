@@ -1,0 +1,86 @@
+public import BorealisCore
+
+/// The hosts that somebody has heard, and the highest appointment that anybody has named.
+public struct HostRoll: Sendable {
+  /// After so many nanoseconds without a word a host counts as silent.
+  public static let silence: UInt64 = 1_200_000_000
+  /// A gap of so many nanoseconds between two ticks means that the listener itself did not run.
+  private static let pause: UInt64 = 500_000_000
+
+  private struct Entry: Sendable {
+    var state: HostState
+    /// Nil where its process is known to have ended.
+    var heardAt: Instant?
+  }
+  /// The highest appointment so far.
+  public private(set) var appointment: Appointment?
+  /// Since when that is known.
+  public private(set) var appointedAt: Instant
+  /// Since when the listener has run without a pause.
+  public private(set) var listeningSince: Instant
+  private var tickedAt: Instant
+  /// By name.
+  private var entries: [Entry] = []
+
+  /// Knows nobody yet.
+  public init(now: Instant) { (appointedAt, listeningSince, tickedAt) = (now, now, now) }
+
+  /// Notes that the listener runs; called at least ten times a second.
+  public mutating func tick(now: Instant) {
+    if now.nanoseconds(since: tickedAt) > Self.pause { listeningSince = now }
+    tickedAt = now
+  }
+  /// Takes an appointment in, where it is higher than the one that is known.
+  public mutating func learn(_ other: Appointment?, now: Instant) {
+    guard let other, appointment.map({ $0 < other }) ?? true else { return }
+    (appointment, appointedAt) = (other, now)
+  }
+  /// Takes in what a host says.
+  public mutating func hear(_ state: HostState, now: Instant) {
+    learn(state.appointment, now: now)
+    entries.removeAll { $0.state.name == state.name }
+    let place = entries.firstIndex { $0.state.name > state.name } ?? entries.count
+    entries.insert(Entry(state: state, heardAt: now), at: place)
+  }
+  /// Notes that a host's machine says that its process is gone.
+  public mutating func noteEnd(of name: String) {
+    for i in entries.indices where entries[i].state.name == name { entries[i].heardAt = nil }
+  }
+  /// Forgets a host that is not appointed.
+  public mutating func forget(_ name: String) {
+    if name != appointment?.host { entries.removeAll { $0.state.name == name } }
+  }
+
+  /// What the hosts that are not silent have said last, by name.
+  public func heard(now: Instant) -> [HostState] {
+    entries.filter { $0.heardAt.map { now.nanoseconds(since: $0) < Self.silence } ?? false }.map(\.state)
+  }
+  /// For how many nanoseconds a host has said nothing while the listener ran; nil where it is known to have ended.
+  public func silence(of name: String, now: Instant) -> UInt64? {
+    guard let entry = entries.first(where: { $0.state.name == name }) else {
+      return now.nanoseconds(since: max(listeningSince, appointedAt))
+    }
+    return entry.heardAt.map { now.nanoseconds(since: max($0, listeningSince)) }
+  }
+}
+
+// What a host makes of its roll.
+extension HostRoll {
+  /// How long a host that hands the role over may take for that, in nanoseconds.
+  private static let handover: UInt64 = 10_000_000_000
+
+  /// Whether the host of that name is to run the writer now.
+  ///
+  /// It lets a predecessor end its transactions first, unless that is silent or takes too long.
+  public func isToWrite(_ name: String, now: Instant) -> Bool {
+    guard let appointment, appointment.host == name else { return false }
+    guard now.nanoseconds(since: appointedAt) < Self.handover,
+      let former = heard(now: now).first(where: { $0.name == appointment.predecessor && $0.name != name })
+    else { return true }
+    return former.duty == .follows
+  }
+  /// Whether the appointed host has lately said that it reaches a quorum.
+  public func hearsWriter(now: Instant) -> Bool {
+    heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
+  }
+}
