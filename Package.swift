@@ -22,6 +22,7 @@ let package = Package(
     .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
+    .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
     .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
     .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
@@ -298,10 +299,13 @@ let package = Package(
       name: "BorealisCoordinator", dependencies: ["BorealisFileMetadataStore", "BorealisMetadataStore"],
       path: "Plugins/Products/Deprecated/Coordinator"),
     .target(
+      name: "BorealisMachines", dependencies: ["Borealis", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
+      path: "Plugins/Products/Machines"),
+    .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
-      dependencies: ["Borealis", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
+      dependencies: ["Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
       path: "Plugins/Products/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -311,7 +315,7 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMount",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines", "BorealisMount",
         "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Plugins/Products/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
@@ -329,7 +333,7 @@ let package = Package(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory",
-        "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
+        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
         "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),

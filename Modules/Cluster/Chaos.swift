@@ -79,13 +79,15 @@ public struct Chaos: Sendable {
   }
   private func writer() throws(ClusterError) -> InstanceIdentifier {
     guard let name = cluster.directory.members.first(where: { $0.role == .writer })?.instance else {
-      throw .refused("there is no writer at the moment")
+      throw .refused("there is no writer here at the moment")
     }
     return name
   }
   private func run(_ instance: InstanceIdentifier) throws(ClusterError) -> InstanceRun {
     // One that has not started yet has no engine to break.
-    if let found = cluster.directory.entry(of: instance) { return found.run ?? InstanceRun(unstarted: instance) }
+    if let found = cluster.directory.entries.first(where: { $0.instance == instance }) {
+      return found.run ?? InstanceRun(unstarted: instance)
+    }
     let names = cluster.directory.members.map(\.instance.name).joined(separator: ", ")
     throw .notFound("instance '\(instance)'; there are: \(names)")
   }

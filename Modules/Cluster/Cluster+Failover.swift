@@ -41,6 +41,7 @@ extension Cluster {
     }
   }
   private func checkSuccessor(_ target: InstanceIdentifier?) throws(ClusterError) {
+    if hosts?.isAppointed == false { throw .refused("the writer is on another host; `ClusterHost.failover` moves it") }
     if isTaken { throw .refused("somebody else has opened the volume; start the cluster again to take it back") }
     // The writer would end, and no other could begin; this one still reads.
     if let volume, !volume.hasWriteQuorum {
@@ -59,6 +60,7 @@ extension Cluster {
   func replaceWriter() async throws(ClusterError) {
     try await alone("the writer is replaced") { () async throws(ClusterError) in
       guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isTaken else { return }
+      guard hosts?.isAppointed != false else { return }
       let cause: FailoverReport.Cause =
         old.isHeld ? .zoneLost : old.silence > 0 ? .writerUnresponsive : .writerEnded
       _ = try await moveWriter(cause, to: nil, failedAt: old.lastSeen, detectedAt: SystemClock.wallClock)
@@ -90,14 +92,7 @@ extension Cluster {
     if cause == .planned { directory.drain(old.identifier) } else { directory.setAvailable(old.identifier, false) }
     log.add(.failoverBegan(cause, from: old.identifier))
     if cause == .planned {
-      change(old.identifier) { $0.state = .changing }
-      // What readers do to follow it would be for nothing.
-      cancelJoins()
-      activities.change = "a failover from \(old.identifier), whose transactions end"
-      let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
-      directory.setAvailable(old.identifier, false)
-      log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
-      await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+      await handOver(old)
     } else if old.silence > 0, let run = old.run {
       // It may still run, and the cluster cannot reach it: the epoch alone keeps it from committing.
       abandoned.append((run, 0))
@@ -129,6 +124,7 @@ extension Cluster {
         // An engine that failed at it: the next one may be able to. Storage that failed would fail for all.
         if case .engine = error, next != old.identifier, target == nil { continue }
         log.add(.failoverStalled(reason: "\(error)"))
+        hosts?.hasFailed = true
         change(old.identifier) { $0.state = .failed }
         nextFailover = SystemClock.now.advanced(byMilliseconds: 500)
         throw error
@@ -136,12 +132,24 @@ extension Cluster {
     }
   }
 
+  /// Lets the transactions of a writer end, which no endpoint leads to any more, and has it leave the volume.
+  func handOver(_ old: Member) async {
+      change(old.identifier) { $0.state = .changing }
+      // What readers do to follow it would be for nothing.
+      cancelJoins()
+      activities.change = "a failover from \(old.identifier), whose transactions end"
+      let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+      directory.setAvailable(old.identifier, false)
+      log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
+      await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+  }
+
   /// Makes an instance the writer; the time at which the volume was its own, in nanoseconds since 1970.
-  private func promote(_ name: InstanceIdentifier, isRestart: Bool) async throws(ClusterError) -> UInt64 {
+  func promote(_ name: InstanceIdentifier, isRestart: Bool) async throws(ClusterError) -> UInt64 {
     await endJoin(name)
     let before = members[try index(of: name)].capacity
     // The load comes with the role, and so does the size that it needed.
-    if let old = ordered.first?.capacity, !isRestart {
+    if let old = members.first(where: { $0.role == .writer })?.capacity, !isRestart {
       change(name) { $0.capacity = $0.scaler.bounds.nearest(to: max($0.capacity, old)) }
     }
     let i = try index(of: name)
@@ -163,6 +171,7 @@ extension Cluster {
       if !isRestart, member.needsStart { terminate(member) }
       let run = try await makeWriter(member, at: epoch, from: isRestart || member.needsStart ? nil : member.run)
       change(name) { $0.begin(run, as: .writer) }
+      hosts?.hasFailed = false
       if member.capacity != before { await resize(name) }
     } catch {
       hasVolume = false
@@ -181,7 +190,9 @@ extension Cluster {
     activities.change = "a failover to \(next.identifier), for which the volume is opened"
     // Without a quorum it may take for ever, and what they have in memory is all that can be read.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
-    do throws(ClusterError) { return try await takeVolume(for: next.capacity).epoch } catch {
+    // The first host that is appointed creates the volume.
+    let taking: VolumeTaking = hosts == nil ? .open : .openOrCreate
+    do throws(ClusterError) { return try await takeVolume(for: next.capacity, taking).epoch } catch {
       // The readers go on as ones, and can be asked again.
       if !isRestart { change(next.identifier) { $0.become(next.state) } }
       for name in withdrawn { publish(name) }

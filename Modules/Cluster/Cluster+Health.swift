@@ -53,7 +53,7 @@ extension Cluster {
       isTaken = true
       directory.setAvailable(name, false)
       fail(name, failure.detail)
-      log.add(.volumeTaken)
+      if hosts == nil { log.add(.volumeTaken) }
     case .terminated:
       // It has ended, whatever it left unanswered before: nothing has to be waited for.
       members[i].silence = 0
@@ -118,7 +118,7 @@ extension Cluster {
   // MARK: Lag
 
   private func noteLag() {
-    guard let vdl = volume?.vdl else { return }
+    guard let vdl = volume?.vdl ?? hosts?.writer?.vdl else { return }
     let now = SystemClock.wallClock
     for i in members.indices {
       guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }

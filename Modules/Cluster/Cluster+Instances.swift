@@ -26,7 +26,7 @@ extension Cluster {
       var described = InstanceConfiguration(.reader, capacity, tier: tier, identifier: identifier, zone: zone)
       if described.zone == nil { described.zone = configuration.zones[members.count % configuration.zones.count] }
       try check(described)
-      guard hasWriter else { throw .refused("there is no writer at the moment; try again after the failover") }
+      guard writerToFollow != nil else { throw .refused("there is no writer at the moment; try again after the failover") }
       return (identifier, enter(described, isKept: false))
     }
     let bytes = host.position(of: try await arrival.outcome().get())?.bytesRead ?? 0
@@ -36,7 +36,7 @@ extension Cluster {
   private func nextIdentifier() -> InstanceIdentifier {
     while true {
       nextNumber += 1
-      let name = InstanceIdentifier("\(identifier)-\(nextNumber)")
+      let name = InstanceIdentifier("\(configuration.instancePrefix)-\(nextNumber)")
       let isTaken = directory.customEndpoints.contains { $0.name == name.name }
       if !isTaken, !members.contains(where: { $0.identifier == name }) { return name }
     }

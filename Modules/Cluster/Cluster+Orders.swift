@@ -8,6 +8,7 @@ import BorealisStorageFleet
 import BorealisSystem
 import BorealisTransport
 import BorealisVolume
+import BorealisVolumeHost
 import BorealisWire
 
 // What the cluster has its host do, and what it hears from there.
@@ -21,6 +22,7 @@ extension Cluster {
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
     -> TakenVolume
   {
+    if let reason = await hosts?.whyNotAppointed() { throw .refused(reason) }
     do throws(InstanceError) {
       let taken = try await host.takeVolume(for: capacity, taking)
       (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
@@ -37,7 +39,7 @@ extension Cluster {
     while true {
       do throws(ClusterError) { return try await takeVolume(for: capacity, taking) } catch {
         guard case .volume(let failure) = error, failure.isLate, !isStopped, SystemClock.now < deadline,
-          fleet.topology.allSatisfy({ fleet.transport.isListening(.node($0.node)) })
+          fleet.topology.allSatisfy({ fleet.access.transport.isListening(.node($0.node)) })
         else { throw error }
         beginning.enter("opening the volume, for which the storage nodes' disks are slow")
       }
@@ -62,6 +64,7 @@ extension Cluster {
     -> InstanceRun
   {
     guard !isStopped else { throw .stopped }
+    guard hosts?.isAppointed != false else { throw .refused("another host is to write") }
     let order = order(member, to: .write(epoch))
     writerOrder = order.number
     defer { writerOrder = nil }

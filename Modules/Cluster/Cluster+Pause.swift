@@ -30,6 +30,8 @@ extension Cluster {
   /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
     try await alone("the cluster pauses", waking: false) {
+      // Clients of other hosts could not wake it.
+      guard hosts == nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
       // The first look spares everybody the closed endpoints; only the second one is certain.
       guard await !hasClients(members) else { return directory.noteWanted() }

@@ -23,7 +23,7 @@ extension Cluster {
   ///
   /// - Parameter isRestarting: those that have failed as well.
   func joinReaders(isRestarting: Bool = false) {
-    guard hasWriter, !isStopped, let volume, !volume.hasEnded else { return }
+    guard !isStopped, writerToFollow != nil else { return }
     let now = SystemClock.now
     let waiting = members.filter { member in
       guard member.role == .reader, !member.isHeld, joins[member.identifier] == nil else { return false }
@@ -46,10 +46,10 @@ extension Cluster {
     // One that was silent may still run where nobody can reach it: it ends when there is another.
     if isStart, member.silence == 0 { terminate(member) }
     do throws(ClusterError) {
-      guard let volume, hasWriter, joins[name]?.isCancelled == false,
-        let writer = members.first(where: { $0.role == .writer })
-      else { throw .refused("there is no writer at the moment; try again after the failover") }
-      let order = order(member, to: .follow(volume.epoch, upTo: volume.vdl, writer: report(of: writer).address))
+      guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
+        throw .refused("there is no writer at the moment; try again after the failover")
+      }
+      let order = order(member, to: .follow(writer.epoch, upTo: writer.vdl, writer: writer.address))
       joins[name]?.order = order.number
       hasJoined(try await give(order, to: isStart ? nil : member.run), insteadOf: member.run)
     } catch {
@@ -87,7 +87,7 @@ extension Cluster {
     }
     // It begins again with the next writer, and nothing has failed. While the cluster starts there will be no other
     // one.
-    if member.arrival?.isKept != true, !hasWriter || volume?.hasEnded != false { return }
+    if member.arrival?.isKept != true, writerToFollow == nil { return }
     if let arrival = member.arrival {
       if arrival.isKept, case .engine = error {
         fail(name, "it could not be started: \(error)")

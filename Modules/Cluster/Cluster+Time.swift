@@ -137,7 +137,7 @@ extension Cluster {
       throw BackupError(.cluster, "\(error)")
     }
   }
-  private func setAtEnd(_ body: @escaping @Sendable () async -> Void) { atEnd = body }
+  package func setAtEnd(_ body: @escaping @Sendable () async -> Void) { atEnd = body }
 
   /// Takes the cluster back to `point`, in place, or forth to a state that an earlier backtrack has left.
   ///

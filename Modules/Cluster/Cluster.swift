@@ -72,6 +72,8 @@ public actor Cluster {
   var joins: [InstanceIdentifier: ReaderJoin] = [:]
   /// The order that makes an instance the writer, while it is under way.
   var writerOrder: UInt64?
+  /// What it knows of other hosts, where it is one of several.
+  var hosts: OtherHosts?
   private var isBusy = false
   private var queue: [CheckedContinuation<Void, Never>] = []
 
@@ -116,14 +118,16 @@ public actor Cluster {
   ) async throws(ClusterError) -> Cluster {
     try await self.start(configuration, defaultEngine: engine, observedBy: start, .openOrCreate)
   }
+  /// Starts the cluster; with nil for `taking` as one of several hosts, which has no writer yet.
   static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart,
-    _ taking: VolumeTaking
+    _ taking: VolumeTaking?
   ) async throws(ClusterError) -> Cluster {
     do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
     start.enter("opening the storage nodes")
-    let storage = configuration.storage
-    let opened: Result<StorageFleet, ClusterError> = await onThread {
+    var storage = configuration.storage
+    storage.owner = (configuration.identifier, (configuration.engine ?? engine).name, configuration.zones)
+    let opened: Result<StorageFleet, ClusterError> = await onThread { [storage] in
       do throws(StorageBackendError) { return .success(try storage.place.open(storage)) } catch {
         return .failure(.storage(error))
       }
@@ -144,11 +148,12 @@ public actor Cluster {
   private static let tidyInterval: UInt64 = 60_000_000_000
 
   /// A change like others: the end waits for it.
-  private func begin(_ taking: VolumeTaking) async throws(ClusterError) {
+  private func begin(_ taking: VolumeTaking?) async throws(ClusterError) {
     try await alone("the start of the cluster") { () async throws(ClusterError) in
       reportUnopenedNodes()
       beginning.enter("opening the volume")
-      try await startInstances(taking)
+      if let taking { try await startInstances(taking) } else { enterAsReaders() }
+      await beginWatching()
     }
   }
   private func startInstances(_ taking: VolumeTaking) async throws(ClusterError) {
@@ -168,6 +173,8 @@ public actor Cluster {
         guard case .engine = error else { throw error }
       }
     }
+  }
+  private func beginWatching() async {
     log.add(.clusterStarted)
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
@@ -199,7 +206,7 @@ public actor Cluster {
   func newMember(_ described: InstanceConfiguration, as role: InstanceRole) -> Member {
     let now = SystemClock.wallClock
     return Member(
-      identifier: described.identifier ?? InstanceIdentifier("\(identifier)-\(nextNumber)"), role: role,
+      identifier: described.identifier ?? InstanceIdentifier("\(configuration.instancePrefix)-\(nextNumber)"), role: role,
       zone: zone(named: described.zone), tier: described.tier, scaler: described.capacity,
       capacity: described.capacity.initial, lastSeen: now, caughtUpAt: now)
   }
@@ -253,7 +260,7 @@ public actor Cluster {
     ClusterEndpoint(.instance(instance), directory)
   }
   /// The instances of now, by name.
-  public nonisolated var instances: [InstanceIdentifier] { directory.members.map(\.instance).sorted() }
+  public nonisolated var instances: [InstanceIdentifier] { directory.allMembers.map(\.instance).sorted() }
   /// A custom endpoint by its name.
   public nonisolated func endpoint(_ name: String) throws(ClusterError) -> ClusterEndpoint {
     guard let found = directory.customEndpoints.first(where: { $0.name == name }) else {

@@ -52,6 +52,10 @@ public struct ClusterConfiguration: Sendable {
   public var healthChecks = HealthChecks()
   /// Where it is backed up to, and for how long.
   public var backup = Backup()
+  /// Where this is one of several hosts of a cluster: its name, which the names of its instances get.
+  package var hostName: String?
+  /// What the names of instances begin with, unless they are given one.
+  var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
   /// A cluster of one writer on a volume in memory, to be changed.
   public init(_ identifier: String) { self.identifier = identifier }
@@ -75,7 +79,7 @@ public struct ClusterConfiguration: Sendable {
       var name: InstanceIdentifier
       repeat {
         number += 1
-        name = "\(identifier)-\(number)"
+        name = "\(instancePrefix)-\(number)"
       } while taken.contains(name)
       taken.insert(name)
       all[i].identifier = name
@@ -134,6 +138,8 @@ public struct Storage: Sendable {
   public var volume: VolumeOptions
   /// Limits of each storage node.
   public var nodes: StorageNodeConfiguration
+  /// Whose volume it is, for places that keep those of several clusters apart; the cluster fills it in.
+  package var owner: (cluster: String, engine: String, zones: [String])?
   /// Those of a volume alone, with memory for the indexes of some 150 MB of log, which is a minute or two of a busy
   /// database.
   ///
@@ -164,7 +170,7 @@ public struct StoragePlace: Sendable {
   public typealias Open = @Sendable (Storage) throws(StorageBackendError) -> StorageFleet
   /// For people: `memory`, or a path.
   public let name: String
-  let open: Open
+  package let open: Open
   /// Where backups go unless the configuration says otherwise; nil: to memory.
   package var backupBeside: (@Sendable () -> BackupPlace)?
   /// Whether the volume ends with its cluster.

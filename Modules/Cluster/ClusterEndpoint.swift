@@ -75,7 +75,7 @@ public final class ClusterEndpoint: Sendable {
       endpoint, directory, from: zone, timeout: timeout, consistency, statementTimeout: statementTimeout)
   }
   /// The instances that it leads to now.
-  public var members: [EndpointMember] { endpoint.eligible(directory.members) }
+  public var members: [EndpointMember] { directory.members(of: endpoint) }
 
   /// Whether the cluster is paused or wakes: time limits for connecting begin when that is over, or after a minute.
   package var isWaking: Bool { directory.isWaking }

@@ -66,6 +66,8 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case volume(VolumeEvent)
     /// The backup tells something.
     case backup(BackupEvent)
+    /// Something has changed among the hosts of a cluster that has several; for people.
+    case hosts(String, LogLevel)
   }
   /// When, in nanoseconds since 1970.
   public let time: UInt64
@@ -84,6 +86,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     switch kind {
     case .instanceFailed, .instanceRestartFailed, .failoverBegan, .storageNodeNotOpened, .readerNotAdded: .warning
     case .failoverStalled, .volumeTaken: .error
+    case .hosts(_, let level): level
     case .storageNode(_, let isRunning): isRunning ? .info : .warning
     case .storage(let event):
       switch event {
@@ -142,6 +145,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     case .storage(let event): "\(event)"
     case .volume(let event): "\(event)"
     case .backup(let event): "\(event)"
+    case .hosts(let text, _): text
     }
   }
   private func reason(_ load: InstanceLoad, for capacity: InstanceCapacity) -> String {

@@ -55,6 +55,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var load: Load?
     /// True where the reader scaler has added it; else nil.
     public var isScaled: Bool?
+    /// The host that runs it; nil unless the cluster has several.
+    public var host: String?
   }
   /// What an instance has and uses.
   public struct Load: Sendable, Codable, Hashable {
@@ -90,6 +92,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var damageRepaired: UInt64?
     /// Why it does not run, or what is wrong with it, for people; nil where nothing is known to be.
     public var trouble: String?
+    /// Where its process listens, `host:port`; nil for a node of this process.
+    public var address: String?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -148,6 +152,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var readerScaling: String?
   /// What it has used since it was started, of the things that are billed.
   public var usage: Usage?
+  /// What is wrong with other hosts, the controls or their store, for people; nil where nothing is known to be.
+  public var hostTroubles: [String]?
 }
 
 extension Cluster {
@@ -160,7 +166,7 @@ extension Cluster {
   /// The cluster now.
   public func status() -> ClusterStatus {
     let volume = volume
-    let (vdl, groups) = (volume?.vdl ?? .zero, volume?.groups ?? [])
+    let (vdl, groups) = (volume?.vdl ?? hosts?.writer?.vdl ?? .zero, volume?.groups ?? [])
     let writer = members.first { $0.role == .writer }.map { report(of: $0).statistics }
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
@@ -200,7 +206,7 @@ extension Cluster {
       commits: statistics.commits, commitNanoseconds: statistics.commitNanoseconds, queries: statistics.queries,
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
-      address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil)
+      address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil, host: configuration.hostName)
   }
   private func describeNodes(_ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
     let reports = fleet.reports(on: groups)
@@ -213,18 +219,17 @@ extension Cluster {
         lag = max(lag, best.value - status.scl.value)
       }
       return ClusterStatus.Node(
-        identifier: "\(place.node)", zone: zoneName(place.zone), isRunning: statistics != nil,
-        segments: groups.count { $0.index(of: place.node) != nil }, usedBytes: used, lagRecords: lag,
+        identifier: "\(place.node)", zone: report.machine?.zone ?? zoneName(place.zone), isRunning: statistics != nil,
+        segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil }, usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
-        trouble: trouble(of: place.node, statistics))
+        trouble: trouble(of: place.node, statistics), address: report.machine?.address)
     }
   }
   private func describeEndpoints() -> [ClusterStatus.Endpoint] {
-    let members = directory.members
     let all = [Endpoint.cluster, .reader] + directory.customEndpoints.map { Endpoint.custom($0) }
     return all.map { endpoint in
       var described = ClusterStatus.Endpoint(
-        name: "\(endpoint)", members: endpoint.eligible(members).map(\.instance.name),
+        name: "\(endpoint)", members: directory.members(of: endpoint).map(\.instance.name),
         address: directory.address(of: "\(endpoint)")?.description)
       guard case .custom(let custom) = endpoint else { return described }
       described.kind = custom.kind

@@ -23,6 +23,8 @@ final class EndpointDirectory: Sendable {
   }
   private struct State: Sendable {
     var entries: [Entry] = []
+    /// The instances of other hosts.
+    var elsewhere: [Entry] = []
     var resolvers: [(endpoint: Endpoint, resolver: any EndpointResolver)] = []
     var customEndpoints: [CustomEndpoint] = []
     /// Where clients of other processes find endpoints, by name.
@@ -41,8 +43,14 @@ final class EndpointDirectory: Sendable {
     var wake: (@Sendable () -> Void)?
     var followers: [@Sendable () async -> Void] = []
 
+    func entry(of instance: InstanceIdentifier) -> Entry? {
+      entries.first { $0.instance == instance } ?? elsewhere.first { $0.instance == instance }
+    }
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
-      now < readersDueAt && endpoint == .reader ? [] : entries
+      guard endpoint == .reader else { return entries + elsewhere }
+      if now < readersDueAt { return [] }
+      // A reader of this host spares each statement the network.
+      return entries.contains { $0.role == .reader && $0.isAvailable } ? entries : entries + elsewhere
     }
   }
   /// How long clients wait for a cluster that wakes, besides their own time limit.
@@ -106,7 +114,18 @@ final class EndpointDirectory: Sendable {
   func close() {
     state.withLock { state in
       state.isOver = true
-      state.entries = []
+      (state.entries, state.elsewhere) = ([], [])
+    }
+  }
+  /// The instances of other hosts are these from now on; whether anybody is led elsewhere than before.
+  func setElsewhere(_ entries: [Entry]) -> Bool {
+    state.withLock { state in
+      let isSame = state.elsewhere.elementsEqual(entries) {
+        $0.engine === $1.engine && ($0.isAvailable, $0.isDraining) == ($1.isAvailable, $1.isDraining)
+      }
+      guard !isSame, !state.isOver else { return false }
+      state.elsewhere = entries
+      return true
     }
   }
 
@@ -157,10 +176,18 @@ final class EndpointDirectory: Sendable {
   func noteAcknowledged(_ lsn: LSN) { state.withLock { $0.acknowledged = max($0.acknowledged, lsn) } }
 
   var isOver: Bool { state.withLock { $0.isOver } }
-  var members: [EndpointMember] { state.withLock { $0.entries }.map(\.member) }
+  /// The instances of this host.
+  var entries: [Entry] { state.withLock { $0.entries } }
+  var members: [EndpointMember] { entries.map(\.member) }
+  /// Those of all hosts.
+  var allMembers: [EndpointMember] { state.withLock { $0.entries + $0.elsewhere }.map(\.member) }
+  /// Those that an endpoint leads to.
+  func members(of endpoint: Endpoint) -> [EndpointMember] {
+    endpoint.eligible(state.withLock { $0.entries(for: endpoint, at: $0.readersDueAt) }.map(\.member))
+  }
   var customEndpoints: [CustomEndpoint] { state.withLock { $0.customEndpoints } }
   func entry(of instance: InstanceIdentifier) -> Entry? {
-    state.withLock { $0.entries.first { $0.instance == instance } }
+    state.withLock { $0.entry(of: instance) }
   }
   /// All instances that an endpoint leads to now.
   func eligible(_ endpoint: Endpoint) -> [Entry] {
@@ -190,7 +217,7 @@ final class EndpointDirectory: Sendable {
         i = state.resolvers.count - 1
       }
       guard let chosen = state.resolvers[i].resolver.choose(among: eligible, from: zone) else { return nil }
-      return state.entries.first { $0.instance == chosen }
+      return state.entry(of: chosen)
     }
   }
 }

@@ -19,6 +19,8 @@ package protocol InstanceHost: Sendable {
   ///
   /// From then on the host archives the volume's log.
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError) -> TakenVolume
+  /// Closes the volume, since another host is to write; in good order, it archives what was written first.
+  func releaseVolume(isOrderly: Bool) async
   /// Waits until all that is durable now can be restored; gives the number of the history, and where it ends.
   func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
   /// Starts an engine; returns when it takes connections.

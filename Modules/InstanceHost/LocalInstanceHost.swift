@@ -96,9 +96,15 @@ package final class LocalInstanceHost: InstanceHost {
     return origin.left
   }
 
+  package func releaseVolume(isOrderly: Bool) async {
+    let (writer, archiver) = state.withLock { ($0.writer.take(), $0.archiver.take()) }
+    await archiver?.stop(isOrderly: isOrderly)
+    writer?.close()
+  }
+
   package func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition) {
     guard let archiver = state.withLock({ $0.archiver }) else {
-      throw BackupError(.cluster, "the cluster does not run")
+      throw BackupError(.cluster, "the cluster does not run, or its writer is on another host")
     }
     let (history, head) = try await archiver.flush()
     return (history.number, head)

@@ -26,6 +26,8 @@ public actor ManagementDesk {
     public var onSaveUsage: @Sendable () async throws -> Void = {}
     /// Called when somebody asks the cluster to stop.
     public var onStop: @Sendable () -> Void = {}
+    /// Carries out what concerns other hosts of the cluster; it gives nil for this one's own affairs.
+    package var forward: @Sendable (ManagementRequest) async throws(ManagementError) -> ManagementReply? = { _ in nil }
     /// Nothing follows.
     public init() {}
   }
@@ -43,6 +45,14 @@ public actor ManagementDesk {
 
   /// Carries a request out; returns when it is done and its surroundings have followed.
   public func handle(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
+    switch try await surroundings.forward(request) {
+    case .status(let status): .status(await surroundings.onStatus(status))
+    case let reply?: reply
+    case nil: try await handleHere(request)
+    }
+  }
+  /// Carries a request out on this host alone.
+  package func handleHere(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     do {
       let reply = try await carryOut(request)
       switch request {

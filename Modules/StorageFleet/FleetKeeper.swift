@@ -55,5 +55,5 @@ extension StorageFleet {
     if keeper.add(look) { FleetKeeper.run(for: self) }
   }
   /// Whether any node runs.
-  var isRunning: Bool { topology.contains { host($0.node) != nil } }
+  var isRunning: Bool { remote?.isOpen ?? !running.isEmpty }
 }

@@ -39,7 +39,7 @@ extension StorageFleet {
       return min(Self.pauseMax, 1 << min(disks[i].openings, 8))
     }
     guard let pause else { return }
-    _ = WorkerThread("\(topology[i].node) disk") { [weak self] in
+    _ = WorkerThread("\(placements[i].node) disk") { [weak self] in
       ThreadSignal().wait(milliseconds: pause * 1000)
       self?.openAgain(i)
     }
@@ -65,8 +65,8 @@ extension StorageFleet {
   /// Whether a node that runs could be opened again; on a disk that can only be read it could not, and still serves
   /// reads.
   private func canBeginAgain(_ i: Int) -> Bool {
-    guard host(topology[i].node) != nil else { return true }
-    do throws(StorageBackendError) { try openBackend(topology[i]).close() } catch { return error.code == .locked }
+    guard host(placements[i].node) != nil else { return true }
+    do throws(StorageBackendError) { try openBackend(placements[i]).close() } catch { return error.code == .locked }
     return true
   }
 }

@@ -29,9 +29,9 @@ extension StorageFleet {
         if let host = candidate.host { host.stop() } else { candidate.backend.close() }
       }
     }
-    for i in topology.indices {
+    for i in placements.indices {
       do throws(StorageBackendError) {
-        let backend = try openBackend(topology[i])
+        let backend = try openBackend(placements[i])
         var candidate = Candidate(place: i, backend: backend)
         if try disk(of: i, on: backend) != nil { candidate.host = try open(i, on: backend) }
         candidates.append(candidate)
@@ -60,7 +60,7 @@ extension StorageFleet {
   /// The disk that stands on a backend; nil where that is empty.
   func disk(of i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> NodeDisk? {
     do throws(StorageBackendError) {
-      return try NodeDisk.incarnation(on: backend).map { NodeDisk(node: topology[i].node, incarnation: $0) }
+      return try NodeDisk.incarnation(on: backend).map { NodeDisk(node: placements[i].node, incarnation: $0) }
     } catch {
       backend.close()
       throw error
@@ -70,7 +70,7 @@ extension StorageFleet {
   /// Refuses, and closes, a backend that is not the one that the node is known by.
   func check(_ disk: NodeDisk?, _ i: Int, _ backend: any StorageBackend) throws(StorageBackendError) {
     let disks = knownDisks.withLock { $0 }
-    let known = disks.first { $0.node == topology[i].node }
+    let known = disks.first { $0.node == placements[i].node }
     // Where nobody knows anybody, all disks of a volume that exists have come back empty.
     let isRight = known.map { $0 == disk } ?? (disk != nil || !disks.isEmpty || !exists)
     guard !isRight else { return }
@@ -121,14 +121,14 @@ extension StorageFleet {
   private func emptied(_ i: Int) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil,
-      detail: "\(topology[i].node) has come back empty, and has forgotten what it acknowledged: is its disk mounted? "
+      detail: "\(placements[i].node) has come back empty, and has forgotten what it acknowledged: is its disk mounted? "
         + "Where the disk is lost, a spare takes the node's place")
   }
   private func anotherDisk(_ i: Int) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil,
       detail:
-        "\(topology[i].node) has another disk than the one that the other nodes know it by: bring that one back, or let a "
+        "\(placements[i].node) has another disk than the one that the other nodes know it by: bring that one back, or let a "
         + "spare take the node's place")
   }
 }

@@ -11,7 +11,7 @@ import Synchronization
 extension StorageFleet {
   /// Takes what a node's host has found at its disk; on that node's own thread, which must not stop it.
   func found(_ finding: DiskFinding, at i: Int) {
-    let node = topology[i].node
+    let node = placements[i].node
     switch finding {
     case .damage(let found, let repaired): news.tell(.damage(node, found: found, repaired: repaired))
     case .loss(let error): lose(i, error)
@@ -36,26 +36,28 @@ extension StorageFleet {
       let outcome = fate(of: i)
       let before = disks.withLock { disks in disks[i].loss.exchange(with: outcome) }
       // Again and again: a flush that fails meanwhile puts another trouble in its place.
-      if outcome == .servesReads { host(topology[i].node)?.refuseRecords(true) }
+      if outcome == .servesReads { host(placements[i].node)?.refuseRecords(true) }
       guard before != outcome else { return }
       setFailure(error, of: i)
       if outcome == .isDown {
         disks.withLock { $0[i].isWanted = false }
-        _ = WorkerThread("\(topology[i].node) end") { [self] in
+        _ = WorkerThread("\(placements[i].node) end") { [self] in
           turns[i].withLock { _ in if !disks.withLock({ $0[i].isWanted }) { halt(i) } }
         }
       } else if before == .servesReads {
-        host(topology[i].node)?.refuseRecords(false)
+        host(placements[i].node)?.refuseRecords(false)
       }
-      news.tell(.nodeLost(topology[i].node, error, outcome))
+      news.tell(.nodeLost(placements[i].node, error, outcome))
     }
   }
 
   private func fate(of i: Int) -> LostNodeState {
-    let (lost, own) = (topology[i].node, host(topology[i].node))
+    // Nodes of other processes are not seen from here, and each machine's disk is lost by itself.
+    guard network == nil else { return .isDown }
+    let (lost, own) = (placements[i].node, host(placements[i].node))
     let states = disks.withLock { $0 }
     func isUp(_ node: NodeID, soundly: Bool) -> Bool {
-      guard node != lost, let j = topology.firstIndex(where: { $0.node == node }), host(node) != nil else {
+      guard node != lost, let j = placements.firstIndex(where: { $0.node == node }), host(node) != nil else {
         return false
       }
       return states[j].isWanted && !(soundly && states[j].loss != nil)

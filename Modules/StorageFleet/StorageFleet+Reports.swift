@@ -11,12 +11,22 @@ package struct NodeReport: Sendable {
   package let statistics: StorageNodeStatistics?
   /// Where its segments stand, of those groups that were asked for.
   package let segments: [ProtectionGroupID: SegmentStatus]
+  /// Its machine's address, and the zone that this names; nil for a node of this process.
+  package let machine: (address: String, zone: String)?
+
+  package init(
+    place: NodePlacement, statistics: StorageNodeStatistics?, segments: [ProtectionGroupID: SegmentStatus],
+    machine: (address: String, zone: String)? = nil
+  ) {
+    (self.place, self.statistics, self.segments, self.machine) = (place, statistics, segments, machine)
+  }
 }
 
 extension StorageFleet {
   /// Reports on every node, in the order of the topology.
   package func reports(on groups: [GroupConfiguration]) -> [NodeReport] {
-    topology.map { place in
+    if let remote { return remote.reports }
+    return topology.map { place in
       let host = host(place.node)
       var segments: [ProtectionGroupID: SegmentStatus] = [:]
       for group in groups where group.index(of: place.node) != nil {

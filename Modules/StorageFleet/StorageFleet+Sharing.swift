@@ -22,7 +22,7 @@ extension StorageFleet {
 
   /// Has a node that could not be opened tried again, with growing pauses, until it runs or is stopped.
   package func keepTrying(_ node: NodeID) {
-    if let i = topology.firstIndex(where: { $0.node == node }) { diskHasFailed(i) }
+    if let i = placements.firstIndex(where: { $0.node == node }) { diskHasFailed(i) }
   }
 
   /// Ends the nodes, whose places another host has taken; blocks.

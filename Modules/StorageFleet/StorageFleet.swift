@@ -10,9 +10,10 @@ import BorealisVolumeHost
 import BorealisWire
 import Synchronization
 
-/// The storage nodes of one volume, running in this process, with the transport and metadata store that reach them.
+/// The storage nodes of one volume, with the transport and metadata store that reach them.
 ///
-/// Nodes can be stopped (as after kill -9), started again on what their backends kept, and cut off.
+/// Nodes can be stopped (as after kill -9), and started again on what their backends kept. They run in this process,
+/// where they can be cut off as well, unless the fleet is that of `StoragePlace.nodes`.
 public final class StorageFleet: Sendable {
   /// Opens the backend of a node; called at each start of the node.
   public typealias OpenBackend = @Sendable (NodePlacement) throws(StorageBackendError) -> any StorageBackend
@@ -20,9 +21,15 @@ public final class StorageFleet: Sendable {
   /// The volume whose segments the nodes hold.
   public let volume: VolumeID
   /// All nodes and their zones, spares included.
-  public let topology: [NodePlacement]
-  /// How messages travel.
+  public var topology: [NodePlacement] { remote?.access.topology ?? placements }
+  /// How messages travel to the nodes of this process; `access` has the way to all.
   public let transport: InProcessTransport
+  /// The nodes of this process.
+  let placements: [NodePlacement]
+  /// Leads to the nodes of other processes, where these are only some of the volume's.
+  let network: (any Transport)?
+  /// The nodes, where all of them run in other processes.
+  package let remote: (any RemoteNodes)?
   /// Where the volume's metadata lives.
   public let metadataStore: any MetadataStore
   /// Limits and intervals of the nodes.
@@ -47,15 +54,31 @@ public final class StorageFleet: Sendable {
   /// Starts every node of `topology`; of a volume that exists, those whose place can be opened.
   ///
   /// - Throws: the first backend error, naming the file; nodes that were started are stopped again.
-  public init(
+  public convenience init(
     volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration(), openBackend: @escaping OpenBackend
   ) throws(StorageBackendError) {
+    try self.init(
+      volume: volume, topology: topology, metadataStore: metadataStore, configuration: configuration, network: nil,
+      openBackend: openBackend)
+  }
+  /// Stands for nodes that run in other processes.
+  package convenience init(_ remote: any RemoteNodes, configuration: StorageNodeConfiguration) {
+    self.init(remote.access.volume, [], remote.access.metadataStore, configuration, nil, remote) {
+      node throws(StorageBackendError) in
+      throw StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: "\(node.node) is not in this process")
+    }
+  }
+  private init(
+    _ volume: VolumeID, _ topology: [NodePlacement], _ metadataStore: any MetadataStore,
+    _ configuration: StorageNodeConfiguration, _ network: (any Transport)?, _ remote: (any RemoteNodes)?,
+    _ openBackend: @escaping OpenBackend
+  ) {
     self.volume = volume
-    self.topology = topology
+    placements = topology
     self.metadataStore = metadataStore
     self.configuration = configuration
-    self.openBackend = openBackend
+    (self.network, self.remote, self.openBackend) = (network, remote, openBackend)
     transport = InProcessTransport()
     plainAccess = VolumeAccess(
       volume: volume, topology: topology, transport: transport, metadataStore: metadataStore,
@@ -64,8 +87,14 @@ public final class StorageFleet: Sendable {
     turns = topology.map { _ in Guarded(()) }
     hosts.withLock { $0 = Array(repeating: nil, count: topology.count) }
     failures.withLock { $0 = Array(repeating: nil, count: topology.count) }
-    disks.withLock { $0 = Array(repeating: DiskState(), count: topology.count) }
-    disks.withLock { for i in $0.indices { $0[i].isWanted = true } }
+    disks.withLock { $0 = Array(repeating: DiskState(isWanted: true), count: topology.count) }
+  }
+  /// Starts the nodes of `topology`, which talk to the volume's others by `network` where that is given.
+  package convenience init(
+    volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
+    configuration: StorageNodeConfiguration, network: (any Transport)?, openBackend: @escaping OpenBackend
+  ) throws(StorageBackendError) {
+    self.init(volume, topology, metadataStore, configuration, network, nil, openBackend)
     do throws(StorageBackendError) {
       try startAll { (i, error) throws(StorageBackendError) in
         // A volume that exists goes on without a node whose disk is gone, or holds what cannot be read. Who has another
@@ -113,7 +142,8 @@ public final class StorageFleet: Sendable {
   ///
   /// - Throws: what the backend throws; `.cannotOpen` where the node has come back empty, or with another disk.
   public func start(_ node: NodeID) throws(StorageBackendError) {
-    guard let i = topology.firstIndex(where: { $0.node == node }) else { return }
+    if let remote { return try remote.setRunning(true, node) }
+    guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = true }
     try turns[i].withLock { _ throws(StorageBackendError) in try begin(i) }
   }
@@ -122,7 +152,7 @@ public final class StorageFleet: Sendable {
   /// The caller holds `turns[i]`.
   func begin(_ i: Int) throws(StorageBackendError) {
     if hosts.withLock({ $0[i] != nil }) { return }
-    let backend = try openBackend(topology[i])
+    let backend = try openBackend(placements[i])
     try check(try disk(of: i, on: backend), i, backend)
     let host = try open(i, on: backend)
     run(host, i)
@@ -131,7 +161,7 @@ public final class StorageFleet: Sendable {
   /// Opens a node of which nobody hears before it runs.
   func open(_ i: Int, on backend: any StorageBackend) throws(StorageBackendError) -> StorageNodeHost {
     try StorageNodeHost(
-      unconnected: topology[i].node, volume: volume, backend: backend, transport: transport,
+      unconnected: placements[i].node, volume: volume, backend: backend, transport: network ?? transport,
       configuration: configuration, onDiskFailure: { [weak self] in self?.diskHasFailed(i) },
       onFinding: { [weak self] in self?.found($0, at: i) })
   }
@@ -156,7 +186,8 @@ public final class StorageFleet: Sendable {
 
   /// Stops a node at once, as kill -9 would: what was not flushed is not flushed.
   public func stop(_ node: NodeID) {
-    guard let i = topology.firstIndex(where: { $0.node == node }) else { return }
+    try? remote?.setRunning(false, node)
+    guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
     disks.withLock { $0[i].isWanted = false }
     // One that is being started again on a disk that hangs is not waited for.
     if turns[i].withLock(within: 10_000, { _ in halt(i) }) == nil { halt(i) }
@@ -177,16 +208,17 @@ public final class StorageFleet: Sendable {
     for node in topology where node.zone == zone { try start(node.node) }
   }
 
-  /// Stops every node.
+  /// Stops every node of this process; those of others go on, and are reached no more.
   public func stop() {
-    for node in topology { stop(node.node) }
+    for node in placements { stop(node.node) }
+    remote?.close()
     keeper.settle()
     sharing.withLock { $0.atStop }?()
   }
 
-  /// The running node, or nil.
+  /// The node, where it runs in this process; else nil.
   public func host(_ node: NodeID) -> StorageNodeHost? {
-    guard let i = topology.firstIndex(where: { $0.node == node }) else { return nil }
+    guard let i = placements.firstIndex(where: { $0.node == node }) else { return nil }
     return hosts.withLock { $0[i] }
   }
 
@@ -197,7 +229,8 @@ public final class StorageFleet: Sendable {
   /// Why a node is down that nobody has stopped: it could not be opened with the fleet, or has lost its files since;
   /// nil for all others.
   public func startFailure(of node: NodeID) -> StorageBackendError? {
-    guard let i = topology.firstIndex(where: { $0.node == node }) else { return nil }
+    if let remote { return remote.failure(of: node) }
+    guard let i = placements.firstIndex(where: { $0.node == node }) else { return nil }
     return failures.withLock { $0[i] }
   }
 
@@ -207,6 +240,7 @@ public final class StorageFleet: Sendable {
   ///
   /// Whoever holds it keeps the fleet alive.
   public var access: VolumeAccess {
+    if let remote { return remote.access }
     var access = plainAccess
     access.readTimeout = sharing.withLock { $0.readTimeout }
     access.whyDown = { [self] in startFailure(of: $0)?.detail }

@@ -38,7 +38,7 @@ public struct StorageNode: ~Copyable, Sendable {
   // MARK: Volume-wide facts
 
   /// The volume epoch promised: requests with a lower one are refused.
-  var volumeEpoch: VolumeEpoch
+  package internal(set) var volumeEpoch: VolumeEpoch
   /// The opening that it was promised to: the same epoch is refused to any other.
   var opening: OpeningID
   /// The highest epoch for which an opener was told what this node holds.

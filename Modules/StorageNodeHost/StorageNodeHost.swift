@@ -230,6 +230,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The configurations of the groups that the node has segments of; nil where it does not answer.
   package var configurations: [GroupConfiguration]? { ask { $0.configurations } }
+  /// The volume epoch that the node has promised; nil where it does not answer.
+  package var promisedEpoch: VolumeEpoch? { ask { $0.volumeEpoch } }
   /// Has the node take no records any more, or take them again; it goes on to serve reads and its peers.
   package func refuseRecords(_ refuses: Bool) { _ = ask { $0.refuseRecords(refuses) } }
 

@@ -119,3 +119,12 @@ extension WriterGroup {
     scls[member] < pgcl ? pgcl.value - scls[member].value : 0
   }
 }
+
+extension VolumeWriter {
+  /// Goes on with other nodes to choose from: those that are new become spares, and the others count as down.
+  package mutating func setTopology(_ topology: [NodePlacement], now: Instant) {
+    guard topology != configuration.topology else { return }
+    configuration.topology = topology
+    repair = configuration.repair.map { VolumeRepair($0, policy: configuration.policy, topology: topology, now: now) }
+  }
+}

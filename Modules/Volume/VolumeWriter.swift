@@ -36,7 +36,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   }
 
   // Identity
-  let configuration: VolumeWriterConfiguration
+  var configuration: VolumeWriterConfiguration
   let volume: VolumeID
   /// The volume epoch won by this opening.
   public let epoch: VolumeEpoch

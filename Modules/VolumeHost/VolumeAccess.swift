@@ -25,7 +25,10 @@ public struct VolumeAccess: Sendable {
   /// The volume.
   public let volume: VolumeID
   /// All nodes and their zones, spares included.
-  public let topology: [NodePlacement]
+  public var topology: [NodePlacement] { changingTopology?() ?? firstTopology }
+  private let firstTopology: [NodePlacement]
+  /// Gives the nodes of now without waiting, where they can be replaced while the volume is open.
+  package var changingTopology: (@Sendable () -> [NodePlacement])?
   /// How messages travel.
   public let transport: any Transport
   /// Where the volume's metadata lives.
@@ -57,7 +60,7 @@ public struct VolumeAccess: Sendable {
     limits: NodeLimits
   ) {
     self.volume = volume
-    self.topology = topology
+    firstTopology = topology
     self.transport = transport
     self.metadataStore = metadataStore
     self.limits = limits
@@ -67,6 +70,8 @@ public struct VolumeAccess: Sendable {
 /// Gives out the numbers by which writers and readers are known on one transport.
 final class PeerNumbers: Sendable {
   private let readers = Atomic<UInt32>(1 << 30)
+  /// Tells the readers of this process from those of others, in the bits above their numbers.
+  private let process = UInt64.random(in: 1..<1 << 30) << 32
   private let usedEpoch = Atomic<UInt32>(0)
 
   /// An epoch above every one at which somebody here has begun to open the volume.
@@ -75,5 +80,7 @@ final class PeerNumbers: Sendable {
   var unusedEpoch: VolumeEpoch { VolumeEpoch(usedEpoch.load(ordering: .relaxed)).next }
   func used(_ epoch: VolumeEpoch) { usedEpoch.max(epoch.value, ordering: .relaxed) }
   /// A number that nobody else has, for somebody who does not write.
-  func next() -> PeerID { .instance(readers.wrappingAdd(1, ordering: .relaxed).newValue) }
+  func next() -> PeerID {
+    PeerID(rawValue: PeerID.instance(readers.wrappingAdd(1, ordering: .relaxed).newValue).value | process)
+  }
 }

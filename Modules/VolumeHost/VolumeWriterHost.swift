@@ -501,7 +501,11 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   private func tick() {
-    step { writer, effects in writer.tick(now: SystemClock.now, into: &effects) }
+    let topology = access.changingTopology?()
+    step { writer, effects in
+      if let topology { writer.setTopology(topology, now: SystemClock.now) }
+      writer.tick(now: SystemClock.now, into: &effects)
+    }
     // A caller may have queued up for room just after the wake-up that was meant for it: each tick lets all try again.
     wakeRoom()
   }

@@ -7,8 +7,10 @@ import Foundation
 extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling",
+    "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
+    "insecure", "host",
   ]
+  private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
   /// The settings whose value is one of some words.
@@ -54,6 +56,7 @@ extension ClusterFile {
       }
     }
     try check(root, settings, "")
+    if let host = root["host"] { try check(host, settingsOfHost, " of the host") }
     try check(root, "backupDays", isIn: 1...35)
     try check(root, "spares", isIn: 0...100)
     if case .array(let instances)? = root["instances"]?.value {
@@ -132,6 +135,7 @@ extension ClusterFile {
       members[i].name = name
       switch members[i].value.value {
       case .string(let text): members[i].value.value = .string(spelling(of: text, among: choices[name] ?? []))
+      case .object where name == "host": members[i].value = respelled(members[i].value, settingsOfHost)
       case .array(let parts) where name == "instances" || name == "endpoints":
         let inner = name == "instances" ? settingsOfInstance : settingsOfEndpoint
         members[i].value.value = .array(parts.map { respelled($0, inner) })

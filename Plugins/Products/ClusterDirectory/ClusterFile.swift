@@ -30,6 +30,18 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     /// The instances that it leaves out, where it takes all others.
     public var allExcept: [String]?
   }
+  /// What makes the directory that of one of several hosts.
+  public struct Host: Codable, Sendable, Hashable {
+    /// Its name.
+    public var name: String
+    /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
+    public var listen: String
+    /// The members of etcd.
+    public var etcd: [String]
+
+    /// Describes a host.
+    public init(name: String, listen: String, etcd: [String]) { (self.name, self.listen, self.etcd) = (name, listen, etcd) }
+  }
   /// The version of this file's format.
   public var format = 1
   /// The cluster's name.
@@ -40,6 +52,14 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var replication = "aurora"
   /// Where the volume is, `rados:POOL` or `rados:POOL/NAME`; nil for files in the directory.
   public var storage: String?
+  /// The machines that run the storage nodes, `host:port`; nil where those run in the cluster's process.
+  public var nodes: [String]?
+  /// With `nodes`: the file of this process's key and certificates; nil on the loopback, or where it is `insecure`.
+  public var bundle: String?
+  /// With `nodes`: whether other machines are talked to without encryption and certificates; nil for no.
+  public var insecure: Bool?
+  /// With `nodes`: which host this is; nil where one process runs all instances.
+  public var host: Host?
   /// Storage nodes that stand by.
   public var spares = 0
   /// The zones.

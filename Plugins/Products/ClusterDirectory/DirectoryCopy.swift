@@ -15,15 +15,6 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
   /// The text of `usage.json`; nil before there is one.
   var usage: String?
 
-  /// While this file is there, the database may have another password than the one beside it.
-  private static let unsetMark = "superuser-password-unset"
-  /// No other names are written, whatever a copy says.
-  ///
-  /// The mark is read after the password, and written before it.
-  private static let secretNames = [
-    "superuser-password", "cluster-password", "ca.key", "ca.crt", "databases", unsetMark,
-  ]
-
   init() {}
   /// Reads a copy that was found at `place`.
   init(_ text: String, at place: String) throws(ControlError) {
@@ -53,13 +44,11 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
   static func cluster(in directory: String) -> String? {
     FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap(ScriptText.decode)
   }
-  private static func servers(of file: ClusterFile, in directory: String) -> String {
-    "\(directory)/postgresql/\(file.identifier)"
+  private static func servers(of file: ClusterFile, in directory: String) -> ServerSecrets {
+    ServerSecrets(in: "\(directory)/postgresql/\(file.identifier)")
   }
   static func secrets(of file: ClusterFile, in directory: String) -> [String: String] {
-    var found: [String: String] = [:]
-    for name in secretNames { found[name] = Files.text(of: "\(servers(of: file, in: directory))/secrets/\(name)") }
-    return found
+    servers(of: file, in: directory).read()
   }
 
   /// Takes in what a directory has now; what it lacks, or what somebody is just editing, stays as it was.
@@ -74,26 +63,13 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     else { return }
     cluster = text
     let found = Self.secrets(of: file, in: directory)
-    if found["superuser-password"] != nil { secrets[Self.unsetMark] = nil }
+    if found["superuser-password"] != nil { secrets[ServerSecrets.unsetMark] = nil }
     secrets.merge(found) { $1 }
   }
 
   /// Makes a directory's secrets those of this copy; durable on return.
   func writeSecrets(of file: ClusterFile, in directory: String) throws(SystemError) {
-    let (servers, found) = (Self.servers(of: file, in: directory), Self.secrets(of: file, in: directory))
-    guard found != secrets, IdentifierRules.problem(of: file.identifier) == nil else { return }
-    if found["ca.crt"] != secrets["ca.crt"] {
-      // They are signed by an authority that clients do not know.
-      for instance in Files.names(in: servers) { Files.removeAll("\(servers)/\(instance)/certificates") }
-    }
-    try Files.makeDirectory(servers + "/secrets", mode: 0o711)
-    for name in Self.secretNames.reversed() where found[name] != secrets[name] {
-      let path = "\(servers)/secrets/\(name)"
-      guard let text = secrets[name] else {
-        Files.removeAll(path)
-        continue
-      }
-      try Files.write(text, to: path, mode: name == "ca.crt" ? 0o644 : 0o600)
-    }
+    guard IdentifierRules.problem(of: file.identifier) == nil else { return }
+    try Self.servers(of: file, in: directory).write(secrets)
   }
 }

@@ -97,6 +97,7 @@ extension ControlError {
 extension ClusterFile {
   /// Where the volume of the cluster in `directory` is.
   func place(in directory: String) throws(ControlError) -> StoragePlace {
+    if let nodes { return try place(on: nodes, in: directory) }
     guard let storage else { return .files(at: directory) }
     let address = try StorageAddress(storage)
     var place = StoragePlace(address.text) { storage throws(StorageBackendError) in

@@ -12,7 +12,7 @@ struct BorealisTool: AsyncParsableCommand {
     commandName: "borealis",
     abstract: "An Aurora that you can run yourself: a log-structured cluster volume with six copies in three zones.",
     version: version,
-    subcommands: Laboratory.demos + clusters + backups + volumes + Laboratory.instruments + [
+    subcommands: Laboratory.demos + clusters + machines + backups + volumes + Laboratory.instruments + [
       PSQLFeed.self, NoCommand<BorealisTool>.self,
     ],
     defaultSubcommand: NoCommand<BorealisTool>.self)
@@ -21,6 +21,9 @@ struct BorealisTool: AsyncParsableCommand {
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ChaosCommand.self,
     CapacityCommand.self, CostCommand.self,
+  ]
+  private static let machines: [any ParsableCommand.Type] = [
+    NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self,
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,

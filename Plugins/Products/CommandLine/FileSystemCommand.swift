@@ -50,12 +50,12 @@ struct MountedDirectory {
   init(_ directory: String, format: Bool = false) throws {
     let file = try ClusterFile.load(from: directory)
     let metadata = try FileMetadataStore(directory: directory).load()
-    if !format, metadata == nil, file?.storage == nil {
+    if !format, metadata == nil, file?.storage == nil, file?.nodes == nil {
       throw ValidationError("\(directory) holds no volume; `borealis format \(directory)` makes one")
     }
     var options = VolumeOptions()
     // The volume's own word: a cluster's file comes later than its volume, or never.
-    if let name = file?.storage == nil ? metadata?.policy : file?.replication {
+    if let name = file?.storage == nil && file?.nodes == nil ? metadata?.policy : file?.replication {
       guard let policy = BuiltInPolicies.named(name) else {
         throw ValidationError(
           "\(directory): the volume's replication policy '\(name)' is not known here; use the program that made it")
@@ -66,7 +66,9 @@ struct MountedDirectory {
     // A cluster of a Swift program has no file; each node that it had is noted there.
     let nodes = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/nodes"))?.count ?? 0
     let spares = file?.spares ?? max(0, nodes - copies)
-    if let storage = file?.storage {
+    if let file, file.nodes != nil {
+      fleet = try file.openNodes(in: directory)
+    } else if let storage = file?.storage {
       fleet = try StorageAddress(storage).openFleet(options.policy, spares: spares, StorageNodeConfiguration())
     } else {
       fleet = try StorageFleet.files(at: directory, policy: options.policy, spares: spares)

@@ -96,7 +96,10 @@ package struct BackupSource: Sendable {
       try await history.origin(at: point, for: owner, isCopied: isCopied, expires: expires, places)
     }
     do {
-      try makeVolume(configuration.storage, in: begun, shared, from: origin)
+      var unmade = new
+      unmade.isBegun = true
+      let fleet = try new.nodes == nil ? shared?.fleet(configuration.storage) : unmade.openNodes(in: begun)
+      try makeVolume(configuration.storage, in: begun, on: fleet, from: origin)
       try new.save(in: begun)
       try shared?.store()
       try Files.move(begun, to: path)
@@ -108,10 +111,10 @@ package struct BackupSource: Sendable {
     return origin
   }
   private func makeVolume(
-    _ storage: Storage, in directory: String, _ shared: SharedDirectory?, from origin: VolumeOrigin
+    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin
   ) throws {
     let fleet =
-      try shared?.fleet(storage)
+      try given
       ?? StorageFleet.files(
         at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     defer { fleet.stop() }

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisMachines
 import BorealisPostgreSQL
 import BorealisRouter
 import BorealisSystem
@@ -71,7 +72,9 @@ package struct DirectoryService: Sendable {
   /// Starts the cluster and serves it until somebody stops it.
   private func run(_ described: ClusterFile, _ stopping: StopSignal, _ shared: SharedDirectory?) async throws {
     var file = described
-    let room = await onThread { shared?.watchRoom() }
+    let launcher = try ClusterLauncher(file, in: directory)
+    var room = await onThread { shared?.watchRoom() }
+    if file.nodes != nil { room = { launcher.room } }
     let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, sharedRoom: room)
     var configuration = try file.configuration(in: directory, engine: engine?.engine)
     file.addSpool(to: &configuration, in: directory)
@@ -87,7 +90,10 @@ package struct DirectoryService: Sendable {
     defer { server.stop() }
     let report = StartReport(start)
     let started: Cluster?
-    do { started = try await StartAttempt(configuration, start, stopping).run() } catch {
+    let attempt = StartAttempt(start, stopping) { [configuration] () async throws(ClusterError) in
+      try await launcher.start(configuration, observedBy: start)
+    }
+    do { started = try await attempt.run() } catch {
       await report.finish()
       throw error
     }
@@ -99,7 +105,7 @@ package struct DirectoryService: Sendable {
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
-    do { try await serve(cluster, &file, keeper, engine, server, report, stopping) } catch {
+    do { try await serve(cluster, launcher.host, &file, keeper, engine, server, report, stopping) } catch {
       await cluster.stop()
       await report.finish()
       throw error
@@ -108,12 +114,12 @@ package struct DirectoryService: Sendable {
 
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
-    _ cluster: Cluster, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
+    _ cluster: Cluster, _ host: ClusterHost?, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
     _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
     #if Router
       let listening = try await ListeningEndpoints.start(
-        cluster, &file, engine, forwarding, in: directory)
+        cluster, &file, engine, host == nil ? forwarding : .relay, in: directory)
     #else
       let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
     #endif
@@ -137,9 +143,13 @@ package struct DirectoryService: Sendable {
         surroundings.onEndpoints = { try await listening.follow($0) }
       }
     #endif
-    server.serve(ManagementDesk(cluster, surroundings))
+    if let host { surroundings.forward = { request async throws(ManagementError) in try await host.forward(request) } }
+    let desk = ManagementDesk(cluster, surroundings)
+    host?.use(desk)
+    server.serve(desk)
     let events = cluster.events
-    await report.begun(await cluster.status().picture + "\n" + advice(file) + greeting(listening))
+    let status = if let host { await host.status() } else { await cluster.status() }
+    await report.begun(status.picture + "\n" + advice(file) + greeting(listening))
     let saving = Task {
       for await event in events {
         switch event.kind {
@@ -161,7 +171,10 @@ package struct DirectoryService: Sendable {
     await report.finish()
   }
   private func advice(_ file: ClusterFile) -> String {
-    let backup = "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n"
+    let backup =
+      file.host == nil
+      ? "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n"
+      : "  Each host backs up to its own directory while it writes; `--backup-to s3://…` on all makes one backup of that.\n"
     let takeover = file.storage.map {
       "  Should this host die, `borealis up DIRECTORY --storage \($0)` takes the cluster over on another one.\n"
     }

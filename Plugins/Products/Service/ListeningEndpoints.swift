@@ -12,6 +12,8 @@ import Foundation
     /// What people are told.
     let help: String
     private let cluster: Cluster
+    /// The address of this machine on which the endpoints listen.
+    private let host: String
 
     /// Listens where the cluster's file says, or where there is room, and notes that in the file; nil for SQLite.
     ///
@@ -22,6 +24,7 @@ import Foundation
     ) async throws -> ListeningEndpoints? {
       guard let engine else { return nil }
       var ports = file.ports ?? [:]
+      let host = file.listeningHost ?? "127.0.0.1"
       let router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
         LineWriter.errors.add("warning: \(error)")
       }
@@ -31,7 +34,7 @@ import Foundation
         for custom in cluster.customEndpoints { endpoints.append(try cluster.endpoint(custom.name)) }
         for endpoint in endpoints {
           let name = "\(endpoint.endpoint)"
-          let route = try await open(Route(endpoint, port: ports[name] ?? 0), router, directory)
+          let route = try await open(Route(endpoint, host: host, port: ports[name] ?? 0), router, directory)
           ports[name] = route.port
           cluster.setAddress(route.address, ofEndpoint: name)
           lines.append("endpoint \(name):\n  \(engine.psql(route.address))")
@@ -45,7 +48,7 @@ import Foundation
         lines.append("names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
           router: router, names: names, help: "Connect with any PostgreSQL client:\n\(lines.joined(separator: "\n"))\n",
-          cluster: cluster)
+          cluster: cluster, host: host)
       } catch {
         await router.stop()
         throw error
@@ -69,7 +72,7 @@ import Foundation
           let port = ports[custom.name] ?? 0
           let route = try await Self.explained(
             "endpoint '\(custom.name)'", "give another port, or none for any that is free"
-          ) { () async throws(RouterError) in try await router.open(Route(endpoint, port: port)) }
+          ) { () async throws(RouterError) in try await router.open(Route(endpoint, host: host, port: port)) }
           cluster.setAddress(route.address, ofEndpoint: custom.name)
         }
       }

@@ -7,7 +7,8 @@ import BorealisSystem
 enum PortCheck {
   /// Refuses a cluster whose endpoints could not listen.
   static func check(_ file: ClusterFile, in directory: String) throws(ControlError) {
-    guard file.engine != "sqlite" else { return }
+    // A host listens on another address than the loopback's, and makes no server before its endpoints listen.
+    guard file.engine != "sqlite", file.host == nil else { return }
     let names = ["cluster", "reader"] + file.endpoints.map(\.name) + [ClusterFile.nameServer]
     for name in names {
       guard let port = file.ports?[name], let code = failure(port, isDatagram: name == ClusterFile.nameServer) else {

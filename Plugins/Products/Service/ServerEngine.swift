@@ -10,6 +10,8 @@ package struct ServerEngine {
   package let engine: PostgreSQLEngine
   /// The cluster's name.
   package let cluster: String
+  /// Whether its endpoints lead to the servers of other machines, too.
+  package let isOfHost: Bool
 
   /// Makes the engine that a cluster's file names; nil for SQLite, which needs none.
   ///
@@ -24,7 +26,8 @@ package struct ServerEngine {
     case "sqlite": return nil
     case "postgresql":
       var options = PostgreSQLOptions()
-      options.hasAddressForEach = true
+      options.hasAddressForEach = file.host == nil
+      if let host = file.listeningHost { (options.host, options.encryptsLocally) = (host, true) }
       options.parameters = file.parameters ?? [:]
       options.onLog = { instance, line in
         let isShown = ["FATAL:", "PANIC:", "borealis WARNING:"].contains { line.contains($0) }
@@ -35,16 +38,18 @@ package struct ServerEngine {
       let path = URL(fileURLWithPath: directory).standardizedFileURL.path
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
       options.room = sharedRoom
-      if file.storage == nil { options.room = { MountCapacity(ofDiskWith: path, copies: copies) } }
+      if file.storage == nil, file.nodes == nil { options.room = { MountCapacity(ofDiskWith: path, copies: copies) } }
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
-      cluster = file.identifier
+      (cluster, isOfHost) = (file.identifier, file.host != nil)
     default:
       throw ControlError("engine '\(file.engine)' is not known here; there are: sqlite, postgresql")
     }
   }
   /// What psql is told of an address.
   package func target(_ address: EngineAddress) -> String {
-    "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres sslmode=verify-full "
+    // The certificate of another machine's server has the cluster's authority, and not this machine's address.
+    "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres "
+      + "sslmode=\(isOfHost ? "verify-ca" : "verify-full") "
       + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
   }
   /// The superuser's password.

@@ -9,12 +9,15 @@ struct StartAttempt: Sendable {
   /// How long others may go on using the storage: a statement of `borealis sql`, for instance.
   private static let patience = Duration.seconds(20)
 
-  private let configuration: ClusterConfiguration
+  /// Makes one try.
+  private let attempt: @Sendable () async throws(ClusterError) -> Cluster
   private let start: ClusterStart
   private let stopping: StopSignal
 
-  init(_ configuration: ClusterConfiguration, _ start: ClusterStart, _ stopping: StopSignal) {
-    self.configuration = configuration
+  init(
+    _ start: ClusterStart, _ stopping: StopSignal, _ attempt: @escaping @Sendable () async throws(ClusterError) -> Cluster
+  ) {
+    self.attempt = attempt
     self.start = start
     self.stopping = stopping
   }
@@ -48,8 +51,10 @@ struct StartAttempt: Sendable {
   private func begin() async throws -> Cluster {
     let begin = ContinuousClock.now
     while true {
-      do throws(ClusterError) { return try await Cluster.start(configuration, observedBy: start) } catch {
+      do throws(ClusterError) { return try await attempt() } catch {
         guard case .storage(let failure) = error, failure.code == .locked, !start.isGivenUp else { throw error }
+        // Storage nodes of other machines have waited by themselves.
+        guard failure.advice == nil || FileManager.default.fileExists(atPath: failure.detail) else { throw error }
         // The place that is locked.
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
         guard ContinuousClock.now - begin < Self.patience else {

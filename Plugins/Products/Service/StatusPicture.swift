@@ -12,24 +12,26 @@ extension ClusterStatus {
     ]
     if let certificateAuthority { lines.append("certificate authority \(certificateAuthority)") }
     lines.append("")
+    let hasHosts = instances.contains { $0.host != nil }
     lines += table(
-      ["instance", "role", "state", "zone", "class", "tier", "connections", "commits", "queries", "lag", "read point"]
+      ["instance", "role", "state", hasHosts ? "host" : "zone", "class", "tier", "connections", "commits", "queries", "lag", "read point"]
         + (isServed ? ["address"] : []),
       instances.map { instance in
         [
-          instance.identifier, instance.role, instance.state, instance.zone, instance.size, "\(instance.tier)",
+          instance.identifier, instance.role, instance.state, instance.host ?? instance.zone, instance.size, "\(instance.tier)",
           "\(instance.connections) of \(instance.connectionsMax)", "\(instance.commits)", "\(instance.queries)",
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
         ] + (isServed ? [instance.address ?? ""] : [])
       })
-    lines += loadLines + [""]
+    lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + [""]
+    let areRemote = nodes.contains { $0.address != nil }
     lines += table(
-      ["storage node", "zone", "state", "segments", "used", "behind"],
+      ["storage node", "zone", "state", "segments", "used", "behind"] + (areRemote ? ["machine"] : []),
       nodes.map { node in
         [
           node.identifier, node.zone, node.isRunning ? "running" : "DOWN", "\(node.segments)",
           "\(ByteCount(node.usedBytes))", node.lagRecords == 0 ? "" : "\(node.lagRecords) records",
-        ]
+        ] + (areRemote ? [node.address ?? ""] : [])
       })
     if let dataBytes, let free = freeDataBytes.map({ min($0, dataBytes) }) {
       let rest = free > 0 ? ", and \(ByteCount(free)) of free pages" : ""

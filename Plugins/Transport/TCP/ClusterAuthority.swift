@@ -29,15 +29,25 @@ public struct ClusterAuthority: Sendable {
   ///   - role: what its holder may be.
   ///   - name: for people, up to 59 characters.
   ///   - bundle: the file, for `TCPOptions.Security.mutualTLS`.
-  public func makeBundle(for role: Role, named name: String, at bundle: String) throws(TCPError) {
+  ///   - addresses: what clients of other programs, such as etcd's, call its machine; the ports do not count.
+  public func makeBundle(for role: Role, named name: String, at bundle: String, addresses: [TCPAddress] = [])
+    throws(TCPError)
+  {
+    var names: [String] = []
+    for address in addresses {
+      // What was not read from a text may hold anything.
+      let host = try TCPAddress(address.description).host
+      names.append((host.contains(":") || host.allSatisfy { $0.isNumber || $0 == "." } ? "IP:" : "DNS:") + host)
+    }
     guard bundle != path else { throw TCPError(.certificates, path, "is the authority itself; give another file") }
     guard let authority = Files.text(of: path) else { throw TCPError(.certificates, path, "cannot be read") }
-    let text = try issue("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", by: authority)
+    let text = try issue("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", by: authority, names)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
   }
 
-  private func issue(_ name: String, by authority: String?) throws(TCPError) -> String {
-    guard let text = borealis_tls_issue(authority, name, .random(in: 1...UInt64.max), Self.days) else {
+  private func issue(_ name: String, by authority: String?, _ names: [String] = []) throws(TCPError) -> String {
+    let list = names.isEmpty ? nil : names.joined(separator: ",")
+    guard let text = borealis_tls_issue(authority, name, list, .random(in: 1...UInt64.max), Self.days) else {
       throw TCPError(
         .certificates, path, "is no authority that can sign (\(String(cString: borealis_tls_reason(nil))))")
     }

@@ -38,7 +38,7 @@ struct Connection {
       return (TCPError(.unreachable, subject, "this process has no open files or no memory left"), false)
     }
     defer { outlet.close() }
-    guard exchange.enter(outlet, isDialled: dialled != nil) else {
+    guard exchange.enter(outlet, dialled: dialled?.address) else {
       return (TCPError(.unreachable, subject, "the transport takes no connection now"), false)
     }
     var connection = Connection(socket: socket, outlet: outlet, exchange: exchange, dialled: dialled)
@@ -94,7 +94,7 @@ struct Connection {
     if !hasSaidHello, outlet.tls == nil || name != nil {
       let options = exchange.options
       mayHaveNodes = name?.hasPrefix(ClusterAuthority.Role.node.rawValue + " ") ?? true
-      outlet.add(Hello(versions: options.versions, lane: dialled?.lane ?? .express, cluster: options.cluster).frame)
+      outlet.add(Hello(versions: options.versions, lane: dialled?.lane ?? .express, cluster: exchange.cluster).frame)
       hasSaidHello = true
     }
     var messages: [Outgoing] = []
@@ -121,18 +121,16 @@ struct Connection {
 
   private mutating func greet(_ hello: Hello) throws(FrameError) {
     let (own, theirs) = (exchange.options.versions, hello.versions)
-    guard hello.cluster.utf8.elementsEqual(exchange.options.cluster.utf8.prefix(255)) else {
-      throw FrameError(
-        reason:
-          "it belongs to cluster '\(Self.printable(Array(hello.cluster.utf8)))', not to '\(exchange.options.cluster)'")
-    }
     guard own.overlaps(theirs) else {
       throw FrameError(
         reason: "it speaks versions \(theirs.lowerBound) to \(theirs.upperBound) of the protocol, and this process "
           + "\(own.lowerBound) to \(own.upperBound); upgrade the older one")
     }
+    guard exchange.admit(outlet, lane: dialled?.lane ?? hello.lane, cluster: hello.cluster) else {
+      let name = Self.printable(Array(hello.cluster.utf8))
+      throw FrameError(reason: "it belongs to cluster '\(name)', not to '\(exchange.cluster)'")
+    }
     (isGreeted, reader.bodyMax) = (true, Frame.bodyMax)
-    exchange.admit(outlet, lane: dialled?.lane ?? hello.lane)
   }
 
   private mutating func heed(_ frame: Frame) throws(FrameError) {

@@ -11,7 +11,10 @@ final class Exchange: Sendable {
   }
   private struct Line: Sendable {
     let outlet: Outlet
-    let isDialled: Bool
+    /// The address that was dialled; nil where the other end has dialled.
+    let dialled: TCPAddress?
+    /// The cluster that the other end has named.
+    var cluster = ""
     /// Its lane; nil until the other end has greeted.
     var lane: Lane?
     var peers: Set<PeerID> = []
@@ -21,6 +24,7 @@ final class Exchange: Sendable {
     var lines: [Line] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
+    var cluster = ""
     var isStopped = false
   }
   /// Connections of others that have not greeted yet; the oldest gives way, so that idle strangers keep nobody out.
@@ -36,27 +40,44 @@ final class Exchange: Sendable {
   init(_ options: TCPOptions) throws(TCPError) {
     self.options = options
     if case .mutualTLS(let bundle) = options.security { tls = try TLSContext(bundle: bundle) } else { tls = nil }
+    adopt(options.cluster)
   }
 
   // MARK: Connections
 
   /// Whether a new connection is taken.
-  func enter(_ outlet: Outlet, isDialled: Bool) -> Bool {
+  func enter(_ outlet: Outlet, dialled: TCPAddress?) -> Bool {
     state.withLock { state in
-      guard !state.isStopped, isDialled || state.lines.count < Self.linesMax else { return false }
-      state.lines.append(Line(outlet: outlet, isDialled: isDialled))
-      for line in state.lines.filter({ $0.lane == nil && !$0.isDialled }).dropLast(Self.strangersMax) {
+      guard !state.isStopped, dialled != nil || state.lines.count < Self.linesMax else { return false }
+      state.lines.append(Line(outlet: outlet, dialled: dialled))
+      for line in state.lines.filter({ $0.lane == nil && $0.dialled == nil }).dropLast(Self.strangersMax) {
         line.outlet.cut()
       }
       return true
     }
   }
-  /// The other end has greeted: it hears of all peers here, and from now on of each change.
-  func admit(_ outlet: Outlet, lane: Lane) {
-    change(outlet) { line, registered in
-      line.lane = lane
-      for peer in registered { outlet.add(Frame(kind: .register, peer: peer)) }
+  /// The other end has greeted: it hears of all peers here, and from now on of each change; false where it belongs to
+  /// another cluster.
+  func admit(_ outlet: Outlet, lane: Lane, cluster: String) -> Bool {
+    state.withLock { state in
+      guard Self.fit(cluster, state.cluster) else { return false }
+      for i in state.lines.indices where state.lines[i].outlet === outlet {
+        (state.lines[i].lane, state.lines[i].cluster) = (lane, cluster)
+      }
+      for peer in state.registered { outlet.add(Frame(kind: .register, peer: peer)) }
       outlet.add(Frame(kind: .ping))
+      return true
+    }
+  }
+  private static func fit(_ one: String, _ other: String) -> Bool {
+    one.isEmpty || other.isEmpty || one.utf8.prefix(255).elementsEqual(other.utf8.prefix(255))
+  }
+  var cluster: String { state.withLock { $0.cluster } }
+  /// Belongs to a cluster from now on, and ends the connections of others.
+  func adopt(_ cluster: String) {
+    state.withLock { state in
+      state.cluster = cluster
+      for line in state.lines where !Self.fit(line.cluster, cluster) { line.outlet.cut() }
     }
   }
   func leave(_ outlet: Outlet) { state.withLock { $0.lines.removeAll { $0.outlet === outlet } } }
@@ -76,6 +97,14 @@ final class Exchange: Sendable {
     }
   }
 
+  /// Whether an address is not dialled yet; it is from now on.
+  func beginDialling(_ address: TCPAddress) -> Bool {
+    state.withLock { state in
+      guard state.diallings[address] == nil else { return false }
+      state.diallings[address] = [:]
+      return true
+    }
+  }
   func note(_ dialling: Dialling, of address: TCPAddress, _ lane: Lane) {
     state.withLock { $0.diallings[address, default: [:]][lane] = dialling }
   }
@@ -104,6 +133,12 @@ final class Exchange: Sendable {
       for line in state.lines where line.lane != nil {
         line.outlet.send(Frame(kind: isHere ? .register : .unregister, peer: peer))
       }
+    }
+  }
+  /// The peers of other processes, in order; of the one at an address, where that is given.
+  func peers(at address: TCPAddress?) -> [PeerID] {
+    state.withLock { state in
+      Set(state.lines.filter { address == nil || $0.dialled == address }.flatMap(\.peers)).sorted()
     }
   }
   /// The newest connection that leads to a peer, on that lane where there is one.

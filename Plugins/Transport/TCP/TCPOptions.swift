@@ -11,6 +11,25 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
 
   /// Makes an address.
   public init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
+  /// Reads `host:port` or `[address of IPv6]:port`; without a port it is `standardPort`.
+  ///
+  /// - Throws: `.invalidAddress`.
+  public init(_ written: String) throws(TCPError) {
+    var (host, port) = (written[...].drop { $0 == " " }, Self.standardPort as UInt16?)
+    while host.last == " " { host.removeLast() }
+    if let colon = host.lastIndex(of: ":"), host.last != "]" {
+      (host, port) = (host[..<colon], UInt16(host[colon...].dropFirst()))
+    }
+    let isBracketed = host.first == "[" && host.last == "]"
+    if isBracketed { host = host.dropFirst().dropLast() }
+    let signs = isBracketed ? ".-_:%" : ".-_"
+    guard let port, (1...253).contains(host.utf8.count),
+      host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || signs.contains($0)) })
+    else { throw TCPError(.invalidAddress, "'\(written)'", "is no address; write HOST:PORT, as in db1:7400") }
+    self.init(host: host.lowercased(), port: port)
+  }
+  /// The port of storage nodes, unless another one is named.
+  public static let standardPort: UInt16 = 7400
   /// `host:port`, with brackets around an address of IPv6.
   public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
@@ -22,7 +41,7 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
     case BOREALIS_TCP_UNKNOWN_HOST: throw TCPError(.unreachable, self, "no host has this name")
     case BOREALIS_TCP_NOT_LOOPBACK:
       throw TCPError(
-        .refused, self, "is no address of this machine's loopback; give certificates, or choose `.insecure`")
+        .refused, self, "is no address of this machine's loopback; give a bundle of certificates, or choose to be insecure")
     case _ where listening: throw TCPError(.cannotListen, self, "\(Files.reason(-socket)); choose another address")
     default: throw TCPError(-socket == ECONNREFUSED ? .nobodyListens : .unreachable, self, Files.reason(-socket))
     }
@@ -41,6 +60,8 @@ public struct TCPOptions: Sendable {
     case mutualTLS(bundle: String)
   }
   /// The cluster's name, up to 255 bytes; processes of another one are refused.
+  ///
+  /// A process that belongs to no cluster yet gives an empty one, and talks to those of any.
   public var cluster: String
   /// Who may talk to it.
   public var security: Security
@@ -79,6 +100,8 @@ public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
     case refused
     /// A file of keys and certificates cannot be read or written.
     case certificates
+    /// What was written is no address.
+    case invalidAddress
   }
   /// The kind of failure.
   public let code: Code
@@ -87,7 +110,7 @@ public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
   /// What happened, and what to do.
   public let detail: String
 
-  init(_ code: Code, _ subject: some CustomStringConvertible, _ detail: String) {
+  package init(_ code: Code, _ subject: some CustomStringConvertible, _ detail: String) {
     (self.code, self.subject, self.detail) = (code, "\(subject)", detail)
   }
   /// One line for people.

@@ -41,9 +41,7 @@ public final class TCPTransport: Transport {
     } else {
       address = nil
     }
-    for other in Set(options.routes.values) where other != address {
-      for lane in Lane.allCases { _ = WorkerThread("tcp \(lane)") { Self.dial(other, lane, exchange) } }
-    }
+    for other in options.routes.values { dial(other) }
   }
   deinit { stop() }
 
@@ -58,6 +56,22 @@ public final class TCPTransport: Transport {
   /// Why there is no connection to an address of its routes; nil where there is one, or the first try is under way.
   public func trouble(with address: TCPAddress) -> TCPError? {
     if case .failed(let error)? = exchange.dialling(of: address) { error } else { nil }
+  }
+
+  /// Dials an address from now on, as those of its routes; it does not wait.
+  public func dial(_ other: TCPAddress) {
+    guard other != address, exchange.beginDialling(other) else { return }
+    for lane in Lane.allCases { _ = WorkerThread("tcp \(lane)") { [exchange] in Self.dial(other, lane, exchange) } }
+  }
+  /// Belongs to a cluster from now on, and ends the connections of others.
+  package func adopt(cluster: String) { exchange.adopt(cluster) }
+  /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
+  package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
+  /// Sends what is no envelope to another process; false where it is certain not to arrive.
+  @discardableResult
+  package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool {
+    count(bytes)
+    return enqueue(bytes, for: peer, on: isBulk ? .bulk : .express)?.flush() != nil
   }
 
   // MARK: Transport
@@ -96,8 +110,8 @@ public final class TCPTransport: Transport {
     messages.wrappingAdd(1, ordering: .relaxed)
     bytesSent.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
   }
-  private func enqueue(_ bytes: [UInt8], for peer: PeerID) -> Outlet? {
-    if let outlet = exchange.outlet(to: peer, Lane(of: bytes)),
+  private func enqueue(_ bytes: [UInt8], for peer: PeerID, on lane: Lane? = nil) -> Outlet? {
+    if let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes)),
       outlet.add(Frame(kind: .message, peer: peer, body: bytes))
     {
       return outlet

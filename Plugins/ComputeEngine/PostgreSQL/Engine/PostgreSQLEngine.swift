@@ -77,3 +77,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     }
   }
 }
+
+extension PostgreSQLEngine: SecretKeepingEngine {
+  package func secrets(of cluster: String) -> ServerSecrets { ServerSecrets(in: "\(directory)/\(cluster)") }
+}

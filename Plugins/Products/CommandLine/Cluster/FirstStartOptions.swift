@@ -35,6 +35,7 @@ struct FirstStartOptions: ParsableArguments {
       "With --storage: a pool of one copy for each zone, comma-separated; commits then do not wait for a silent disk.",
       valueName: "pools"))
   var zonePools: String?
+  @OptionGroup var machines: NodesOptions
 
   /// The shared storage that is asked for; nil where none is.
   func address() throws(ControlError) -> StorageAddress? {
@@ -45,11 +46,14 @@ struct FirstStartOptions: ParsableArguments {
 
   func validate() throws {
     if zonePools != nil, storage == nil { throw ValidationError("--zone-pools needs --storage rados:POOL") }
+    if machines.nodes != nil, storage != nil { throw ValidationError("give --nodes or --storage, and not both") }
     if port == UInt16.max { throw ValidationError("--port is at most 65534: the readers' is the next one") }
   }
 
   /// The cluster that is to run: as its file says, or as the options do where there is none.
-  func cluster(in directory: String) throws(ControlError) -> ClusterFile {
+  ///
+  /// - Parameter defaultReaders: those of a new cluster, unless the options say how many.
+  func cluster(in directory: String, defaultReaders: Int = 1) throws(ControlError) -> ClusterFile {
     let known = try ClusterFile.load(from: directory)
     if let known, known.isBegun != true {
       try compare(with: known, in: directory)
@@ -60,13 +64,14 @@ struct FirstStartOptions: ParsableArguments {
         "\(directory) has a PostgreSQL cluster, and cluster.json, which describes it, is missing: restore it, or give --engine postgresql, "
           + "--name, --replication and --spares as before")
     }
-    let readers = readers ?? 1
+    let readers = readers ?? defaultReaders
     guard readers >= 0 else { throw ControlError("--readers is 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")
     file.spares = spares ?? 0
+    (file.nodes, file.bundle, file.insecure) = (known?.nodes, known?.bundle, known?.insecure)
     file.engine = engine ?? file.engine
     file.isBegun = true
     if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }

@@ -79,6 +79,11 @@ struct PSQL {
   /// The socket of the instance that the endpoint leads to now, where the cluster's user is the superuser without a
   /// password, as for the cluster's own connections: people may change the password, and so may the script itself.
   private func ownTarget() throws -> String {
+    // The instance may be on another machine: there is only the way by the endpoint, and the password.
+    if engine.isOfHost {
+      setenv("PGPASSWORD", try engine.password(), 0)
+      return engine.target(address)
+    }
     let question = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
     let row = try ControlExecutor(directory: directory, endpoint: endpoint).rows(question).first
     guard case .text(let folder)? = row?.first, case .text(let port)? = row?.last else {

@@ -20,9 +20,18 @@ struct UpCommand: AsyncParsableCommand {
 
       With --storage rados:POOL the volume and cluster.json are kept in Ceph. The same command on another host, with any \
       new directory, takes the cluster over where this one is dead or silent, and is refused while it runs.
+
+      With --nodes the storage nodes are those of `borealis node` on other machines, and go on when this ends.
       """)
 
   @Argument(help: "The cluster's directory.") var directory: String
+  @OptionGroup var options: ServiceOptions
+
+  func run() async throws { try await options.run(in: directory) }
+}
+
+/// What `borealis up` and `borealis host` have in common.
+struct ServiceOptions: ParsableArguments {
   @OptionGroup var first: FirstStartOptions
   #if Router
     @Option(
@@ -37,7 +46,10 @@ struct UpCommand: AsyncParsableCommand {
   var recordLoad: String?
   @Flag(help: "Show every line of the servers' logs, not only what failed.") var verbose = false
 
-  func run() async throws {
+  /// Runs the cluster until it is stopped.
+  ///
+  /// - Parameter asHost: makes the file that of one of several hosts.
+  func run(in directory: String, asHost: ((inout ClusterFile) throws -> Void)? = nil) async throws {
     var service = DirectoryService(directory, showsServerLog: verbose)
     service.tracePath = recordLoad
     service.storage = try first.address()
@@ -48,10 +60,12 @@ struct UpCommand: AsyncParsableCommand {
     #endif
     do {
       try await service.run {
-        let known = try first.cluster(in: directory)
-        let file = try capacity.applied(to: backup.applied(to: known, in: directory))
+        let known = try first.cluster(in: directory, defaultReaders: asHost == nil ? 1 : 0)
+        var file = try capacity.applied(to: backup.applied(to: known, in: directory))
+        try first.machines.apply(to: &file, in: directory)
+        try asHost?(&file)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
-        if file.engine == "sqlite" { tellUnused(forServers, file) }
+        if file.engine == "sqlite" { tellUnused(forServers, file, in: directory) }
         return file
       }
     } catch let error as ControlError where error.reason == .taken {
@@ -60,7 +74,7 @@ struct UpCommand: AsyncParsableCommand {
     }
   }
   /// SQLite's instances are in this process: nobody connects to a port.
-  private func tellUnused(_ options: [String], _ file: ClusterFile) {
+  private func tellUnused(_ options: [String], _ file: ClusterFile, in directory: String) {
     let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
     for option in options + parameters {
       LineWriter.errors.add(

@@ -18,7 +18,7 @@ chmod 711 "$root/var/lib/borealis" # PostgreSQL's servers, which run as another 
 
 strip -o "$root/usr/bin/borealis" "$binary"
 chmod 755 "$root/usr/bin/borealis"
-cp "$here/borealis@.service" "$root/usr/lib/systemd/system/"
+cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 cp "$here/../../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 "$binary" --generate-completion-script bash >"$root/usr/share/bash-completion/completions/borealis"
 "$binary" --generate-completion-script zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
@@ -37,6 +37,7 @@ Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
 Depends: $libraries, fuse3, iproute2, openssl
 Recommends: postgresql, postgresql-client
+Suggests: etcd-server
 Section: database
 Priority: optional
 Description: SQL clusters on a replicated log-structured volume

@@ -60,7 +60,7 @@ static inline int borealis_tls_extend(X509 *certificate, X509 *issuer, int kind,
 
 /// Fills a certificate in and signs it; it is an authority's where it is its own issuer.
 static inline int borealis_tls_sign(
-    X509 *made, EVP_PKEY *key, X509 *issuer, EVP_PKEY *signer, const char *name, uint64_t serial, long days) {
+    X509 *made, EVP_PKEY *key, X509 *issuer, EVP_PKEY *signer, const char *name, const char *names, uint64_t serial, long days) {
   int is_authority = issuer == made;
   // It holds from yesterday, since clocks differ.
   return X509_set_version(made, 2) && ASN1_INTEGER_set_uint64(X509_get_serialNumber(made), serial) &&
@@ -72,20 +72,21 @@ static inline int borealis_tls_sign(
          (is_authority || borealis_tls_extend(made, issuer, NID_authority_key_identifier, "keyid")) &&
          borealis_tls_extend(made, issuer, NID_basic_constraints, is_authority ? "critical,CA:TRUE,pathlen:0" : "critical,CA:FALSE") &&
          borealis_tls_extend(made, issuer, NID_key_usage, is_authority ? "critical,keyCertSign" : "critical,digitalSignature") &&
+         (!names || borealis_tls_extend(made, issuer, NID_subject_alt_name, names)) &&
          X509_sign(made, signer, EVP_sha256());
 }
 
 /// Makes a key and its certificate, as PEM that the caller frees; null where that fails.
 ///
 /// With `authority`, the PEM of an earlier call without one, that signs it and its certificate follows; else it is an
-/// authority itself.
-static inline char *borealis_tls_issue(const char *authority, const char *name, uint64_t serial, long days) {
+/// authority itself. `names` is null, or what clients call its holder: "DNS:db1,IP:10.0.0.1".
+static inline char *borealis_tls_issue(const char *authority, const char *name, const char *names, uint64_t serial, long days) {
   BIO *in = authority ? BIO_new_mem_buf(authority, -1) : 0, *out = BIO_new(BIO_s_mem());
   EVP_PKEY *key = EVP_EC_gen("P-256"), *signer = in ? PEM_read_bio_PrivateKey(in, 0, 0, "") : 0;
   X509 *made = X509_new(), *issuer = signer ? PEM_read_bio_X509(in, 0, 0, 0) : 0;
   int is_able = out && key && made && (!authority || (issuer && X509_check_ca(issuer) && X509_check_private_key(issuer, signer)));
   char *text = 0;
-  if (is_able && borealis_tls_sign(made, key, issuer ? issuer : made, signer ? signer : key, name, serial, days) &&
+  if (is_able && borealis_tls_sign(made, key, issuer ? issuer : made, signer ? signer : key, name, names, serial, days) &&
       PEM_write_bio_PrivateKey(out, key, 0, 0, 0, 0, 0) && PEM_write_bio_X509(out, made) &&
       (!issuer || PEM_write_bio_X509(out, issuer))) {
     long count = BIO_get_mem_data(out, &text);

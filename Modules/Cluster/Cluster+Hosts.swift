@@ -1,0 +1,186 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisEndpointResolver
+import BorealisInstanceHost
+import BorealisSystem
+
+/// A writer that takes connections, as its readers have to know it.
+package struct FollowedWriter: Hashable, Sendable {
+  package let epoch: VolumeEpoch
+  package let vdl: LSN
+  package let address: EngineAddress?
+
+  package init(epoch: VolumeEpoch, vdl: LSN, address: EngineAddress?) {
+    (self.epoch, self.vdl, self.address) = (epoch, vdl, address)
+  }
+}
+
+/// An instance as endpoints see it, on whatever host.
+package struct OfferedInstance: Sendable {
+  package let member: EndpointMember
+  /// Whether transactions that were begun may end there, though nobody is led there any more.
+  package let isDraining: Bool
+  /// Tells the engine from others that the instance has had.
+  package let run: UInt64
+  package let engine: any EngineInstance
+
+  package init(_ member: EndpointMember, isDraining: Bool, run: UInt64, engine: any EngineInstance) {
+    (self.member, self.isDraining, self.run, self.engine) = (member, isDraining, run, engine)
+  }
+}
+
+/// What a cluster keeps where it is one of several hosts.
+struct OtherHosts: Sendable {
+  /// The writer of another host, which the readers here follow.
+  var writer: FollowedWriter?
+  /// The epoch that they were last told to follow.
+  var followedEpoch: VolumeEpoch?
+  /// Whether this host is to run the writer.
+  var isAppointed = false
+  /// Whether its last try to get a writer has failed.
+  var hasFailed = false
+  /// Asked before each opening of the volume, which would fence the writer of a host that was appointed meanwhile.
+  var whyNotAppointed: @Sendable () async -> String? = { "this host is not appointed" }
+}
+
+// A cluster as one of several hosts: it runs its own instances as ever, and the writer only while it is appointed.
+extension Cluster {
+  /// Starts a cluster whose instances all wait for a writer: `follow` names one, and `takeOver` makes one.
+  package static func startAsHost(
+    _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
+  ) async throws(ClusterError) -> Cluster {
+    try await self.start(configuration, defaultEngine: engine, observedBy: start, nil)
+  }
+  func enterAsReaders() {
+    hosts = OtherHosts()
+    let all = configuration.resolvedInstances
+    nextNumber = all.count
+    readerScaling.scaler = configuration.readerScaling?.scaler
+    for described in all { members.append(newMember(described, as: .reader)) }
+    for member in members { publish(member.identifier) }
+  }
+
+  /// The writer that readers are to follow, here or on another host; nil while there is none.
+  var writerToFollow: FollowedWriter? { ownWriter ?? hosts?.writer }
+  private var ownWriter: FollowedWriter? {
+    guard hasWriter, let volume, !volume.hasEnded, let writer = members.first(where: { $0.role == .writer }) else {
+      return nil
+    }
+    return FollowedWriter(epoch: volume.epoch, vdl: volume.vdl, address: report(of: writer).address)
+  }
+  /// What other hosts are told: this one's writer, whether it has given that up, and its best promotion tier.
+  package var standing: (writer: FollowedWriter?, hasFailed: Bool, tier: Int) {
+    (ownWriter, isTaken || hosts?.hasFailed == true, members.map(\.tier.value).min() ?? PromotionTier.range.upperBound)
+  }
+  /// The instances of this host.
+  package nonisolated var offered: [OfferedInstance] {
+    directory.entries.map {
+      OfferedInstance($0.member, isDraining: $0.isDraining, run: $0.run?.number ?? 0, engine: $0.engine)
+    }
+  }
+  /// Has the endpoints lead to these instances of other hosts, too.
+  package nonisolated func setElsewhere(_ instances: [OfferedInstance]) {
+    let entries = instances.map {
+      EndpointDirectory.Entry(
+        instance: $0.member.instance, role: $0.member.role, zone: $0.member.zone, isAvailable: $0.member.isAvailable,
+        engine: $0.engine, isDraining: $0.isDraining)
+    }
+    guard directory.setElsewhere(entries) else { return }
+    let names = entries.filter(\.isAvailable).map { "\($0.role) \($0.instance)" }
+    tell("other hosts offer \(names.isEmpty ? "no instance" : names.joined(separator: ", "))", .info)
+  }
+  package nonisolated func tell(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
+
+  /// Has the readers follow the writer of another host; nil says that there is none at the moment.
+  package func follow(_ writer: FollowedWriter?) {
+    guard !isStopped, hosts?.isAppointed == false, !members.contains(where: { $0.role == .writer }) else { return }
+    let before = hosts?.writer
+    hosts?.writer = writer
+    guard let writer else { return before == nil ? () : cancelJoins() }
+    guard writer.epoch != hosts?.followedEpoch else { return }
+    hosts?.followedEpoch = writer.epoch
+    lastEpoch = UInt64(writer.epoch.value)
+    cancelJoins()
+    _ = withdrawReaders()
+    for i in members.indices where members[i].state == .available { members[i].become(.changing) }
+    for i in members.indices { members[i].retryAt = .zero }
+    joinReaders(isRestarting: true)
+  }
+
+  /// Opens the volume, which fences the writer of any other host, and makes an instance of this one the writer.
+  ///
+  /// - Parameters:
+  ///   - wanted: the instance, where it can.
+  ///   - whyNot: says why the volume may not be opened, now and in later failovers; nil where it may.
+  /// - Returns: the instance, and when the volume was its own, in nanoseconds since 1970.
+  package func takeOver(
+    _ wanted: InstanceIdentifier?, unless whyNot: @escaping @Sendable () async -> String?
+  ) async throws(ClusterError) -> (writer: InstanceIdentifier, fencedAt: UInt64) {
+    hosts = OtherHosts(isAppointed: true, whyNotAppointed: whyNot)
+    cancelJoins()
+    return try await alone("this host takes the writer over") { () async throws(ClusterError) in
+      let able = candidates + members.filter { !$0.isHeld }.map(\.identifier)
+      guard let next = able.first(where: { $0 == wanted }) ?? able.first else {
+        hosts?.hasFailed = true
+        throw .refused("the zone of this host's instances is down")
+      }
+      change(next) { if $0.state == .failed { $0.needsStart = true } }
+      do throws(ClusterError) {
+        let fencedAt = try await promote(next, isRestart: false)
+        publish(next)
+        log.add(.instanceStarted(next, .writer))
+        joinReaders()
+        return (next, fencedAt)
+      } catch {
+        await host.releaseVolume(isOrderly: false)
+        hosts?.hasFailed = true
+        throw error
+      }
+    }
+  }
+  /// Keeps the report of a failover that has brought the writer here.
+  package func note(_ report: FailoverReport) {
+    failovers.append(report)
+    log.add(.failoverCompleted(report))
+  }
+
+  /// Has the writer do, beside its clients, what its successor would have to do otherwise.
+  package func prepareHandover() async {
+    if let writer = members.first(where: { $0.role == .writer }) { await perform(.prepareHandover, on: writer) }
+  }
+  /// Leads nobody to the writer of this host any more, and gives up making one; `standDown` follows.
+  ///
+  /// - Parameter isOrderly: its transactions may end.
+  package func dismiss(isOrderly: Bool) {
+    guard hosts?.isAppointed == true else { return }
+    hosts?.isAppointed = false
+    if let writerOrder { host.withdraw(order: writerOrder) }
+    guard let writer = members.first(where: { $0.role == .writer }) else { return }
+    if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }
+    tell("writer \(writer.identifier) gives way", .info)
+  }
+  /// Ends the writer of this host, which becomes a reader, and closes the volume.
+  package func standDown(isOrderly: Bool) async {
+    dismiss(isOrderly: isOrderly)
+    try? await alone("this host gives the writer up") {
+      if let old = members.first(where: { $0.role == .writer }) {
+        if isOrderly, old.state == .available {
+          await handOver(old)
+          await host.releaseVolume(isOrderly: true)
+        }
+        terminate(old)
+        change(old.identifier) { member in
+          member.become(.changing)
+          (member.role, member.needsStart) = (.reader, true)
+        }
+        publish(old.identifier)
+      }
+      cancelJoins()
+      await host.releaseVolume(isOrderly: false)
+      (hasVolume, isTaken) = (false, false)
+      hosts?.hasFailed = false
+    }
+  }
+}

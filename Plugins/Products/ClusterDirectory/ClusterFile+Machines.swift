@@ -1,0 +1,66 @@
+import Borealis
+import BorealisEtcd
+import BorealisMachines
+
+// Clusters whose storage nodes, or whose other instances, are on other machines.
+extension ClusterFile {
+  /// Who the process in `directory` is to the other machines.
+  package func security(in directory: String) -> TCPOptions.Security {
+    TCPOptions.Security(bundle: bundlePath(in: directory), isInsecure: insecure == true)
+  }
+  /// A path that somebody has written into the file is meant from there.
+  private func bundlePath(in directory: String) -> String? { bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" } }
+
+  /// The machines of the storage nodes; only a first start gives empty ones a volume.
+  func place(on nodes: [String], in directory: String) throws(ControlError) -> StoragePlace {
+    guard storage == nil else { throw ControlError("a volume is on \"nodes\" or in \"storage\", and not in both") }
+    var place = StoragePlace.nodes(
+      nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
+      mayCreate: isBegun == true)
+    if host != nil {
+      place = StoragePlace(place.name) { _ throws(StorageBackendError) in
+        throw StorageBackendError(
+          .cannotOpen, operation: "open", file: nil, detail: "\(directory) is the directory of one of several hosts",
+          advice: "start it with `borealis host \(ShellWord.quoted(directory))`")
+      }
+    }
+    place.backupBeside = { .beside(directory) }
+    return place
+  }
+  /// Opens the storage nodes of other machines for somebody who uses the volume without a cluster; blocks.
+  package func openNodes(in directory: String) throws -> StorageFleet {
+    var plain = self
+    (plain.engine, plain.backupTo) = ("sqlite", Self.noBackup)
+    var storage = try plain.configuration(in: directory).storage
+    storage.owner = (identifier, engine, zones)
+    return try storage.place.open(storage)
+  }
+
+  /// What the host in `directory` is started with; nil where one process runs all instances.
+  package func hostOptions(in directory: String) throws(ControlError) -> ClusterHost.Options? {
+    guard let host else { return nil }
+    guard let nodes else { throw ControlError("\(Self.path(in: directory)) has \"host\", and no \"nodes\"") }
+    var options = ClusterHost.Options(host.name, nodes: nodes, security: security(in: directory))
+    options.candidacy = ClusterHost.Candidacy(
+      listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
+    return options
+  }
+  /// The address on which the endpoints and servers of a host listen; nil for the loopback of a single process.
+  package var listeningHost: String? { host.flatMap { try? TCPAddress($0.listen).host } }
+}
+
+/// Describes the way to etcd; nothing is connected to yet.
+package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlError) -> any ClusterStore {
+  #if Etcd
+    do { return try EtcdStore(endpoints: endpoints, bundle: bundle) } catch { throw ControlError(error.detail) }
+  #else
+    throw ControlError("this program was built without the trait Etcd: build it with `make tool`")
+  #endif
+}
+
+extension TCPOptions.Security {
+  /// As options and files say it.
+  package init(bundle: String?, isInsecure: Bool) {
+    self = bundle.map { .mutualTLS(bundle: $0) } ?? (isInsecure ? .insecure : .loopback)
+  }
+}

@@ -1,0 +1,58 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// Who a process is to those of other machines.
+struct SecurityOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      "This machine's key and certificates, from `borealis certs`. Default: none, and only the loopback is used.",
+      valueName: "file"))
+  var bundle: String?
+  @Flag(help: "Talk to other machines without certificates: whoever reaches a port can read and change all data.")
+  var insecure = false
+
+  var security: TCPOptions.Security { TCPOptions.Security(bundle: bundle, isInsecure: insecure) }
+  func validate() throws {
+    if bundle != nil, insecure { throw ValidationError("give --bundle or --insecure, and not both") }
+  }
+}
+
+/// The machines of a cluster's storage nodes; these options count whenever they are given, and stay.
+struct NodesOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      "The machines that run `borealis node`, comma-separated, as in db1:7400,db2:7400,db3:7400.", valueName: "addresses"))
+  var nodes: String?
+  @OptionGroup var security: SecurityOptions
+
+  func apply(to file: inout ClusterFile, in directory: String) throws {
+    if let nodes {
+      let isHere = file.nodes == nil && (file.isBegun != true || Files.exists(directory + "/volume.id"))
+      guard !isHere else {
+        throw ControlError(
+          "\(directory) has a cluster already, whose volume is not on other machines: give another directory; "
+            + "`borealis restore --nodes` moves a cluster")
+      }
+      file.nodes = try listed(nodes).map { try TCPAddress($0).description }
+    }
+    guard security.bundle != nil || security.insecure else { return }
+    guard file.nodes != nil else { throw ValidationError("--bundle and --insecure go with --nodes") }
+    file.bundle = security.bundle.map { URL(fileURLWithPath: $0).standardizedFileURL.path }
+    file.insecure = security.insecure ? true : nil
+  }
+}
+
+/// The parts of a list with commas between them.
+func listed(_ text: String) -> [String] {
+  text.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
+}
+
+/// Tells the terminal of a long-running command what happens, with the time.
+@Sendable func tellEvent(_ level: LogLevel, _ text: String) {
+  LineWriter.output.add(line(time: SystemClock.wallClock, level: level.rawValue, text: text))
+}

@@ -1,0 +1,226 @@
+import Borealis
+import BorealisSystem
+import BorealisTCP
+
+/// What the processes of a cluster say to each other besides the volume's own messages: notices to all, and calls.
+///
+/// A request is sent once, and so carried out once at most. The caller asks after it until the answer has come: a lost
+/// answer is sent again, and a process that has gone holds nobody for longer than the caller's patience.
+final class Desk: MessageReceiver {
+  typealias Listener = @Sendable (_ sender: PeerID, _ body: [UInt8]) -> Void
+  typealias Server = @Sendable (_ caller: PeerID, _ body: [UInt8]) async -> [UInt8]
+  /// Why a call has no answer.
+  enum Failure: Error {
+    /// The other process has heard nothing of it.
+    case notSent
+    /// It may have been carried out.
+    case lost
+  }
+  private struct Call: Sendable {
+    let peer: PeerID
+    /// The request without its body.
+    let head: DeskMessage
+    let isWanted: @Sendable () -> Bool
+    let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
+    /// Rounds that are left without a sign of life, how many there are after one, and rounds without a connection.
+    var (rounds, patience, unconnected) = (0, 0, 0)
+    var isCancelled = false
+    var isSent = false
+  }
+  private struct Key: Hashable {
+    let caller: PeerID
+    let number: UInt64
+  }
+  private enum Work: Sendable {
+    case running(Task<Void, Never>)
+    case done(DeskMessage, until: Instant)
+  }
+  private struct State: Sendable {
+    var listeners: [DeskMessage.Topic: Listener] = [:]
+    var servers: [DeskMessage.Topic: Server] = [:]
+    var calls: [UInt64: Call] = [:]
+    var work: [Key: Work] = [:]
+    var lastNumber: UInt64 = 0
+    var isClosed = false
+  }
+  /// The length of a round, and how long an answer is kept that its caller has not taken, in milliseconds.
+  private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
+  /// A connection that was cut is back within so many rounds, unless its process is gone.
+  private static let reconnection = 3
+
+  /// Drawn anew by each process, so that nobody takes one that was started again for the one before.
+  let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
+  let transport: TCPTransport
+  private let state = Guarded(State())
+
+  /// Takes the transport over, which ends with `close`.
+  init(_ transport: TCPTransport) {
+    self.transport = transport
+    transport.register(peer, self)
+    _ = WorkerThread("desk") { [self] in
+      while !isClosed {
+        ThreadSignal().wait(milliseconds: Self.round)
+        askAfterCalls()
+      }
+    }
+  }
+  var isClosed: Bool { state.withLock { $0.isClosed } }
+  /// Ends the connections, the calls that wait, and those that are being served.
+  func close() {
+    let last = state.withLock { state in
+      defer { state = State(isClosed: true) }
+      return state
+    }
+    transport.unregister(peer)
+    transport.stop()
+    for call in last.calls.values { call.end.resume(returning: .failure(.lost)) }
+    for case .running(let task) in last.work.values { task.cancel() }
+  }
+
+  /// The desks of the processes that it is connected to, or that of the one that it has dialled at an address.
+  func others(at address: TCPAddress? = nil) -> [PeerID] { transport.peers(at: address).filter { $0.value >> 62 == 3 } }
+
+  // MARK: Notices
+
+  /// Has `listener` called with each notice of a topic, on a connection's thread; it must not block.
+  func listen<Notice: Decodable>(to topic: DeskMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
+  where Notice: SendableMetatype {
+    state.withLock { state in
+      state.listeners[topic] = { sender, body in if let notice = Notice(json: body) { listener(sender, notice) } }
+    }
+  }
+  /// Tells all processes that it is connected to; a notice may be lost.
+  func tell(_ topic: DeskMessage.Topic, _ notice: some Encodable) {
+    let message = DeskMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
+    for other in others() { send(message, to: other) }
+  }
+
+  // MARK: Calls
+
+  /// Has `server` answer the calls of a topic; its task is cancelled with the caller's.
+  func serve(_ topic: DeskMessage.Topic, bytes server: @escaping Server) { state.withLock { $0.servers[topic] = server } }
+  /// The same for calls and answers in JSON; one that is not understood gets an empty answer.
+  func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
+    _ topic: DeskMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
+  ) {
+    serve(topic) { _, body in
+      guard let request = Request(json: body) else { return [] }
+      return await server(request).json
+    }
+  }
+
+  /// Calls another process, and waits for as long as that says that it is at work.
+  ///
+  /// - Parameters:
+  ///   - patience: milliseconds for which it may give no sign of life.
+  ///   - isWanted: asked ten times a second; where it says no, the call is given up.
+  func call(
+    _ other: PeerID, _ topic: DeskMessage.Topic, bytes: [UInt8], patience: UInt64 = 5000,
+    while isWanted: @escaping @Sendable () -> Bool = { true }
+  ) async throws(Failure) -> [UInt8] {
+    let number = state.withLock { state in
+      state.lastNumber += 1
+      return state.lastNumber
+    }
+    let request = DeskMessage(kind: .request, topic: topic, sender: peer, number: number, body: bytes)
+    let result: Result<[UInt8], Failure> = await withTaskCancellationHandler {
+      await withCheckedContinuation { end in
+        var call = Call(
+          peer: other, head: request.answer(.request, from: peer), isWanted: isWanted, end: end, isCancelled: Task.isCancelled)
+        call.patience = Int(patience / Self.round)
+        call.rounds = call.patience
+        let isOpen = state.withLock { state in
+          if !state.isClosed { state.calls[number] = call }
+          return !state.isClosed
+        }
+        guard isOpen else { return end.resume(returning: .failure(.notSent)) }
+        guard send(request, to: other) else { return finish(number, .failure(.notSent)) }
+        state.withLock { $0.calls[number]?.isSent = true }
+      }
+    } onCancel: {
+      state.withLock { $0.calls[number]?.isCancelled = true }
+    }
+    return try result.get()
+  }
+  /// The same in JSON; nil where no answer comes that is understood.
+  func call<Reply: Decodable>(
+    _ other: PeerID, _ topic: DeskMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
+    while isWanted: @escaping @Sendable () -> Bool = { true }
+  ) async -> Reply? {
+    (try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted)).flatMap(Reply.init(json:))
+  }
+
+  private func finish(_ number: UInt64, _ result: Result<[UInt8], Failure>) {
+    state.withLock { $0.calls.removeValue(forKey: number) }?.end.resume(returning: result)
+  }
+  /// Rounds are counted and not time: a process that did not run has heard nothing by its own fault.
+  private func askAfterCalls() {
+    let now = SystemClock.now
+    let calls = state.withLock { state in
+      state.work = state.work.filter { if case .done(_, let until) = $0.value { now < until } else { true } }
+      for number in state.calls.keys { state.calls[number]?.rounds -= 1 }
+      return state.calls
+    }
+    // A probe must not overtake its request.
+    for (number, call) in calls where call.isSent {
+      let isOver = call.rounds < 0 || call.unconnected >= Self.reconnection || !call.isWanted()
+      let isSent = send(call.head.answer(call.isCancelled || isOver ? .cancel : .probe, from: peer), to: call.peer)
+      let isConnected = isSent || transport.isListening(call.peer)
+      state.withLock { $0.calls[number]?.unconnected = isConnected ? 0 : call.unconnected + 1 }
+      if isOver { finish(number, .failure(.lost)) }
+    }
+  }
+
+  // MARK: Messages
+
+  @discardableResult
+  private func send(_ message: DeskMessage, to other: PeerID) -> Bool {
+    // Rows must not stand before signs of life; all messages of one call share a lane, and so stay in order.
+    transport.send(message.encoded, to: other, isBulk: message.topic == .sql)
+  }
+  func receive(_ bytes: [UInt8]) {
+    guard let message = DeskMessage(bytes) else { return }
+    let key = Key(caller: message.sender, number: message.number)
+    switch message.kind {
+    case .notice: state.withLock { $0.listeners[message.topic] }?(message.sender, message.body)
+    case .request: begin(message, key)
+    case .probe, .cancel:
+      switch state.withLock({ $0.work[key] }) {
+      case .done(let reply, _): send(reply, to: key.caller)
+      case .running(let task):
+        if message.kind == .cancel { task.cancel() }
+        send(message.answer(.working, from: peer), to: key.caller)
+      case nil: send(message.answer(.unknown, from: peer), to: key.caller)
+      }
+    case .taken: state.withLock { $0.work[key] = nil }
+    case .working, .unknown, .reply: heed(message)
+    }
+  }
+  private func heed(_ message: DeskMessage) {
+    let call = state.withLock { state -> Call? in
+      guard let call = state.calls[message.number], call.peer == message.sender else { return nil }
+      if message.kind == .working { state.calls[message.number]?.rounds = call.patience }
+      return call
+    }
+    guard let call else { return }
+    if message.kind == .reply {
+      finish(message.number, .success(message.body))
+      send(message.answer(.taken, from: peer), to: call.peer)
+    } else if message.kind == .unknown {
+      finish(message.number, .failure(.lost))
+    }
+  }
+  private func begin(_ request: DeskMessage, _ key: Key) {
+    state.withLock { state in
+      guard let server = state.servers[request.topic] else { return }
+      state.work[key] = .running(
+        Task { [self] in
+          var reply = request.answer(.reply, from: peer)
+          reply.body = await server(key.caller, request.body)
+          let until = SystemClock.now.advanced(byMilliseconds: Self.kept)
+          self.state.withLock { [reply] in if !$0.isClosed { $0.work[key] = .done(reply, until: until) } }
+          send(reply, to: key.caller)
+        })
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import Borealis
+import Foundation
+
+/// One message between two desks; `Documentation/Network.md` has the bytes.
+struct DeskMessage: Hashable, Sendable {
+  enum Kind: UInt8, Sendable {
+    case notice = 1
+    case request, reply
+    /// The caller asks after a call, or wants it ended soon; it is told `working` or `unknown`, or gets the reply again.
+    case probe, cancel, working, unknown
+    /// The caller has the reply, which need not be kept any longer.
+    case taken
+  }
+  /// What a message is about, and so what its body is.
+  enum Topic: UInt8, Sendable {
+    /// Notices: a `MachineState`, a `HostReport`, the address at which a host listens, a `ControlReport`.
+    case machineState = 1
+    case hostReport, hostAddress, controlReport
+    /// Calls: a `MachineRequest`, a `HostRequest`, a `SQLCall`.
+    case machine, host, sql
+  }
+  static let version: UInt8 = 1
+  private static let headerBytes = 19
+  /// Bytes of a body, at most: what a frame takes, with some room to spare.
+  static let bodyMax = 63 << 20
+
+  var kind: Kind
+  var topic: Topic
+  var sender: PeerID
+  /// The caller's number for a call; 0 in notices.
+  var number: UInt64
+  var body: [UInt8] = []
+
+  /// Another message of the same call, without a body.
+  func answer(_ kind: Kind, from sender: PeerID) -> DeskMessage {
+    DeskMessage(kind: kind, topic: topic, sender: sender, number: number)
+  }
+  var encoded: [UInt8] {
+    var bytes = [Self.version, kind.rawValue, topic.rawValue]
+    bytes.reserveCapacity(Self.headerBytes + body.count)
+    bytes.appendInteger(sender.value)
+    bytes.appendInteger(number)
+    bytes += body
+    return bytes
+  }
+}
+
+extension DeskMessage {
+  /// Reads a message; nil where it is of a later version, or is none.
+  init?(_ bytes: [UInt8]) {
+    guard bytes.count >= Self.headerBytes, bytes[0] == Self.version, let kind = Kind(rawValue: bytes[1]),
+      let topic = Topic(rawValue: bytes[2])
+    else { return nil }
+    func number(at offset: Int) -> UInt64 {
+      UInt64(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self) })
+    }
+    self.init(
+      kind: kind, topic: topic, sender: PeerID(rawValue: number(at: 3)), number: number(at: 11),
+      body: Array(bytes[Self.headerBytes...]))
+  }
+}
+
+extension Encodable {
+  /// As JSON with sorted keys, so that equal values have equal bytes.
+  var json: [UInt8] {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    return Array((try? encoder.encode(self)) ?? Data())
+  }
+}
+
+extension Decodable {
+  /// Reads JSON; nil where it is no such value.
+  init?(json: [UInt8]) {
+    guard let value = try? JSONDecoder().decode(Self.self, from: Data(json)) else { return nil }
+    self = value
+  }
+}

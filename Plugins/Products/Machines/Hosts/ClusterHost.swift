@@ -1,0 +1,274 @@
+public import Borealis
+public import BorealisTCP
+import BorealisLeadership
+import BorealisSystem
+
+/// One of several processes that run the instances of a cluster, each on its machine: what `borealis host` does.
+///
+///     var options = ClusterHost.Options("db1", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
+///     options.candidacy = ClusterHost.Candidacy(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
+///     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
+///     try await host.cluster.writer.execute("…")    // wherever the writer is
+///
+/// Its instances read the shared volume. While a `ClusterControl` has appointed this host, one of them is the writer.
+/// The endpoints of `cluster` lead to the instances of all hosts, and the reader endpoint prefers those of this one.
+public final class ClusterHost: Sendable {
+  /// What a host needs to run the writer.
+  public struct Candidacy: Sendable {
+    /// Where it listens, `host:port`; the other hosts dial exactly this.
+    public var listening: String
+    /// The store that all hosts and controls of the cluster use.
+    public var store: any ClusterStore
+
+    /// Describes a candidacy.
+    public init(listening: String, store: any ClusterStore) { (self.listening, self.store) = (listening, store) }
+  }
+  /// Who it is, and where the cluster is.
+  public struct Options: Sendable {
+    /// Its name, by the rules of identifiers, which no other host of the cluster has; its instances are named after it.
+    public var name: String
+    /// The machines of the storage nodes, `host:port`.
+    public var nodes: [String]
+    /// Who this process is to the others.
+    public var security: TCPOptions.Security
+    /// Nil: it only reads, and no other host's clients are led to it.
+    public var candidacy: Candidacy?
+    /// Is told of the storage nodes before any instance starts.
+    package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
+
+    /// Describes a host that only reads.
+    public init(_ name: String, nodes: [String], security: TCPOptions.Security = .loopback) {
+      (self.name, self.nodes, self.security) = (name, nodes, security)
+    }
+  }
+  struct State: Sendable {
+    var roll = HostRoll(now: SystemClock.now)
+    var report: HostReport
+    var remotes: [RemoteInstance] = []
+    /// The writer of another host as it was heard last, for the report of a failover.
+    var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
+    var storeTrouble: String?
+    var controlHeardAt = SystemClock.now
+    var toldReason: Appointment?
+  }
+  /// Time between two reports, and between two reads of the store, in milliseconds.
+  private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
+
+  /// The instances of this host, and the endpoints of the whole cluster.
+  public let cluster: Cluster
+  /// The host's name.
+  public let name: String
+  let link: NodeLink
+  let watch: HostWatch
+  let keys: ClusterKeys?
+  let secrets: ServerSecrets?
+  let state: Guarded<State>
+  /// Has the next report go out at once.
+  let changed = ThreadSignal()
+  /// Carries out what other hosts ask of this one; nil: a desk without surroundings.
+  let desk = Guarded<ManagementDesk?>(nil)
+  private let sql: SQLService
+
+  private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?) {
+    (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
+    secrets = (cluster.configuration.engine as? any SecretKeepingEngine)?.secrets(of: cluster.identifier)
+    var own = HostState(name: name)
+    own.isCandidate = keys != nil
+    let address = link.desk.transport.address?.description
+    state = Guarded(State(report: HostReport(state: own, startedAt: SystemClock.wallClock, address: address)))
+    sql = SQLService(cluster)
+    watch = HostWatch(link) { [sql] sender, report in sql.claim(report.sessions, of: sender) }
+  }
+
+  /// Starts a host; it returns before there is a writer, for which its endpoints wait.
+  ///
+  /// The first host to be appointed creates the volume on empty machines.
+  ///
+  /// - Parameters:
+  ///   - configuration: the cluster's name, engine and replication, alike on all hosts, and the instances of this one.
+  ///     Its storage's place does not count. For one backup of all hosts it has to name a place that all reach.
+  ///   - options: who it is.
+  ///   - start: is told how the start goes.
+  /// - Throws: `.storage` where the machines do not answer, or hold another cluster; `.refused` for a name in use.
+  public static func start(
+    _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
+  ) async throws(ClusterError) -> ClusterHost {
+    if let problem = IdentifierRules.problem(of: options.name) {
+      throw .refused("'\(options.name)' is no name for a host: \(problem)")
+    }
+    if let listening = options.candidacy?.listening, ["0.0.0.0", "::"].contains((try? TCPAddress(listening))?.host) {
+      throw .refused("the other hosts dial what a host listens on: give an address of this machine, and not \(listening)")
+    }
+    let identifier = configuration.identifier
+    let link = try await onThread(throwing: { () throws(ClusterError) in
+      do throws(MachinesError) {
+        return try NodeLink(cluster: identifier, options.nodes, options.security, listening: options.candidacy?.listening)
+      } catch { throw .storage(StorageBackendError(error)) }
+    })
+    let keys = options.candidacy.map { ClusterKeys($0.store, cluster: identifier) }
+    do throws(ClusterError) {
+      let cluster = try await Cluster.startAsHost(
+        prepared(configuration, options, link, keys), defaultEngine: SQLiteEngine(), observedBy: start)
+      let host = ClusterHost(cluster, options, link, keys)
+      try await host.begin()
+      return host
+    } catch {
+      link.desk.close()
+      throw error
+    }
+  }
+  private static func prepared(_ described: ClusterConfiguration, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?)
+    -> ClusterConfiguration
+  {
+    var configuration = described
+    configuration.hostName = options.name
+    // Roles are not the configuration's to give; without a writer in it one more instance would be added.
+    if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
+      configuration.instances[0].role = .writer
+    }
+    configuration.storage.place = StoragePlace(options.nodes.joined(separator: ",")) { storage throws(StorageBackendError) in
+      do throws(MachinesError) {
+        let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil)
+        options.onStorage(fleet)
+        return fleet
+      } catch { throw StorageBackendError(error) }
+    }
+    configuration.storage.place.backupBeside = described.storage.place.backupBeside
+    return configuration
+  }
+
+  private func begin() async throws(ClusterError) {
+    let desk = link.desk
+    desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
+    desk.serve(.host) { [self] (request: HostRequest) in await answer(request) }
+    desk.listen(to: .controlReport) { [self] (_, report: ControlReport) in hear(report) }
+    // Those who run tell of themselves within a moment, and the name must not be one of theirs.
+    for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
+      state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
+      try? await Task.sleep(for: .milliseconds(30))
+    }
+    guard !hasTwin else {
+      await cluster.stop()
+      throw .refused("another host of the cluster is called '\(name)'; give this one another name")
+    }
+    _ = WorkerThread("host report") { [self] in sendReports() }
+    if let keys { _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } } }
+    let duty = Task { await HostDuty(self).run() }
+    await cluster.setAtEnd { [self] in
+      duty.cancel()
+      self.desk.withLock { $0 = nil }
+      sql.closeAll()
+      for remote in state.withLock({ $0.remotes }) { remote.terminate() }
+    }
+  }
+  /// Ends its instances in good order; where it has the writer, the controls appoint another host.
+  public func stop() async { await cluster.stop() }
+
+  /// Whether a process of the same name runs that has begun earlier.
+  var hasTwin: Bool {
+    let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
+    return watch.hosts.contains {
+      $0.report.state.name == name && $0.report.startedAt < own && now.nanoseconds(since: $0.at) < HostRoll.silence
+        && link.desk.transport.isListening($0.peer)
+    }
+  }
+  private func hear(_ report: ControlReport) {
+    let isNews = state.withLock { state in
+      state.controlHeardAt = SystemClock.now
+      state.roll.learn(report.appointment, now: SystemClock.now)
+      guard report.reason != nil, state.toldReason != report.appointment else { return false }
+      state.toldReason = report.appointment
+      return true
+    }
+    guard isNews, let appointment = report.appointment, let reason = report.reason else { return }
+    cluster.tell("host \(appointment.host) is to write: \(reason)", appointment.term > 1 ? .warning : .info)
+  }
+
+  /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.
+  private func sendReports() {
+    var (next, rounds) = (Instant.zero, 0)
+    while !link.desk.isClosed {
+      let now = SystemClock.now
+      let reachesQuorum = reachesQuorum
+      let report = state.withLock { state in
+        state.roll.tick(now: now)
+        watch.feed(&state.roll, except: name, now: now)
+        state.report.number += 1
+        state.report.state.reachesQuorum = reachesQuorum
+        state.roll.hear(state.report.state, now: now)
+        state.report.state.hearsWriter = state.roll.hearsWriter(now: now)
+        // What it says of the writer's host is of this appointment; its duty follows within a moment.
+        state.report.state.appointment = state.roll.appointment
+        state.report.sessions = state.remotes.flatMap(\.sessions)
+        return state.report
+      }
+      link.desk.tell(.hostReport, report)
+      if now >= next {
+        (next, rounds) = (now.advanced(byMilliseconds: Self.reporting), rounds + 1)
+        sql.tick(isConnected: link.desk.transport.isListening)
+        if rounds % 5 == 1, let address = report.address { link.desk.tell(.hostAddress, address) }
+      }
+      changed.wait(until: next)
+    }
+  }
+  /// Whether the nodes that were heard lately could be a write quorum.
+  private var reachesQuorum: Bool {
+    let (nodes, topology) = (link.nodes(within: HostRoll.silence / 1_000_000), link.topology)
+    let policy = cluster.configuration.storage.replication
+    guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: topology, proposedBy: .zero)
+    else { return false }
+    // A spare may have taken a member's place: what counts is how many of each zone run.
+    var running = topology.filter { nodes[$0.node]?.running != nil }.map(\.zone)
+    let up = MemberSet.first(group.members.count).filter(group.members) { member in
+      running.firstIndex(of: member.zone).map { running.remove(at: $0) } != nil
+    }
+    return group.isWriteQuorum(up)
+  }
+
+  /// Takes in the store's appointment; blocks, and says why that could not be read.
+  @discardableResult
+  func readAppointment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
+    var trouble: String?
+    do throws(MetadataStoreError) {
+      let stored = try keys.appointment().value
+      state.withLock { $0.roll.learn(stored, now: SystemClock.now) }
+    } catch { trouble = "\(error.detail): what runs goes on; failovers wait" }
+    let wasAway = state.withLock { [trouble] state in
+      defer { state.storeTrouble = trouble }
+      return state.storeTrouble != nil
+    }
+    if wasAway != (trouble != nil) { cluster.tell(trouble ?? "the store answers again", wasAway ? .info : .warning) }
+    if thenWait { ThreadSignal().wait(milliseconds: Self.reading) }
+    return trouble
+  }
+}
+
+extension Cluster {
+  /// Joins a cluster that hosts run: this process gets readers of its own on the shared volume.
+  ///
+  ///     let orders = try await Cluster.join("orders", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
+  ///     try await orders.writer.execute("…")              // on the writer's host
+  ///     for try await row in orders.reader.query("…") {}  // here, and it shows that commit
+  ///
+  /// For SQLite, with the default replication; `ClusterHost` takes any configuration. It returns when its readers take
+  /// connections, and `stop()` leaves the cluster.
+  ///
+  /// - Throws: `.storage` where the machines do not answer, `.refused` where no host writes within half a minute.
+  public static func join(
+    _ identifier: String, nodes: [String], security: TCPOptions.Security = .loopback,
+    _ capacity: any CapacityScaler = .provisioned(.localSmall)
+  ) async throws(ClusterError) -> Cluster {
+    let name = "app" + hexadecimal(.random(in: 0..<1 << 24), digits: 6)
+    let host = try await ClusterHost.start(
+      ClusterConfiguration(identifier) { Reader(capacity) }, ClusterHost.Options(name, nodes: nodes, security: security))
+    let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
+    while !host.cluster.offered.allSatisfy(\.member.isAvailable) {
+      guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil else {
+        let last = host.cluster.recentEvents.last { $0.level != .info }.map { ": \($0)" } ?? ""
+        await host.stop()
+        throw .refused("no host of '\(identifier)' has had a writer to follow; is `borealis host` running?\(last)")
+      }
+    }
+    return host.cluster
+  }
+}

@@ -1,0 +1,176 @@
+import Borealis
+import BorealisLeadership
+import BorealisSystem
+
+/// Has a host's cluster do what the appointment says: run the writer, or follow another host's.
+actor HostDuty {
+  /// Time between two looks, before a takeover is tried again, and between two copies of secrets, in milliseconds.
+  private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (25, 500, 10_000)
+  /// Nobody is led to the readers of a host that has been silent for so many nanoseconds, and their clients are cut.
+  private static let readerSilence = 2 * HostRoll.silence
+
+  private let host: ClusterHost
+  private var cluster: Cluster { host.cluster }
+  /// The appointment for which this host has the writer, or is getting it.
+  private var served: Appointment?
+  /// Whether it is taking the writer over, or giving it up.
+  private var isChanging = false
+  /// The appointment for which its last takeover has failed, why, and when it tries again.
+  private var failure: (appointment: Appointment, reason: String, retryAt: Instant)?
+  /// The epoch of the writer whose secrets were copied last, and when they are copied again.
+  private var copied: (epoch: UInt32, until: Instant)?
+
+  init(_ host: ClusterHost) { self.host = host }
+
+  func run() async {
+    repeat { await look() } while (try? await Task.sleep(for: .milliseconds(Self.looking))) != nil
+  }
+
+  private func look() async {
+    let (now, hasTwin) = (SystemClock.now, host.hasTwin)
+    let roll = host.state.withLock { state in
+      host.watch.feed(&state.roll, except: host.name, now: now)
+      return state.roll
+    }
+    let (appointment, hosts) = (roll.appointment, host.watch.hosts.filter { $0.report.state.name != host.name })
+    let isMine = appointment?.host == host.name && !hasTwin
+    if let served, served != appointment || !isMine {
+      let standing = await cluster.standing
+      if isMine, isChanging || standing.writer != nil && !standing.hasFailed {
+        self.served = appointment
+      } else {
+        await giveUp(isOrderly: appointment?.predecessor == host.name && !isMine)
+      }
+    } else if let appointment, served == nil, isMine, host.keys != nil, !isChanging, roll.isToWrite(host.name, now: now),
+      failure.map({ $0.appointment != appointment || now >= $0.retryAt }) ?? true
+    {
+      (served, isChanging) = (appointment, true)
+      Task { await takeOver(appointment) }
+    }
+    offer(hosts, appointment, now)
+    await follow(isMine ? nil : hosts.first { $0.report.state.name == appointment?.host }, now)
+    await report(appointment)
+  }
+
+  // MARK: The writer
+
+  private func takeOver(_ appointment: Appointment) async {
+    let (host, detectedAt) = (host, SystemClock.wallClock)
+    let last = host.state.withLock { $0.lastWriter.take() }
+    let hasEnded = last.map { !host.link.desk.transport.isListening($0.peer) } ?? true
+    do throws(ClusterError) {
+      let (writer, fencedAt) = try await cluster.takeOver(appointment.instance.map { InstanceIdentifier($0) }) {
+        if let keys = host.keys, let trouble = await onThread({ host.readAppointment(keys) }) { return trouble }
+        return host.state.withLock { $0.roll.appointment?.host } == host.name ? nil : "another host is to write"
+      }
+      failure = nil
+      if let last, let epoch = await cluster.standing.writer?.epoch {
+        let cause: FailoverReport.Cause = appointment.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
+        let now = SystemClock.wallClock
+        await cluster.note(
+          FailoverReport(
+            cause: cause, oldWriter: last.name, newWriter: writer.name, oldEpoch: UInt64(last.epoch),
+            newEpoch: UInt64(epoch.value), failedAt: last.heardAt, detectedAt: cause == .planned ? last.heardAt : detectedAt,
+            fencedAt: fencedAt, promotedAt: now, endpointMovedAt: now))
+      }
+    } catch {
+      if failure?.reason != "\(error)" { cluster.tell("this host cannot get a writer yet: \(error)", .error) }
+      failure = (served ?? appointment, "\(error)", SystemClock.now.advanced(byMilliseconds: Self.retrying))
+      host.state.withLock { $0.lastWriter = $0.lastWriter ?? last }
+      await cluster.standDown(isOrderly: false)
+      served = nil
+    }
+    isChanging = false
+  }
+  private func giveUp(isOrderly: Bool) async {
+    await cluster.dismiss(isOrderly: isOrderly)
+    guard !isChanging, served != nil else { return }
+    isChanging = true
+    Task {
+      await cluster.standDown(isOrderly: isOrderly)
+      (served, isChanging, failure) = (nil, false, nil)
+    }
+  }
+
+  // MARK: Other hosts
+
+  /// Has the endpoints lead to the instances of the others, and cuts the clients of those that are gone.
+  private func offer(_ hosts: [HostWatch.Heard], _ appointment: Appointment?, _ now: Instant) {
+    let known = host.state.withLock { $0.remotes }
+    var offered: [OfferedInstance] = []
+    for other in hosts where other.report.address != nil && host.link.desk.transport.isListening(other.peer) {
+      let name = other.report.state.name
+      for instance in other.report.instances where instance.run != 0 {
+        var (isAvailable, isDraining) = (instance.isAvailable, instance.isDraining)
+        if instance.role == .reader {
+          guard now.nanoseconds(since: other.at) < Self.readerSilence else { continue }
+        } else if name != appointment?.host {
+          // A writer's silence alone cuts nobody: it is the controls that say when it is lost.
+          guard name == appointment?.predecessor, isAvailable || isDraining else { continue }
+          (isAvailable, isDraining) = (false, true)
+        } else if !isAvailable, !isDraining {
+          continue
+        }
+        let remote =
+          known.first {
+            ($0.host, $0.name.name, $0.run, $0.role, $0.address)
+              == (other.peer, instance.name, instance.run, instance.role, instance.address?.value)
+          } ?? RemoteInstance(instance, of: other.peer, host.link.desk)
+        remote.note(connections: instance.connections)
+        let member = EndpointMember(remote.name, role: remote.role, zone: ZoneID(instance.zone), isAvailable: isAvailable)
+        offered.append(OfferedInstance(member, isDraining: isDraining, run: instance.run, engine: remote))
+      }
+    }
+    let remotes = offered.compactMap { $0.engine as? RemoteInstance }
+    host.state.withLock { $0.remotes = remotes }
+    cluster.setElsewhere(offered)
+    for old in known where !remotes.contains(where: { $0 === old }) { old.terminate() }
+  }
+
+  private func follow(_ other: HostWatch.Heard?, _ now: Instant) async {
+    guard let other, let writer = other.report.writer, now.nanoseconds(since: other.at) < HostRoll.silence,
+      host.link.desk.transport.isListening(other.peer)
+    else { return await cluster.follow(nil) }
+    let name = other.report.instances.first { $0.role == .writer }?.name ?? other.report.state.name
+    let heardAt = SystemClock.wallClock - now.nanoseconds(since: other.at)
+    host.state.withLock { $0.lastWriter = (name, writer.epoch, heardAt, other.peer) }
+    guard await copySecrets(of: other, writer.epoch, now) else { return await cluster.follow(nil) }
+    await cluster.follow(FollowedWriter(epoch: VolumeEpoch(writer.epoch), vdl: LSN(writer.vdl), address: writer.address?.value))
+  }
+  /// Gets the passwords and the authority of the writer's servers; whether this host has them.
+  private func copySecrets(of other: HostWatch.Heard, _ epoch: UInt32, _ now: Instant) async -> Bool {
+    guard let secrets = host.secrets, copied.map({ $0.epoch != epoch || now >= $0.until }) ?? true else { return true }
+    let reply: HostReply? = await host.link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
+    guard case .secrets(let texts)? = reply else { return copied?.epoch == epoch }
+    do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
+      cluster.tell("the secrets of the servers cannot be kept here: \(error)", .error)
+    }
+    copied = (epoch, now.advanced(byMilliseconds: Self.copying))
+    return true
+  }
+
+  /// Notes what the next report says.
+  private func report(_ appointment: Appointment?) async {
+    let standing = await cluster.standing
+    let isMine = appointment?.host == host.name
+    let hasFailed = isMine && (standing.hasFailed && served == appointment || failure?.appointment == appointment)
+    let duty: HostState.Duty =
+      if isMine, standing.writer != nil, !isChanging { .writes } else if hasFailed { .failed } else if served != nil { .changes } else { .follows }
+    let instances = cluster.offered.map {
+      HostReport.Instance(
+        name: $0.member.instance.name, role: $0.member.role, zone: $0.member.zone.value, isAvailable: $0.member.isAvailable,
+        isDraining: $0.isDraining, run: $0.run, address: $0.engine.address.map(HostReport.Address.init),
+        connections: $0.member.connections)
+    }
+    let writer = standing.writer.map {
+      HostReport.Writer(epoch: $0.epoch.value, vdl: $0.vdl.value, address: $0.address.map(HostReport.Address.init))
+    }
+    let isNews = host.state.withLock { state in
+      let before = (state.report.state.duty, state.report.writer?.epoch, state.report.instances.map(\.isAvailable))
+      (state.report.state.duty, state.report.state.tier) = (duty, standing.tier)
+      (state.report.instances, state.report.writer) = (instances, writer)
+      return before != (duty, writer?.epoch, instances.map(\.isAvailable))
+    }
+    if isNews { host.changed.raise() }
+  }
+}

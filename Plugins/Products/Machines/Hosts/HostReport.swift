@@ -1,0 +1,83 @@
+import Borealis
+import BorealisLeadership
+
+/// What a host tells all other hosts and the controls, ten times a second and whenever it changes.
+struct HostReport: Hashable, Sendable, Codable {
+  struct Address: Hashable, Sendable, Codable {
+    var host: String
+    var port: UInt16
+
+    init(_ address: EngineAddress) { (host, port) = (address.host, address.port) }
+    var value: EngineAddress { EngineAddress(host: host, port: port) }
+  }
+  struct Instance: Hashable, Sendable, Codable {
+    var name: String
+    var role: InstanceRole
+    var zone: UInt8
+    var isAvailable: Bool
+    var isDraining: Bool
+    var run: UInt64
+    var address: Address?
+    var connections: Int
+  }
+  /// Its writer, while that takes connections.
+  struct Writer: Hashable, Sendable, Codable {
+    var epoch: UInt32
+    var vdl: UInt64
+    var address: Address?
+  }
+  var state: HostState
+  /// Counted up, since reports may overtake each other.
+  var number: UInt64 = 0
+  /// When its process began, in nanoseconds since 1970: of two with one name the later one gives way.
+  var startedAt: UInt64
+  /// Where it listens; nil for an application that only dials.
+  var address: String?
+  var instances: [Instance] = []
+  var writer: Writer?
+  /// Its connections to instances of others, which those close when nobody names them any more.
+  var sessions: [UInt64] = []
+}
+
+/// What a control tells all hosts, twice a second and with each appointment.
+struct ControlReport: Sendable, Codable {
+  var appointment: Appointment?
+  /// Why this control has made the appointment; nil where it has not.
+  var reason: String?
+}
+
+/// What a host asks of another one.
+enum HostRequest: Sendable, Codable {
+  /// The secrets of its servers.
+  case secrets
+  /// The report of the failover that has brought the writer there.
+  case lastFailover
+  /// What its own desk answers.
+  case manage(ManagementRequest)
+}
+
+/// Its answer.
+enum HostReply: Sendable, Codable {
+  case secrets([String: String])
+  case managed(ManagementReply)
+  case failed(ManagementError)
+}
+
+/// The keys of one cluster in its store. All calls block.
+struct ClusterKeys: Sendable {
+  private let store: any ClusterStore
+  private let prefix: String
+
+  init(_ store: any ClusterStore, cluster: String) { (self.store, prefix) = (store, "/borealis/\(cluster)/") }
+
+  var metadata: any MetadataStore { KeyedMetadataStore(store, key: prefix + "volume") }
+  /// The appointment and its text; what is none counts as forgotten, and is replaced by the next one.
+  func appointment() throws(MetadataStoreError) -> (value: Appointment?, text: String?) {
+    let text = try store.value(of: prefix + "writer")
+    return (text.flatMap { Appointment(json: Array($0.utf8)) }, text)
+  }
+  /// Whether the store has taken the appointment in place of that text.
+  func appoint(_ new: Appointment, after text: String?) throws(MetadataStoreError) -> Bool {
+    try store.replace(prefix + "writer", expecting: text, with: String(decoding: new.json, as: UTF8.self))
+  }
+}

@@ -1,0 +1,67 @@
+import Borealis
+import BorealisLeadership
+import BorealisSystem
+import BorealisTCP
+
+/// What the hosts of a cluster have told last; it finds them through the machines of the storage nodes, and dials them.
+final class HostWatch: Sendable {
+  struct Heard: Sendable {
+    let peer: PeerID
+    let report: HostReport
+    let at: Instant
+    /// Whether the roll has it.
+    fileprivate var isFed = false
+  }
+  /// A host that is not appointed is forgotten after so many milliseconds of silence.
+  private static let memory: UInt64 = 600_000
+  private static let hostsMax = 1024
+
+  private let link: NodeLink
+  private let heard = Guarded<[PeerID: Heard]>([:])
+
+  /// - Parameter onReport: called with each report, on a connection's thread; it must not block.
+  init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport) -> Void = { _, _ in }) {
+    self.link = link
+    link.desk.listen(to: .hostReport) { [heard] (sender, report: HostReport) in
+      heard.withLock { heard in
+        guard heard[sender].map({ $0.report.number < report.number }) ?? (heard.count < Self.hostsMax) else { return }
+        heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
+      }
+      onReport(sender, report)
+    }
+  }
+
+  /// The last report of each host, by name: of the oldest process of that name that is not silent, or else the latest.
+  var hosts: [Heard] {
+    let now = SystemClock.now
+    func rank(_ one: Heard) -> (Int, UInt64) {
+      let isHeard = now.nanoseconds(since: one.at) < HostRoll.silence && link.desk.transport.isListening(one.peer)
+      return isHeard ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
+    }
+    return Dictionary(grouping: heard.withLock { $0.values }, by: \.report.state.name).values
+      .compactMap { $0.min { rank($0) < rank($1) } }.sorted { $0.report.state.name < $1.report.state.name }
+  }
+
+  /// Dials hosts that are new, and gives a roll what has come since the last call.
+  func feed(_ roll: inout HostRoll, except own: String? = nil, now: Instant) {
+    for address in link.hosts { link.desk.transport.dial(address) }
+    let hosts = hosts.filter { $0.report.state.name != own }
+    for host in hosts {
+      let (name, address) = (host.report.state.name, host.report.address.flatMap { try? TCPAddress($0) })
+      if !host.isFed { roll.hear(host.report.state, now: host.at) }
+      guard !link.desk.transport.isListening(host.peer) else { continue }
+      if address.flatMap(link.desk.transport.trouble)?.code == .nobodyListens { roll.noteEnd(of: name) }
+      if now > host.at.advanced(byMilliseconds: Self.memory) { roll.forget(name) }
+    }
+    let appointed = roll.appointment?.host
+    heard.withLock { heard in
+      for host in hosts where heard[host.peer]?.at == host.at { heard[host.peer]?.isFed = true }
+      heard = heard.filter { _, one in
+        let isLast = hosts.contains { $0.peer == one.peer }
+        // An application that has left is no trouble to be told of.
+        let memory = isLast && one.report.state.isCandidate ? Self.memory : 10_000
+        return now < one.at.advanced(byMilliseconds: memory) || isLast && one.report.state.name == appointed
+      }
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import Borealis
+import BorealisTCP
+
+/// The storage nodes behind a link, for the `StorageFleet` that stands for them.
+struct LinkedNodes: RemoteNodes {
+  private let link: NodeLink
+  private(set) var access: VolumeAccess
+
+  init(_ link: NodeLink, _ roster: Roster, _ store: any MetadataStore) {
+    self.link = link
+    let settings = roster.settings
+    access = VolumeAccess(
+      volume: roster.volumeID, topology: roster.topology, transport: link.desk.transport, metadataStore: store,
+      limits: .init(pageSize: settings.pageSize, logBytes: settings.logLimit, stagedBytes: settings.stagedLimit))
+    access.changingTopology = { link.topology }
+    access.whyDown = { link.whyDown($0) }
+    access.freeBytes = { link.room?.free.value }
+  }
+
+  var room: (total: ByteCount, free: ByteCount)? { link.room }
+  var isOpen: Bool { !link.desk.isClosed }
+  func close() { link.desk.close() }
+  func failure(of node: NodeID) -> StorageBackendError? {
+    link.whyDown(node).map { StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: $0) }
+  }
+  func setRunning(_ isRunning: Bool, _ node: NodeID) throws(StorageBackendError) {
+    guard let roster = link.roster, let address = link.address(ofMachine: roster.machine(of: node), in: roster) else {
+      throw StorageBackendError(MachinesError(.network, "the machine of \(node) was never heard"))
+    }
+    do { try link.ask(address, .run(node: node.value, isRunning: isRunning)) } catch { throw StorageBackendError(error) }
+  }
+
+  var reports: [NodeReport] {
+    guard let roster = link.roster else { return [] }
+    let nodes = link.nodes()
+    return roster.topology.map { place in
+      let (machine, running) = (roster.machines[roster.machine(of: place.node)], nodes[place.node]?.running)
+      var segments: [ProtectionGroupID: SegmentStatus] = [:]
+      for segment in running?.segments ?? [] {
+        segments[ProtectionGroupID(segment.group)] = SegmentStatus(
+          scl: LSN(segment.scl), gcPoint: .zero, knownVDL: .zero, minReadPoint: .zero, truncationEpoch: .zero,
+          usedBytes: segment.usedBytes)
+      }
+      let statistics = running.map { running in
+        var statistics = StorageNodeStatistics()
+        (statistics.isFull, statistics.pageBytes) = (running.isFull, running.pageBytes)
+        (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
+        return statistics
+      }
+      return NodeReport(
+        place: place, statistics: statistics, segments: segments, machine: (machine.address, machine.zone))
+    }
+  }
+}
+
+extension NodeLink {
+  /// Why a node is not heard, or does not run; nil where it runs, or was stopped.
+  fileprivate func whyDown(_ node: NodeID) -> String? {
+    if let told = nodes()[node] { return told.trouble }
+    guard let roster else { return nil }
+    let machine = roster.machine(of: node)
+    guard let address = address(ofMachine: machine, in: roster) else {
+      return "\(roster.machines[machine].address): it does not answer"
+    }
+    guard let state = heard()[address]?.state else { return silence(of: address) }
+    let what = state.membership == nil ? "has come back empty, and has forgotten what it acknowledged" : "has another disk"
+    return "\(address) \(what): mount its disk, or start `borealis node --replace` there on an empty directory"
+  }
+}

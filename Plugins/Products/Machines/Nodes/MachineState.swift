@@ -1,0 +1,69 @@
+/// What a machine is to a volume; the file `node.json` in its directory.
+struct Membership: Hashable, Sendable, Codable {
+  var format = 1
+  var roster: Roster
+  /// Its place among the roster's machines, and the generation that its disk is of.
+  var machine: Int
+  var generation: Int
+  /// Whether its nodes were formatted: from then on they must not be found empty.
+  var isFormatted = false
+
+  var isSound: Bool {
+    roster.isSound && roster.machines.indices.contains(machine)
+      && (0...roster.machines[machine].generation).contains(generation)
+  }
+  /// Whether another disk has taken this one's place.
+  var isReplaced: Bool { generation < roster.machines[machine].generation }
+}
+
+/// What the process of a machine's storage nodes tells all others five times a second.
+struct MachineState: Sendable, Codable {
+  struct Node: Sendable, Codable {
+    var number: UInt32
+    /// Nil where it does not run.
+    var running: Running?
+    var trouble: String?
+  }
+  struct Running: Sendable, Codable {
+    var promisedEpoch: UInt32
+    var isFull: Bool
+    var pageBytes: UInt64
+    var damageFound: UInt64
+    var damageRepaired: UInt64
+    var segments: [Segment]
+  }
+  struct Segment: Sendable, Codable {
+    var group: UInt32
+    var scl: UInt64
+    var usedBytes: UInt64
+  }
+  var zone: String
+  /// Nil while it is empty.
+  var membership: Membership?
+  var nodes: [Node] = []
+  /// Bytes of its disk, and those that are free; nil where that is not known.
+  var totalBytes: UInt64?
+  var freeBytes: UInt64?
+  /// Whether a writer of the volume is connected.
+  var hasWriter = false
+  /// Where the hosts listen that it has heard lately.
+  var hosts: [String] = []
+}
+
+/// What the process of a machine's storage nodes is asked for.
+enum MachineRequest: Sendable, Codable {
+  /// An empty machine becomes one of a new volume; one that is not empty stays what it is.
+  case assign(Roster, machine: Int)
+  /// It keeps what this copy of the roster knows.
+  case learn(Roster)
+  /// It grants another machine a generation, which it does once for each.
+  case grant(volume: String, machine: Int, generation: Int)
+  /// It starts a node, or stops it as kill -9 would.
+  case run(node: UInt32, isRunning: Bool)
+}
+
+/// Its state afterwards, which is durable.
+struct MachineReply: Sendable, Codable {
+  var state: MachineState
+  var failure: MachinesError?
+}

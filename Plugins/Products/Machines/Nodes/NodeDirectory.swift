@@ -1,0 +1,88 @@
+import Borealis
+import BorealisSystem
+
+/// The directory of a machine's storage nodes, which one process has at a time: `node.json`, and `node-N` for each.
+///
+/// All calls block.
+final class NodeDirectory: Sendable {
+  let path: String
+  private let lock: Guarded<Int32?>
+  private var file: String { path + "/node.json" }
+
+  /// Makes the directory where there is none, and takes it.
+  init(_ path: String) throws(MachinesError) {
+    self.path = path
+    do throws(SystemError) {
+      if !Files.exists(path) {
+        try Files.makeDirectory(path, mode: 0o700)
+        try Files.syncDirectory(of: path)
+      }
+    } catch { throw MachinesError(.directory, "\(error)") }
+    let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    guard descriptor >= 0 else {
+      throw MachinesError(.directory, "\(path) cannot be opened: \(Files.reason())", advice: "give a directory")
+    }
+    guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
+      close(descriptor)
+      throw MachinesError(.taken, "another process runs the storage nodes in \(path)", advice: "end that one first")
+    }
+    lock = Guarded(descriptor)
+  }
+  deinit { release() }
+  /// Lets another process have it.
+  func release() { if let descriptor = lock.withLock({ $0.take() }) { close(descriptor) } }
+
+  /// What the machine is; nil where it is empty.
+  func load() throws(MachinesError) -> Membership? {
+    struct Head: Decodable { var format: Int }
+    let advice = "where the disk is lost, start with an empty directory and --replace"
+    guard Files.exists(file) else {
+      guard let name = Files.names(in: path).first(where: { $0.hasPrefix("node-") || $0 == "cluster.json" }) else {
+        return nil
+      }
+      throw MachinesError(
+        .directory, "\(path) has \(name), and no node.json", advice: "give the storage nodes a directory of their own; " + advice)
+    }
+    let bytes = Files.bytes(of: file)
+    if let format = Head(json: bytes)?.format, format != 1 {
+      throw MachinesError(.directory, "\(file) has format \(format); this program knows format 1", advice: "upgrade it")
+    }
+    guard let membership = Membership(json: bytes), membership.isSound else {
+      throw MachinesError(.directory, "\(file) is damaged, or cannot be read", advice: advice)
+    }
+    return membership
+  }
+  /// Durable on return.
+  func save(_ membership: Membership) throws(MachinesError) {
+    do throws(SystemError) {
+      try Files.write(String(decoding: membership.json, as: UTF8.self) + "\n", to: file, mode: 0o644)
+    } catch { throw MachinesError(.directory, "\(error)") }
+  }
+  /// Whether somebody has deleted `node.json` alone.
+  var hasLostFile: Bool { !Files.exists(file) && Files.names(in: path).contains { $0.hasPrefix("node-") } }
+
+  /// Starts the machine's nodes, and formats them the first time.
+  func start(_ membership: Membership, on network: any Transport) throws(MachinesError) -> StorageFleet {
+    let (roster, isFormatted) = (membership.roster, membership.isFormatted)
+    // By its metadata the fleet knows that empty nodes have lost something.
+    let known = InMemoryMetadataStore()
+    if isFormatted {
+      try? known.create(
+        VolumeMetadata(
+          volume: roster.volumeID, epoch: .zero, pageSize: roster.settings.pageSize, extentPages: 1, groupPages: 1,
+          policy: roster.policy, allocationLimit: 0))
+    }
+    let formatted = Guarded<Set<NodeID>>([])
+    do throws(StorageBackendError) {
+      return try StorageFleet(
+        volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
+        metadataStore: known, configuration: roster.configuration, network: network
+      ) { [path] place throws(StorageBackendError) in
+        let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
+        return try FileStorageBackend(
+          directory: "\(path)/node-\(place.node.value)",
+          options: FileStorageOptions(creation: isNew ? .createIfMissing : .mustExist))
+      }
+    } catch { throw MachinesError(error.code == .locked ? .taken : .directory, error.detail, advice: error.hint) }
+  }
+}

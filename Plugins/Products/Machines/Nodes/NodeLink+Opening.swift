@@ -1,0 +1,117 @@
+import Borealis
+import BorealisSystem
+import BorealisTCP
+
+// Finding a volume on its machines, or giving empty ones a new one. All of it blocks.
+extension NodeLink {
+  /// How long machines are waited for, and how long for all of them where some have answered, in milliseconds.
+  private static let (patience, lateness): (UInt64, UInt64) = (20_000, 1000)
+  /// A writer's connection ends within so many milliseconds of its machine.
+  private static let writerMilliseconds: UInt64 = 7500
+
+  /// Finds the volume, or prepares the machines for it where all are empty, and gives its fleet.
+  ///
+  /// - Parameters:
+  ///   - store: keeps the volume's metadata; what it lacks is taken from the machines.
+  ///   - mayCreate: whether empty machines are given a volume.
+  func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool) throws(MachinesError) -> StorageFleet {
+    let roster = try find(storage, store, mayCreate: mayCreate)
+    let engine = storage.owner?.engine ?? ""
+    guard roster.policy == storage.replication.name, engine.isEmpty || roster.engine.isEmpty || roster.engine == engine
+    else {
+      throw MachinesError(
+        .invalidArgument,
+        "the storage nodes hold cluster '\(roster.cluster)' with engine \(roster.engine) and replication \(roster.policy)",
+        advice: "give the same here")
+    }
+    adopt(roster)
+    let nodes = LinkedNodes(self, roster, NodeBackedMetadataStore(store, link: self))
+    return StorageFleet(nodes, configuration: roster.configuration)
+  }
+
+  /// Waits until no writer is connected to the machines.
+  ///
+  /// - Throws: `.taken` where one stays: its process lives.
+  func waitForEndOfWriter() throws(MachinesError) {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.writerMilliseconds)
+    while heard().values.contains(where: { $0.state.hasWriter || !$0.state.hosts.isEmpty }) {
+      guard SystemClock.now < deadline else {
+        throw MachinesError(
+          .taken, "another process runs the cluster on \(addresses.map(\.description).joined(separator: ", "))",
+          advice: "stop that one first")
+      }
+      ThreadSignal().wait(milliseconds: 50)
+    }
+  }
+
+  private func find(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool) throws(MachinesError) -> Roster {
+    let begin = SystemClock.now
+    while true {
+      let (heard, waited) = (heard(), SystemClock.now.nanoseconds(since: begin) / 1_000_000)
+      let (silent, known) = (addresses.filter { heard[$0] == nil }, try commonRoster(heard))
+      let troubles = silent.compactMap(desk.transport.trouble)
+      if let known, known.metadata != nil {
+        if troubles.count == silent.count || waited >= Self.lateness { return known }
+      } else if silent.isEmpty, mayCreate {
+        return try prepare(storage, store, heard)
+      } else if silent.isEmpty, waited >= Self.lateness {
+        throw MachinesError(.invalidArgument, "the storage nodes hold no volume", advice: "start the cluster first")
+      }
+      let isRefused = waited >= Self.lateness && troubles.contains { $0.code == .refused }
+      guard waited < Self.patience, !isRefused, !desk.isClosed else {
+        throw MachinesError(
+          .network,
+          "\(heard.count) of \(addresses.count) machines with storage nodes answer"
+            + (heard.isEmpty ? "" : ", and a new volume needs all") + ": " + silent.map(silence).joined(separator: "; "),
+          advice: isRefused ? nil : "start `borealis node` there")
+      }
+      ThreadSignal().wait(milliseconds: 10)
+    }
+  }
+  /// What the machines that are not empty know; nil where all are.
+  private func commonRoster(_ heard: [TCPAddress: Heard]) throws(MachinesError) -> Roster? {
+    let members = addresses.compactMap { address in heard[address]?.state.membership.map { (address, $0.roster) } }
+    guard var roster = members.first?.1 else { return nil }
+    for (address, other) in members {
+      guard other.volume == roster.volume else {
+        throw MachinesError(
+          .invalidArgument, "\(members[0].0) and \(address) hold different volumes",
+          advice: "name the machines of one cluster")
+      }
+      roster.merge(other)
+    }
+    guard roster.machines.count == addresses.count else {
+      throw MachinesError(
+        .invalidArgument, "the volume is on \(roster.machines.map(\.address).joined(separator: ", "))",
+        advice: "name each of these machines")
+    }
+    return roster
+  }
+
+  /// Gives each empty machine its nodes of a volume that holds nothing yet.
+  ///
+  /// All who do that at once go in one order, and take the roster that the first machine has.
+  private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Heard])
+    throws(MachinesError) -> Roster
+  {
+    let stored: VolumeMetadata?
+    do { stored = try store.load() } catch { throw MachinesError(.network, error.detail, advice: error.advice ?? "a new volume needs it") }
+    // Another host may just have created the volume: it is on the machines before it is in the store.
+    let begun = try commonRoster(self.heard())
+    if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
+      throw MachinesError(
+        .directory, "the cluster has had a volume, and its storage nodes are empty",
+        advice: "mount their disks; where those are lost, restore the cluster from its backup")
+    }
+    let ordered = addresses.sorted { $0.description < $1.description }
+    var roster = try begun ?? Roster(storage, over: ordered.map { ($0.description, heard[$0]?.state.zone ?? "") })
+    for (machine, address) in ordered.enumerated() {
+      guard let membership = try ask(address, .assign(roster, machine: machine)).membership,
+        membership.machine == machine, machine == 0 || membership.roster.volume == roster.volume
+      else { throw MachinesError(.taken, "\(address) was given another place meanwhile", advice: "name the machines alike on all hosts") }
+      roster = membership.roster
+      if roster.metadata != nil { break }
+    }
+    return roster
+  }
+}

@@ -1,0 +1,229 @@
+public import Borealis
+public import BorealisTCP
+import BorealisSystem
+
+/// Runs the storage nodes of one machine, for a cluster whose instances run elsewhere: what `borealis node` does.
+///
+///     let server = try NodeServer(NodeServer.Options("/var/lib/borealis", listening: "10.0.0.1:7400", zone: "a"))
+///
+/// It begins empty. The first cluster that names its address gives it its nodes, and from then on it refuses others.
+public final class NodeServer: Sendable {
+  /// Where it runs, and for whom.
+  public struct Options: Sendable {
+    /// Its directory, which is made where there is none.
+    public var directory: String
+    /// Where it listens, `host:port`.
+    public var listening: String
+    /// The zone that the machine is in: what fails together.
+    public var zone: String
+    /// Who may talk to it.
+    public var security: TCPOptions.Security
+    /// Whether it takes the place of a lost disk, where it is empty and the other machines know one at its address.
+    ///
+    /// Its nodes then get new numbers, and copy their data from the others.
+    public var replacesLostDisk = false
+    /// Takes what happens, for people; called on any thread, and must not block.
+    public var onEvent: @Sendable (LogLevel, String) -> Void = { _, _ in }
+
+    /// Describes a server.
+    public init(_ directory: String, listening: String, zone: String, security: TCPOptions.Security = .loopback) {
+      (self.directory, self.listening, self.zone, self.security) = (directory, listening, zone, security)
+    }
+  }
+  private struct State: Sendable {
+    var membership: Membership?
+    var fleet: StorageFleet?
+    /// What other machines have told last, and where hosts listen, with when they were heard.
+    var machines: [PeerID: (membership: Membership, at: Instant)] = [:]
+    var hosts: [String: Instant] = [:]
+    var lastWarning = ""
+  }
+  /// Time between two reports, and for how long somebody who is silent is remembered, in milliseconds.
+  private static let (interval, memory): (UInt64, UInt64) = (200, 5000)
+  private static let hostsMax = 64
+
+  /// Where it listens, with the port that it was given.
+  public let address: TCPAddress
+  let options: Options
+  let desk: Desk
+  private let directory: NodeDirectory
+  private let state = Guarded(State())
+  /// Held by whoever changes the membership, or stops the nodes.
+  private let turn = Guarded(())
+
+  /// Starts the nodes that the directory holds, and listens; blocks while they are opened.
+  ///
+  /// - Throws: `.taken` where another process has the directory, `.directory`, `.network`, `.invalidArgument`.
+  public init(_ options: Options) throws(MachinesError) {
+    if let problem = IdentifierRules.problem(of: options.zone) {
+      throw MachinesError(.invalidArgument, "'\(options.zone)' is no name for a zone: \(problem)")
+    }
+    self.options = options
+    directory = try NodeDirectory(options.directory)
+    let membership = try directory.load()
+    if let zone = membership.map({ $0.roster.machines[$0.machine].zone }), zone != options.zone {
+      throw MachinesError(
+        .invalidArgument, "the nodes in \(options.directory) are those of zone \(zone)", advice: "give that zone")
+    }
+    desk = try Desk(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
+    address = desk.transport.address ?? TCPAddress(host: "", port: 0)
+    do throws(MachinesError) { if let membership { try become(membership) } } catch {
+      desk.close()
+      throw error
+    }
+    desk.listen(to: .machineState) { [self] (sender, other: MachineState) in
+      guard let membership = other.membership, membership.isSound else { return }
+      state.withLock { $0.machines[sender] = (membership, SystemClock.now) }
+    }
+    desk.listen(to: .hostAddress) { [self] (_, address: String) in
+      state.withLock { if $0.hosts.count < Self.hostsMax || $0.hosts[address] != nil { $0.hosts[address] = SystemClock.now } }
+    }
+    desk.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
+    every("machine report") { [self] in desk.tell(.machineState, report) }
+    every("machine roster") { [self] in heedOthers() }
+  }
+  /// Ends the nodes as kill -9 would, which loses nothing that they have acknowledged; blocks.
+  public func stop() {
+    desk.close()
+    turn.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
+    directory.release()
+  }
+  /// The name of the cluster that it belongs to; nil while it is empty.
+  public var cluster: String? { membership?.roster.cluster }
+
+  private var membership: Membership? { state.withLock { $0.membership } }
+  private func every(_ name: String, _ body: @escaping @Sendable () -> Void) {
+    _ = WorkerThread(name) { [desk] in
+      while !desk.isClosed {
+        body()
+        ThreadSignal().wait(milliseconds: Self.interval)
+      }
+    }
+  }
+  /// Tells a trouble unless it was the last one.
+  func warn(_ text: String) {
+    let isNew = state.withLock { state in
+      defer { state.lastWarning = text }
+      return state.lastWarning != text
+    }
+    if isNew { options.onEvent(.warning, text) }
+  }
+
+  // MARK: Membership
+
+  /// Runs the nodes of a membership, where none run yet; it is durable before anybody talks to them.
+  func become(_ new: Membership) throws(MachinesError) {
+    try turn.withLock { _ throws(MachinesError) in
+      guard membership == nil, !desk.isClosed else { return }
+      var new = new
+      if !new.isFormatted {
+        try directory.save(new)
+        // Nobody must be answered by a node that the next start would format anew.
+        try directory.start(new, on: InProcessTransport()).stop()
+        new.isFormatted = true
+        try directory.save(new)
+      }
+      desk.transport.adopt(cluster: new.roster.cluster)
+      let fleet = try directory.start(new, on: desk.transport)
+      state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
+      fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
+      for (i, other) in new.roster.machines.enumerated() where i != new.machine {
+        if let address = try? TCPAddress(other.address) { desk.transport.dial(address) }
+      }
+      let names = fleet.topology.map(\.node.description).joined(separator: ", ")
+      options.onEvent(.info, "it runs \(names) of cluster '\(new.roster.cluster)'")
+      for place in fleet.topology {
+        if let trouble = trouble(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(trouble)") }
+      }
+    }
+  }
+  /// Changes the roster that it keeps; durable on return.
+  private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
+    try turn.withLock { _ throws(MachinesError) in
+      guard var new = membership, !desk.isClosed else { throw MachinesError(.invalidArgument, "\(address) is empty") }
+      try body(&new.roster)
+      guard new != membership || directory.hasLostFile else { return }
+      try directory.save(new)
+      state.withLock { [new] in $0.membership = new }
+    }
+  }
+  private func heedOthers() {
+    let now = SystemClock.now
+    let others = state.withLock { state in
+      state.machines = state.machines.filter { now < $0.value.at.advanced(byMilliseconds: Self.memory) }
+      state.hosts = state.hosts.filter { now < $0.value.advanced(byMilliseconds: Self.memory) }
+      return state.machines.mapValues(\.membership)
+    }
+    do throws(MachinesError) {
+      guard membership != nil else { return try replaceLostDisk(knownTo: others) }
+      try change { roster in for other in others.values { roster.merge(other.roster) } }
+      if membership?.isReplaced == true {
+        warn("another disk has taken the place of this one, whose nodes are of no use any more; --replace on an empty directory brings the machine back")
+      }
+    } catch { if !desk.isClosed { warn("\(error)") } }
+  }
+
+  // MARK: Answers
+
+  private func answer(_ request: MachineRequest) -> MachineReply {
+    var failure: MachinesError?
+    do throws(MachinesError) {
+      switch request {
+      case .assign(let roster, let machine):
+        let new = Membership(roster: roster, machine: machine, generation: 0)
+        guard new.isSound, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
+          throw MachinesError(.invalidArgument, "\(address) does not fit the place that it was to have")
+        }
+        try become(new)
+      case .learn(let other): try change { $0.merge(other) }
+      case .grant(let volume, let machine, let generation):
+        try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
+      case .run(let number, let isRunning): try run(NodeID(number), isRunning)
+      }
+    } catch { failure = error }
+    let state = report
+    desk.tell(.machineState, state)
+    return MachineReply(state: state, failure: failure)
+  }
+  private func run(_ node: NodeID, _ isRunning: Bool) throws(MachinesError) {
+    try turn.withLock { _ throws(MachinesError) in
+      guard let fleet = state.withLock({ $0.fleet }) else { return }
+      do throws(StorageBackendError) { if isRunning { try fleet.start(node) } else { fleet.stop(node) } } catch {
+        throw MachinesError(.directory, error.detail, advice: error.hint)
+      }
+    }
+  }
+
+  private var report: MachineState {
+    let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
+    // A writer's number is its epoch; those of readers and desks have higher bits.
+    let hasWriter = desk.transport.peers().contains { $0.value >> 32 == 1 << 31 }
+    var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
+    guard let fleet else { return report }
+    report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)
+    report.freeBytes = fleet.topology.compactMap { fleet.host($0.node)?.freeBytes }.min()
+    report.nodes = fleet.topology.map { place in
+      MachineState.Node(
+        number: place.node.value, running: fleet.host(place.node).map(Self.describe),
+        trouble: trouble(of: place.node, in: fleet))
+    }
+    return report
+  }
+  private func trouble(of node: NodeID, in fleet: StorageFleet) -> String? {
+    fleet.startFailure(of: node).map {
+      "\($0.detail). `borealis node --replace` on an empty directory gives the machine new nodes"
+    }
+  }
+  private static func describe(_ node: StorageNodeHost) -> MachineState.Running {
+    let statistics = node.statistics
+    let segments = (node.configurations ?? []).compactMap { group in
+      node.status(of: group.group).map {
+        MachineState.Segment(group: group.group.value, scl: $0.scl.value, usedBytes: $0.usedBytes)
+      }
+    }
+    return MachineState.Running(
+      promisedEpoch: node.promisedEpoch?.value ?? 0, isFull: statistics.isFull,
+      pageBytes: statistics.pageBytes, damageFound: statistics.damageFound, damageRepaired: statistics.damageRepaired,
+      segments: segments)
+  }
+}

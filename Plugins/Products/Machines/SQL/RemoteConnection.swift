@@ -1,0 +1,225 @@
+import Borealis
+import BorealisSystem
+
+/// A connection to an instance of another host; each step is a call of that host's `SQLService`.
+///
+/// Where an answer does not come, the connection is lost, and the error says whether something may have been committed.
+final class RemoteConnection: SQLBatchConnection {
+  private struct State: Sendable {
+    var isClosed = false
+    var isInTransaction = false
+    var lastSource: UInt64 = 0
+    /// Whether a task has the turn, and those who wait for it.
+    var isBusy = false
+    var queue: [CheckedContinuation<Void, Never>] = []
+  }
+  private let remote: RemoteInstance
+  private let session: UInt64
+  private let state = Guarded(State())
+
+  init(to remote: RemoteInstance, session: UInt64) { (self.remote, self.session) = (remote, session) }
+  deinit { close() }
+
+  var instance: InstanceIdentifier { remote.name }
+  var isUsable: Bool { !state.withLock { $0.isClosed } && !remote.hasEnded }
+  var isInTransaction: Bool { state.withLock { $0.isInTransaction } }
+  func takeProgress() -> String? { nil }
+
+  func open() async throws(SQLError) {
+    do { _ = try await call(.open, number: remote.run, [remote.name.name]) } catch {
+      close()
+      throw error
+    }
+  }
+  func close() {
+    let wasClosed = state.withLock { state in
+      defer { (state.isClosed, state.isInTransaction) = (true, false) }
+      return state.isClosed
+    }
+    guard !wasClosed else { return }
+    remote.forget(session: session)
+    post(.close)
+  }
+
+  // MARK: Statements
+
+  func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
+    try await inTurn { () async throws(SQLError) in try await call(.execute, [sql], parameters).count }
+  }
+  func execute(batch: [String]) async -> (done: Int, failure: SQLError?) {
+    do throws(SQLError) {
+      let reply = try await inTurn { () async throws(SQLError) in try await reply(to: SQLCall(step: .batch, session: session, texts: batch)) }
+      return (reply.count, reply.failure)
+    } catch { return (0, error) }
+  }
+  func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    try await inTurn { () async throws(SQLError) in try await allRows(sql, parameters) }
+  }
+  private func allRows(_ sql: String, _ parameters: [SQLValue], isWithinBody: Bool = false) async throws(SQLError) -> [SQLRow] {
+    let (number, mayCommit) = (nextSource(), !isWithinBody && mayCommit([sql]))
+    var reply = try await call(.rows, number: number, [sql], parameters, mayCommit: mayCommit)
+    var rows = reply.rows
+    while reply.hasMore {
+      reply = try await call(.more, number: number, mayCommit: mayCommit)
+      rows += reply.rows
+    }
+    return rows
+  }
+  func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
+    try await inTurn { () async throws(SQLError) in
+      let (number, mayCommit) = (nextSource(), mayCommit([sql]))
+      return Source(self, number, mayCommit, try await call(.source, number: number, [sql], parameters))
+    }
+  }
+  private func nextSource() -> UInt64 {
+    state.withLock { state in
+      state.lastSource += 1
+      return state.lastSource
+    }
+  }
+
+  func transaction<T: Sendable>(
+    _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
+  ) async throws -> T {
+    let outcome: Result<T, any Error> = try await inTurn { () async throws(SQLError) in
+      try await withTaskCancellationHandler {
+        await Result<Result<T, any Error>, SQLError>(awaiting: { () async throws(SQLError) in try await run(kind, body) })
+      } onCancel: {
+        post(.interrupt)
+      }.get()
+    }
+    return try outcome.get()
+  }
+  private func run<T: Sendable>(_ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T)
+    async throws(SQLError) -> Result<T, any Error>
+  {
+    _ = try await call(.begin, number: kind == .write ? 1 : 0)
+    var outcome = await onThread { [self] in Result { try body(Session(connection: self)) } }
+    if Task.isCancelled, case .success = outcome {
+      outcome = .failure(SQLError(.engine, "the task was cancelled", instance: instance.name, isFinal: true))
+    }
+    switch outcome {
+    case .success: _ = try await call(.commit, mayCommit: kind == .write)
+    case .failure: _ = try? await call(.rollback)
+    }
+    return outcome
+  }
+
+  // MARK: Calls
+
+  private func mayCommit(_ statements: [String]) -> Bool {
+    let isIn = isInTransaction
+    return remote.role == .writer
+      && statements.contains {
+        // After a ROLLBACK within a batch the next statement commits by itself.
+        StatementKind.mayCommit(statements.count > 1 && isIn ? $0 + ";;" : $0, isInTransaction: isIn)
+      }
+  }
+  private func call(
+    _ step: SQLCall.Step, number: UInt64 = 0, _ texts: [String] = [], _ values: [SQLValue] = [], mayCommit: Bool? = nil
+  ) async throws(SQLError) -> SQLReply {
+    let call = SQLCall(step: step, session: session, number: number, texts: texts, values: values)
+    let reply = try await reply(to: call, mayCommit: mayCommit)
+    if let failure = reply.failure { throw failure }
+    return reply
+  }
+  private func reply(to call: SQLCall, mayCommit known: Bool? = nil) async throws(SQLError) -> SQLReply {
+    let (statements, bytes) = (call.step == .open ? [] : call.texts, call.encoded)
+    func lost(_ text: String, isUnknown: Bool) -> SQLError {
+      close()
+      return SQLError(.connectionLost, text, sql: statements.first, instance: instance.name, isOutcomeUnknown: isUnknown)
+    }
+    guard isUsable else { throw lost("the connection is lost; connect again", isUnknown: false) }
+    guard bytes.count <= DeskMessage.bodyMax else {
+      throw SQLError(
+        .full, "\(bytes.count >> 20) MiB are too much for an instance of another host; nothing was changed",
+        sql: statements.first, instance: instance.name)
+    }
+    let answer: [UInt8]
+    do throws(Desk.Failure) {
+      answer = try await remote.desk.call(remote.host, .sql, bytes: bytes) { [weak self] in self?.isUsable ?? false }
+    } catch {
+      throw lost("its host has not answered", isUnknown: error == .lost && (known ?? mayCommit(statements)))
+    }
+    guard let reply = SQLReply(answer, of: instance, to: call.step == .batch ? nil : statements.first) else {
+      throw lost("its host's answer is not understood", isUnknown: known ?? mayCommit(statements))
+    }
+    remote.note(reply.position)
+    state.withLock { $0.isInTransaction = reply.isInTransaction && !$0.isClosed }
+    if reply.failure?.code == .connectionLost { close() }
+    return reply
+  }
+  /// Sends a step whose reply nobody needs.
+  private func post(_ step: SQLCall.Step, number: UInt64 = 0) {
+    let bytes = SQLCall(step: step, session: session, number: number).encoded
+    Task { [desk = remote.desk, host = remote.host] in _ = try? await desk.call(host, .sql, bytes: bytes) }
+  }
+  private func inTurn<T>(_ body: () async throws(SQLError) -> T) async throws(SQLError) -> T {
+    await withCheckedContinuation { continuation in
+      let isFree = state.withLock { state in
+        defer { state.isBusy = true }
+        if state.isBusy { state.queue.append(continuation) }
+        return !state.isBusy
+      }
+      if isFree { continuation.resume() }
+    }
+    defer {
+      let next = state.withLock { state in
+        state.isBusy = !state.queue.isEmpty
+        return state.isBusy ? state.queue.removeFirst() : nil
+      }
+      next?.resume()
+    }
+    return try await body()
+  }
+
+  /// The statements of a transaction's body, which runs on a thread of its own.
+  private struct Session: SQLSession {
+    let connection: RemoteConnection
+
+    func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
+      try blocking { [connection] () async throws(SQLError) in
+        try await connection.call(.execute, [sql], parameters, mayCommit: false).count
+      }
+    }
+    func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
+      try blocking { [connection] () async throws(SQLError) in
+        try await connection.allRows(sql, parameters, isWithinBody: true)
+      }
+    }
+  }
+
+  /// The rows of a statement, reply by reply.
+  private final class Source: SQLRowSource {
+    private let connection: RemoteConnection
+    private let number: UInt64
+    private let mayCommit: Bool
+    private let rest: Guarded<(rows: [SQLRow], hasMore: Bool)>
+
+    init(_ connection: RemoteConnection, _ number: UInt64, _ mayCommit: Bool, _ first: SQLReply) {
+      (self.connection, self.number, self.mayCommit) = (connection, number, mayCommit)
+      rest = Guarded((first.rows, first.hasMore))
+    }
+    /// The statement must not keep its view of the database for rows that nobody wants.
+    deinit { if rest.withLock({ $0.hasMore }) { connection.post(.drop, number: number) } }
+
+    func next() async throws(SQLError) -> [SQLRow] {
+      let (rows, hasMore) = rest.withLock { rest in
+        defer { rest.rows = [] }
+        return rest
+      }
+      guard rows.isEmpty, hasMore else { return rows }
+      let reply = try await connection.inTurn { () async throws(SQLError) in
+        try await connection.call(.more, number: number, mayCommit: mayCommit)
+      }
+      rest.withLock { $0.hasMore = reply.hasMore }
+      return reply.rows
+    }
+  }
+}
+
+extension Result {
+  fileprivate init(awaiting body: () async throws(Failure) -> Success) async {
+    do { self = .success(try await body()) } catch { self = .failure(error) }
+  }
+}

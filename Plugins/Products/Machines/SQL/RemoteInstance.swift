@@ -1,0 +1,66 @@
+import Borealis
+import BorealisSystem
+
+/// Stands in the endpoints for an instance of another host, in one role and one run: it takes connections, and leaves
+/// all orders to that host.
+final class RemoteInstance: EngineInstance {
+  private struct State: Sendable {
+    var statistics = EngineStatistics()
+    var position: LSN?
+    var sessions: Set<UInt64> = []
+    var hasEnded = false
+  }
+  let name: InstanceIdentifier
+  let role: InstanceRole
+  let address: EngineAddress?
+  let run: UInt64
+  let desk: Desk
+  /// The desk of its host.
+  let host: PeerID
+  private let state = Guarded(State())
+
+  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: Desk) {
+    (name, role, address, run) = (InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run)
+    (self.host, self.desk) = (host, desk)
+  }
+
+  var statistics: EngineStatistics { state.withLock { $0.statistics } }
+  /// As far as its replies have told.
+  var position: LSN? { state.withLock { $0.position } }
+  /// The numbers of the connections to it.
+  var sessions: [UInt64] { state.withLock { $0.sessions.sorted() } }
+  var hasEnded: Bool { state.withLock { $0.hasEnded } }
+  func note(connections: Int) { state.withLock { $0.statistics.connections = connections } }
+  func note(_ position: LSN) { if position > .zero { state.withLock { $0.position = max($0.position ?? .zero, position) } } }
+  func forget(session: UInt64) { _ = state.withLock { $0.sessions.remove(session) } }
+  /// Its connections are lost, and nobody waits for its answers any more.
+  func terminate() { state.withLock { ($0.hasEnded, $0.sessions) = (true, []) } }
+
+  func connect() async throws(SQLError) -> any SQLConnection {
+    let session = UInt64.random(in: 1...UInt64.max)
+    _ = state.withLock { $0.sessions.insert(session) }
+    let connection = RemoteConnection(to: self, session: session)
+    try await connection.open()
+    return connection
+  }
+  func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
+    if lsn <= position ?? .zero { return true }
+    let call = SQLCall(
+      step: .wait, session: 0, number: lsn.value, texts: [name.name], values: [.integer(Int64(clamping: timeoutMilliseconds))])
+    let bytes = try? await desk.call(host, .sql, bytes: call.encoded) { [self] in !hasEnded }
+    guard bytes.flatMap({ SQLReply($0, of: name, to: nil) })?.count == 1 else { return false }
+    note(lsn)
+    return true
+  }
+
+  func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError) { if hasEnded { throw elsewhere } }
+  func attach(_ storage: EngineStorage) async throws(EngineError) {
+    storage.close()
+    throw elsewhere
+  }
+  private var elsewhere: EngineError { EngineError(.terminated, name, "the instance is not on this host") }
+  func resize(to capacity: InstanceCapacity) async {}
+  func drain(timeoutMilliseconds: UInt64) async -> Bool { true }
+  func stop() async { terminate() }
+  func inject(_ fault: EngineFault) {}
+}
