@@ -29,7 +29,7 @@ public final class InMemoryMetadataStore: MetadataStore {
 
   private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try metadata.withLock { current throws(MetadataStoreError) in
-      let new = try change.applied(to: current)
+      let new = try change.applied(to: current, in: "memory")
       current = new
       return new
     }

@@ -1,6 +1,9 @@
 public import BorealisCore
 
 /// A volume's metadata under one key of a `ClusterStore`, as the text of `volume.meta`.
+///
+/// A swap that says false may have happened. The change is then judged anew against its own result: it ends in
+/// `.conflict`, or an unfinished creation is replaced once more. An epoch may so stay unused, but none is given twice.
 public struct KeyedMetadataStore: MetadataStore {
   private let store: any ClusterStore
   private let key: String
@@ -30,7 +33,7 @@ public struct KeyedMetadataStore: MetadataStore {
   private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     while true {
       let (text, current) = try read()
-      let new = try change.applied(to: current)
+      let new = try change.applied(to: current, in: "the key \(key)")
       if try store.replace(key, expecting: text, with: new.record.text) { return new }
     }
   }

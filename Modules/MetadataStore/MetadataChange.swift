@@ -6,28 +6,34 @@ package enum MetadataChange: Sendable {
   case finish(VolumeEpoch)
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
 
-  /// What the store has afterwards.
-  package func applied(to current: VolumeMetadata?) throws(MetadataStoreError) -> VolumeMetadata {
+  /// What the store has afterwards; errors name `place` as where it keeps the metadata.
+  package func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
     switch self {
     case .create(var new):
       guard current?.isBeingCreated ?? true else {
-        throw MetadataStoreError(.conflict, "the volume exists already; open it instead")
+        throw MetadataStoreError(.conflict, "there is a volume in \(place) already; open it instead")
       }
       new.epoch = current?.epoch.next ?? new.epoch
       return new
     case .finish(let epoch):
-      guard var new = current, new.epoch == epoch, new.isBeingCreated else {
-        throw MetadataStoreError(.conflict, "the epoch is no longer \(epoch): somebody else has the volume")
-      }
+      var new = try Self.metadata(current, at: epoch, in: place)
+      guard new.isBeingCreated else { throw MetadataStoreError(.conflict, "the creation of the volume was finished") }
       new.isBeingCreated = false
       return new
     case .advance(let from, let atLeast):
-      guard var new = current else { throw MetadataStoreError(.notFound, "no volume was created here") }
-      guard new.epoch == from else {
-        throw MetadataStoreError(.conflict, "the epoch is no longer \(from); load it again")
-      }
+      var new = try Self.metadata(current, at: from, in: place)
       new.epoch = max(from.next, atLeast)
       return new
     }
+  }
+
+  private static func metadata(
+    _ current: VolumeMetadata?, at epoch: VolumeEpoch, in place: String
+  ) throws(MetadataStoreError) -> VolumeMetadata {
+    guard let current else { throw MetadataStoreError(.notFound, "there is no volume in \(place)") }
+    guard current.epoch == epoch else {
+      throw MetadataStoreError(.conflict, "the epoch is \(current.epoch), not \(epoch): somebody else has the volume")
+    }
+    return current
   }
 }

@@ -25,31 +25,10 @@ public final class FileMetadataStore: MetadataStore {
   }
 
   /// Records a new volume; durable on return.
-  public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
-    try locked { () throws(MetadataStoreError) in
-      var new = metadata
-      if let found = try load() {
-        guard found.isBeingCreated else {
-          throw MetadataStoreError(.conflict, "\(path) exists; open the volume instead")
-        }
-        new.epoch = found.epoch.next
-      }
-      try replace(new)
-    }
-  }
+  public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
   /// Ends the creation; durable on return.
-  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
-    try locked { () throws(MetadataStoreError) in
-      guard var metadata = try load() else { throw MetadataStoreError(.notFound, "there is no \(path)") }
-      guard metadata.epoch == epoch, metadata.isBeingCreated else {
-        throw MetadataStoreError(
-          .conflict, "the epoch is \(metadata.epoch), not \(epoch): somebody else has the volume")
-      }
-      metadata.isBeingCreated = false
-      try replace(metadata)
-    }
-  }
+  public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
   /// Compare-and-swap of the epoch under the lock file; durable on return.
   public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
@@ -58,14 +37,14 @@ public final class FileMetadataStore: MetadataStore {
 
   /// The same in one step, to an epoch that is not below `atLeast`.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
+    try change(.advance(from: from, atLeast: atLeast)).epoch
+  }
+
+  private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try locked { () throws(MetadataStoreError) in
-      guard var metadata = try load() else { throw MetadataStoreError(.notFound, "there is no \(path)") }
-      guard metadata.epoch == from else {
-        throw MetadataStoreError(.conflict, "the epoch is \(metadata.epoch), not \(from); load it again")
-      }
-      metadata.epoch = max(from.next, atLeast)
-      try replace(metadata)
-      return metadata.epoch
+      let new = try change.applied(to: try load(), in: path)
+      try replace(new)
+      return new
     }
   }
 

@@ -28,27 +28,10 @@
     public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
 
     /// Records a new volume, or one whose creation was not finished.
-    public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
-      try change { found throws(MetadataStoreError) in
-        guard let found else { return metadata }
-        guard found.isBeingCreated else {
-          throw MetadataStoreError(.conflict, "\(place) exists; open the volume instead")
-        }
-        var new = metadata
-        new.epoch = found.epoch.next
-        return new
-      }
-    }
+    public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
     /// Ends the creation.
-    public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) {
-      try change { found throws(MetadataStoreError) in
-        var new = try metadata(found, at: epoch)
-        guard new.isBeingCreated else { throw MetadataStoreError(.conflict, "the creation of the volume was finished") }
-        new.isBeingCreated = false
-        return new
-      }
-    }
+    public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
     /// Compare-and-swap of the epoch.
     public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
@@ -57,20 +40,7 @@
 
     /// The same in one step, to an epoch that is not below `atLeast`.
     public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
-      try change { found throws(MetadataStoreError) in
-        var new = try metadata(found, at: from)
-        new.epoch = max(from.next, atLeast)
-        return new
-      }.epoch
-    }
-
-    private func metadata(_ found: VolumeMetadata?, at epoch: VolumeEpoch) throws(MetadataStoreError) -> VolumeMetadata
-    {
-      guard let found else { throw MetadataStoreError(.notFound, "there is no \(place)") }
-      guard found.epoch == epoch else {
-        throw MetadataStoreError(.conflict, "the epoch is \(found.epoch), not \(epoch): somebody else has the volume")
-      }
-      return found
+      try change(.advance(from: from, atLeast: atLeast)).epoch
     }
 
     private func read() throws(MetadataStoreError) -> (bytes: [UInt8], metadata: VolumeMetadata?) {
@@ -81,14 +51,11 @@
       return (bytes, bytes.isEmpty ? nil : try VolumeMetadata(CheckedRecord(bytes, at: place)))
     }
 
-    /// Replaces the metadata by what `next` makes of them, and begins again where somebody else was first.
-    @discardableResult
-    private func change(
-      _ next: (VolumeMetadata?) throws(MetadataStoreError) -> VolumeMetadata
-    ) throws(MetadataStoreError) -> VolumeMetadata {
+    /// Makes the change, and begins again where somebody else was first.
+    private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
-        let new = try next(found)
+        let new = try change.applied(to: found, in: place)
         // A record ends with its checksum, so one that begins with all bytes of another one is that one.
         let condition = found == nil ? ObjectChange().ifMissing() : ObjectChange().ifPresent().ifBeginning(with: bytes)
         let swap = condition.replace(with: new.record.text)
