@@ -18,7 +18,7 @@ SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
+.PHONY: package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -71,15 +71,29 @@ setup-ceph: setup-rados
 	if [ "$$(id -u)" != 0 ]; then echo "run 'sudo apt-get install ceph-mon ceph-osd ceph-common', then make again" >&2; exit 1; fi; \
 	apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends ceph-mon ceph-osd ceph-common
 
+# Installs etcd, of which the tests start their own. Debian's package would start a service, now and at every boot: a policy-rc.d
+# forbids that during the installation, unless the machine has a policy of its own, and the service is disabled afterwards.
+setup-etcd: setup-server
+	@set -e; missing=""; command -v etcd >/dev/null || missing="etcd-server"; command -v etcdctl >/dev/null || missing="$$missing etcd-client"; \
+	if [ -z "$$missing" ]; then exit 0; fi; \
+	if [ "$$(id -u)" != 0 ]; then echo "run 'sudo make setup-etcd', then make again" >&2; exit 1; fi; \
+	policy=/usr/sbin/policy-rc.d; \
+	if [ ! -e $$policy ] && [ ! -L $$policy ]; then trap 'rm -f $$policy' EXIT; trap 'exit 1' HUP INT TERM; \
+	  printf '#!/bin/sh\nexit 101\n' >$$policy; chmod 755 $$policy; fi; \
+	apt-get update -q; DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $$missing; \
+	case "$$missing" in etcd-server*) update-rc.d etcd disable; \
+	  if [ -d /run/systemd/system ]; then systemctl disable --now etcd; fi;; esac
+
 # Builds everything, runs every test, then the simulator (with SIM_MINUTES for so long) with pages, as a database and with a
 # backup, then the examples and, each for a moment, the benchmarks; and holds the build against what was released.
-test: setup-server setup-s3 setup-ceph
+test: setup-server setup-s3 setup-ceph setup-etcd
 	BOREALIS_TEST_BUILD=1 $(SWIFT_BUILD) $(TEST_BUILD) --build-tests
 	SWIFT=$(SWIFT) SIM_MINUTES=$(SIM_MINUTES) Tests/run.sh .build-tests/debug
 
 # For a changed line: `make test-only SUITES=VolumeTests [FILTER=name]` builds only those suites and what they need, without
 # optimisation and file by file, and runs them.
-test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) $(if $(findstring RADOSTests,$(SUITES)),setup-ceph)
+test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) $(if $(findstring RADOSTests,$(SUITES)),setup-ceph) \
+  $(if $(findstring EtcdTests,$(SUITES)),setup-etcd)
 	BOREALIS_SUITES=$(SUITES) $(SWIFT_BUILD) $(subst .build-tests,.build-quick,$(TEST_BUILD)) --product borealisPackageTests
 	$(if $(findstring RADOSTests,$(SUITES)),Tests/Ceph/cluster.sh run) .build-quick/debug/borealisPackageTests.xctest \
 	  --testing-library swift-testing $(if $(findstring RADOSTests,$(SUITES)),--no-parallel) $(if $(FILTER),--filter '$(FILTER)')

@@ -20,6 +20,7 @@ let package = Package(
     .library(name: "Borealis", targets: ["Borealis"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
     .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
+    .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
@@ -39,7 +40,7 @@ let package = Package(
     // Off unless asked for (`--traits GRDB`): then GRDB is not even fetched, which is most of a quick start's time.
     // Each brings the tool along, since traits that are named replace the default.
     .trait(
-      name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl)",
+      name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl and libcrypto)",
       enabledTraits: ["CommandLine"]),
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
     .trait(
@@ -199,6 +200,12 @@ let package = Package(
     .target(
       name: "BorealisFileMetadataStore", dependencies: ["BorealisCore", "BorealisMetadataStore", "BorealisSystem"],
       path: "Plugins/MetadataStore/File"),
+    .systemLibrary(
+      name: "CBorealisEtcd", path: "Plugins/MetadataStore/Etcd/C", pkgConfig: crypto,
+      providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisEtcd", dependencies: ["BorealisMetadataStore", "BorealisSystem", "CBorealisEtcd"],
+      path: "Plugins/MetadataStore/Etcd", exclude: ["C"]),
     .target(
       name: "BorealisDirectoryBackupSink", dependencies: ["BorealisBackupSink", "BorealisSystem"],
       path: "Plugins/BackupSink/Directory"),
@@ -381,6 +388,11 @@ let package = Package(
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
     .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
+    .testTarget(
+      name: "EtcdTests",
+      dependencies: [
+        "BorealisConformance", "BorealisCore", "BorealisEtcd", "BorealisMetadataStore", "BorealisSystem",
+      ], path: "Tests/EtcdTests"),
     .testTarget(
       name: "FileSystemTests",
       dependencies: ["Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume"],

@@ -1,0 +1,60 @@
+#if Etcd
+  import BorealisMetadataStore
+  import BorealisSystem
+  import Foundation
+
+  /// Where the members of an etcd are, and how they and the client know each other.
+  struct EtcdAccess: Sendable {
+    /// The parts of a bundle, each as PEM.
+    struct Credentials: Sendable {
+      let key: String
+      let certificate: String
+      let authority: String
+    }
+
+    /// Each is `scheme://host:port`.
+    let addresses: [String]
+    let credentials: Credentials?
+
+    init(endpoints: [String], bundle: String?) throws(MetadataStoreError) {
+      guard !endpoints.isEmpty else { throw MetadataStoreError(.unavailable, "no address of etcd is given") }
+      addresses = try endpoints.map { endpoint throws(MetadataStoreError) in
+        guard let address = Self.address(endpoint, scheme: bundle == nil ? "http" : "https") else {
+          throw MetadataStoreError(
+            .unavailable, "'\(endpoint)' is no address of etcd",
+            advice: "write host:port, http://host:port or https://host:port")
+        }
+        return address
+      }
+      credentials = try bundle.map(Self.credentials)
+    }
+
+    private static func address(_ endpoint: String, scheme: String) -> String? {
+      let form = /(?:(https?):\/\/)?([A-Za-z0-9_][A-Za-z0-9_.\-]*|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5})/
+      guard endpoint.utf8.allSatisfy({ $0 < 128 }),
+        let (_, given, host, digits) = endpoint.wholeMatch(of: form)?.output,
+        let port = UInt16(digits), port != 0
+      else { return nil }
+      var bytes = in6_addr()
+      if host.hasPrefix("["), inet_pton(AF_INET6, String(host.dropFirst().dropLast()), &bytes) != 1 { return nil }
+      return "\(given ?? scheme[...])://\(host):\(port)"
+    }
+
+    /// Takes the bundle apart, since libcurl would trust the client's own certificate along with the authority's.
+    private static func credentials(at path: String) throws(MetadataStoreError) -> Credentials {
+      guard let text = Files.text(of: path) else {
+        throw MetadataStoreError(.unavailable, "the bundle \(path) for etcd cannot be read")
+      }
+      let blocks = text.components(separatedBy: "-----BEGIN ").dropFirst().map { "-----BEGIN " + $0 }
+      let certificates = blocks.filter { $0.hasPrefix("-----BEGIN CERTIFICATE-----") }
+      guard let key = blocks.first(where: { $0.contains("PRIVATE KEY-----") }), !key.contains("ENCRYPTED"),
+        certificates.count >= 2
+      else {
+        throw MetadataStoreError(
+          .unavailable, "\(path) is no bundle for etcd",
+          advice: "put the client's key without a password, its certificate and the authority's into it, as PEM")
+      }
+      return Credentials(key: key, certificate: certificates[0], authority: certificates.dropFirst().joined())
+    }
+  }
+#endif

@@ -1,0 +1,138 @@
+#if Etcd
+  import CBorealisEtcd
+  import Foundation
+
+  /// A connection to each member, opened when it is needed and kept open; it serves one call of the store at a time.
+  final class EtcdConnections: @unchecked Sendable {
+    // @unchecked: the store lends it to one thread at a time.
+    typealias Outcome = (member: Int, result: Result<EtcdAnswer, EtcdFailure>)
+
+    private let multi: UnsafeMutableRawPointer
+    private let transfers: [Transfer]
+
+    private static let isReady = borealis_etcd_begin() == CURLE_OK
+
+    init?(_ access: EtcdAccess) {
+      guard Self.isReady else { return nil }
+      transfers = access.addresses.compactMap { Transfer(to: $0, access.credentials) }
+      guard transfers.count == access.addresses.count, let multi = curl_multi_init() else { return nil }
+      self.multi = multi
+    }
+
+    deinit { curl_multi_cleanup(multi) }
+
+    /// Begins a try at a member that has none under way.
+    func send(_ request: EtcdRequest, to member: Int) {
+      transfers[member].prepare(request)
+      curl_multi_add_handle(multi, transfers[member].easy)
+    }
+
+    /// Drives all tries until one of them is over; nil where `end` comes first.
+    func nextOutcome(before end: ContinuousClock.Instant) -> Outcome? {
+      var count: Int32 = 0
+      while true {
+        curl_multi_perform(multi, &count)
+        if let message = curl_multi_info_read(multi, &count)?.pointee,
+          let member = transfers.firstIndex(where: { $0.easy == message.easy_handle })
+        {
+          let result = transfers[member].result(message.data.result)
+          curl_multi_remove_handle(multi, message.easy_handle)
+          return (member, result)
+        }
+        let left = ContinuousClock.now.duration(to: end) / .milliseconds(1)
+        guard left > 0 else { return nil }
+        curl_multi_poll(multi, nil, 0, Int32(left.rounded(.up)), nil)
+      }
+    }
+
+    /// Gives up the tries that are under way; libcurl closes their connections.
+    func abandon() {
+      for transfer in transfers { curl_multi_remove_handle(multi, transfer.easy) }
+    }
+  }
+
+  /// The handle of libcurl for one member, with what it has received.
+  private final class Transfer {
+    private static let (connectMilliseconds, tryMilliseconds) = (300, 700)
+    /// By default etcd takes values up to 1.5 MiB, which are 2 MiB in Base64.
+    private static let answerBytesMax = 4 << 20
+
+    let easy: UnsafeMutableRawPointer
+    private let address: String
+    // Without the empty `Expect`, libcurl asks for leave before it sends a large body.
+    private let headers = curl_slist_append(curl_slist_append(nil, "Content-Type: application/json"), "Expect:")
+    private let message = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
+    private var body = Data()
+
+    init?(to address: String, _ credentials: EtcdAccess.Credentials?) {
+      guard let easy = curl_easy_init() else { return nil }
+      (self.easy, self.address) = (easy, address)
+      guard (configure() + (credentials.map(identify) ?? [])).allSatisfy({ $0 == CURLE_OK }) else { return nil }
+    }
+
+    deinit {
+      curl_easy_cleanup(easy)
+      curl_slist_free_all(headers)
+      message.deallocate()
+    }
+
+    private func configure() -> [CURLcode] {
+      [
+        borealis_etcd_number(easy, CURLOPT_NOSIGNAL, 1),
+        // libcurl would otherwise wait for a silent name server after the time of the try is over.
+        borealis_etcd_number(easy, CURLOPT_QUICK_EXIT, 1),
+        borealis_etcd_number(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1)),
+        borealis_etcd_number(easy, CURLOPT_TCP_KEEPALIVE, 1),
+        borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, Self.connectMilliseconds),
+        borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, Self.tryMilliseconds),
+        borealis_etcd_number(easy, CURLOPT_FOLLOWLOCATION, 0),
+        // An empty proxy overrules the variables of the environment.
+        borealis_etcd_text(easy, CURLOPT_PROXY, ""),
+        borealis_etcd_text(easy, CURLOPT_USERAGENT, "borealis"),
+        borealis_etcd_close_on_exec(easy),
+        borealis_etcd_pointer(easy, CURLOPT_HTTPHEADER, headers),
+        borealis_etcd_pointer(easy, CURLOPT_ERRORBUFFER, message),
+        borealis_etcd_pointer(easy, CURLOPT_WRITEDATA, Unmanaged.passUnretained(self).toOpaque()),
+        borealis_etcd_receiver(easy) { bytes, _, count, context in
+          guard let context else { return 0 }
+          let transfer = Unmanaged<Transfer>.fromOpaque(context).takeUnretainedValue()
+          return transfer.take(UnsafeRawBufferPointer(start: bytes, count: count))
+        },
+      ]
+    }
+
+    private func identify(with credentials: EtcdAccess.Credentials) -> [CURLcode] {
+      func set(_ option: CURLoption, _ text: String) -> CURLcode {
+        borealis_etcd_bytes(easy, option, Array(text.utf8), text.utf8.count)
+      }
+      // The system's authorities are not trusted. A libcurl that refuses these options has none in such places.
+      for option in [CURLOPT_CAINFO, CURLOPT_CAPATH] { borealis_etcd_text(easy, option, nil) }
+      return [
+        set(CURLOPT_SSLKEY_BLOB, credentials.key), set(CURLOPT_SSLCERT_BLOB, credentials.certificate),
+        set(CURLOPT_CAINFO_BLOB, credentials.authority),
+      ]
+    }
+
+    /// Gives the number of bytes taken; with fewer than it has offered, libcurl ends the transfer.
+    private func take(_ bytes: UnsafeRawBufferPointer) -> Int {
+      guard body.count + bytes.count <= Self.answerBytesMax else { return 0 }
+      body.append(bytes.assumingMemoryBound(to: UInt8.self))
+      return bytes.count
+    }
+
+    func prepare(_ request: EtcdRequest) {
+      (body, message[0]) = (Data(), 0)
+      borealis_etcd_text(easy, CURLOPT_URL, address + request.path)
+      borealis_etcd_text(easy, CURLOPT_COPYPOSTFIELDS, request.body)
+    }
+
+    func result(_ code: CURLcode) -> Result<EtcdAnswer, EtcdFailure> {
+      if code == CURLE_OK { return EtcdAnswer.of(status: borealis_etcd_status(easy), body: body) }
+      if code == CURLE_WRITE_ERROR {
+        return .failure(EtcdFailure(reason: "its answer is larger than \(Self.answerBytesMax >> 20) MiB"))
+      }
+      return .failure(
+        EtcdFailure(reason: String(cString: message[0] == 0 ? curl_easy_strerror(code) : UnsafePointer(message))))
+    }
+  }
+#endif

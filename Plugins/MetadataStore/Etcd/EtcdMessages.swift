@@ -1,0 +1,68 @@
+#if Etcd
+  import Foundation
+
+  /// A call of etcd's JSON gateway.
+  ///
+  /// Keys and values travel in Base64, so nothing in a body needs escaping.
+  struct EtcdRequest {
+    let path: String
+    let body: String
+
+    /// A linearizable read.
+    static func read(_ key: String) -> EtcdRequest {
+      EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))"}"#)
+    }
+
+    /// A read without the value, which a member answers only while it follows a leader that has a majority.
+    static func probe(_ key: String) -> EtcdRequest {
+      EtcdRequest(path: "/v3/kv/range", body: #"{"key":"\#(encoded(key))","count_only":true}"#)
+    }
+
+    /// A swap that compares values: an etcd that has lost its data gives the same revisions out again.
+    static func swap(_ key: String, from old: String?, to new: String) -> EtcdRequest {
+      let key = #""key":"\#(encoded(key))""#
+      let target = old.map { #""target":"VALUE","value":"\#(encoded($0))""# } ?? #""target":"VERSION","version":"0""#
+      let put = #"{"request_put":{\#(key),"value":"\#(encoded(new))"}}"#
+      return EtcdRequest(
+        path: "/v3/kv/txn", body: #"{"compare":[{\#(key),"result":"EQUAL",\#(target)}],"success":[\#(put)]}"#)
+    }
+
+    private static func encoded(_ text: String) -> String { Data(text.utf8).base64EncodedString() }
+  }
+
+  /// What etcd answers to a read or a swap; it leaves out whatever is empty or false.
+  struct EtcdAnswer: Decodable {
+    struct Entry: Decodable { let value: Data? }
+    struct Header: Decodable { let revision: String }
+
+    /// Without it, any server's `{}` would pass for a key that is missing.
+    let header: Header
+    let kvs: [Entry]?
+    let succeeded: Bool?
+
+    /// Reads the body that came with an HTTP status.
+    static func of(status: Int, body: Data) -> Result<EtcdAnswer, EtcdFailure> {
+      struct Refusal: Decodable {
+        let code: Int
+        let message: String
+      }
+      if status == 200, let answer = try? JSONDecoder().decode(EtcdAnswer.self, from: body),
+        Int64(answer.header.revision) != nil
+      {
+        return .success(answer)
+      }
+      let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
+      let said = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
+      let line = String(String.UnicodeScalarView(said.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
+      // The code 3 of gRPC is for an invalid argument.
+      return .failure(EtcdFailure(reason: "it answers with status \(status), '\(line)'", isFinal: refusal?.code == 3))
+    }
+  }
+
+  /// Why a member has not served a request.
+  struct EtcdFailure: Error {
+    let reason: String
+    /// Whether the request itself is at fault, so that no other member would serve it.
+    var isFinal = false
+  }
+#endif
