@@ -35,6 +35,12 @@ public struct Arbiter: Sendable {
   /// The appointed host has told of trouble since then.
   private var trouble: (appointment: Appointment, since: Instant)?
   private var firstHeardAt: Instant?
+  /// The appointment that `decide` saw last.
+  private var watched: Appointment?
+  /// Whether its host was silent here when it was appointed, and has been ever since.
+  private var isStranger = false
+  /// How many such hosts were appointed lately; each makes this control wait four times as long.
+  private var strangers = 0
 
   /// Knows nothing yet.
   public init(now: Instant) { roll = HostRoll(now: now) }
@@ -56,7 +62,7 @@ public struct Arbiter: Sendable {
     guard let stored else { return nil }
     let current = roll.appointment
     guard let reason, let next = successor(among: hosts, reason) else {
-      guard let current, current != stored else { return nil }
+      guard let current, current != stored, roll.plantedBug != .leaveForgotten else { return nil }
       return Proposal(expected: stored, appointment: current, reason: .forgotten)
     }
     return Proposal(
@@ -68,24 +74,60 @@ public struct Arbiter: Sendable {
       // Hosts may know of one that the store has forgotten.
       return firstHeardAt.map { now.nanoseconds(since: $0) >= Self.settling } == true ? .first : nil
     }
-    guard let writer = hosts.first(where: { $0.name == current.host }) else {
+    let writer = hosts.first { $0.name == current.host }
+    watch(current, isHeard: writer != nil, now)
+    guard let writer else {
       trouble = nil
-      guard let silence = roll.silence(of: current.host, now: now) else { return .ended }
-      if silence >= Self.unreachableMax { return .unreachable }
-      // Where others hear it, or have not had the time to, this control may be the one that is cut off.
-      let isHeard = hosts.contains { $0.hearsWriter || $0.appointment != current }
-      let isNew = now.nanoseconds(since: roll.appointedAt) < HostRoll.silence
-      return silence >= HostRoll.silence && !isHeard && !isNew ? .silent : nil
+      return reasonToMove(fromSilent: current, hosts, now)
     }
-    guard writer.appointment == current, !writer.reachesQuorum || writer.duty == .failed || !writer.isCandidate else {
+    // A host that speaks and hears nothing never learns that it is appointed.
+    let isDeaf = writer.appointment != current
+    let hasFailed = writer.duty == .failed && roll.plantedBug != .ignoreFailure
+    guard isDeaf ? roll.plantedBug != .waitForDeafHost : !writer.reachesQuorum || hasFailed || !writer.isCandidate
+    else {
       trouble = nil
       return nil
     }
     // Nodes that come back are heard by one host a moment before the other: that must not count as a difference.
     let isAlone = !writer.reachesQuorum && !hosts.contains { $0.isCandidate && $0.reachesQuorum }
-    if trouble?.appointment != current || isAlone { trouble = (current, now) }
-    guard let trouble, now.nanoseconds(since: trouble.since) >= Self.troubleMax else { return nil }
+    // No host can open the volume without the store, so the appointed one gets its time once the store is back.
+    let lacksStore = writer.reachesQuorum && stored == nil
+    if trouble?.appointment != current || isAlone || lacksStore { trouble = (current, now) }
+    guard let trouble, now.nanoseconds(since: max(trouble.since, roll.listeningSince)) >= Self.troubleMax else {
+      return nil
+    }
     return writer.reachesQuorum ? .failed : .cutOff
+  }
+
+  /// Counts the appointments of hosts that this control does not hear, until one appointment has lasted.
+  private mutating func watch(_ current: Appointment, isHeard: Bool, _ now: Instant) {
+    if current != watched {
+      isStranger = !isHeard && watched != nil && now.nanoseconds(since: roll.listeningSince) >= HostRoll.silence
+      if isStranger { strangers = min(strangers + 1, 3) }
+      watched = current
+    }
+    if isHeard { isStranger = false }
+    if now.nanoseconds(since: roll.appointedAt) >= 2 * Self.unreachableMax { strangers = 0 }
+  }
+
+  /// Judges an appointed host that this control does not hear; the control may be the one that is cut off.
+  private func reasonToMove(fromSilent current: Appointment, _ hosts: [HostState], _ now: Instant) -> Reason? {
+    guard let silence = roll.silence(of: current.host, now: now) else { return .ended }
+    let age = now.nanoseconds(since: roll.appointedAt)
+    // A network that comes back brings one host a moment before the other. So silence counts only for the time in
+    // which a witness was heard, and reached the nodes.
+    let witnessed = hosts.filter { $0.appointment == current && $0.reachesQuorum }.map {
+      roll.plantedBug == .trustNewcomers ? .max : roll.steadiness(of: $0.name, now: now)
+    }
+    let doubt = min(silence, age, witnessed.max() ?? 0)
+    if doubt >= HostRoll.silence + Self.unreachableMax { return .unreachable }
+    let isHeard = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
+    guard !isHeard || roll.plantedBug == .ignoreWitnesses else { return nil }
+    // Whoever has appointed a stranger hears it. Two such controls would take the writer from each other every second.
+    let backOff = isStranger && roll.plantedBug != .neverBackOff ? 2 * strangers : 0
+    // A witness that is cut off itself misses the writer a moment before it misses the nodes, so a minority waits.
+    let margin = 2 * hosts.count > roll.count ? 0 : HostRoll.silence / 2
+    return doubt >= min((HostRoll.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }
 
   /// The best tier first, and within that the hosts in turn; one that has failed only where there is no other.

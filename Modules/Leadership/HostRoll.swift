@@ -9,8 +9,11 @@ public struct HostRoll: Sendable {
 
   private struct Entry: Sendable {
     var state: HostState
-    /// Nil where its process is known to have ended.
-    var heardAt: Instant?
+    var heardAt: Instant
+    /// When its machine last said that its process is gone; nil where it has spoken since.
+    var endedAt: Instant?
+    /// Since when it has been heard without a gap, and has always said that it reaches a quorum.
+    var steadySince: Instant?
   }
   /// The highest appointment so far.
   public private(set) var appointment: Appointment?
@@ -21,6 +24,7 @@ public struct HostRoll: Sendable {
   private var tickedAt: Instant
   /// By name.
   private var entries: [Entry] = []
+  package var plantedBug: LeadershipBug?
 
   /// Knows nobody yet.
   public init(now: Instant) { (appointedAt, listeningSince, tickedAt) = (now, now, now) }
@@ -38,29 +42,45 @@ public struct HostRoll: Sendable {
   /// Takes in what a host says.
   public mutating func hear(_ state: HostState, now: Instant) {
     learn(state.appointment, now: now)
+    let since = entries.first { $0.state.name == state.name && Self.isHeard($0, now) }?.steadySince ?? now
     entries.removeAll { $0.state.name == state.name }
     let place = entries.firstIndex { $0.state.name > state.name } ?? entries.count
-    entries.insert(Entry(state: state, heardAt: now), at: place)
+    entries.insert(Entry(state: state, heardAt: now, steadySince: state.reachesQuorum ? since : nil), at: place)
   }
   /// Notes that a host's machine says that its process is gone.
+  ///
+  /// That counts from the last tick, and for as long as `silence`: the process may be back by then.
   public mutating func noteEnd(of name: String) {
-    for i in entries.indices where entries[i].state.name == name { entries[i].heardAt = nil }
+    for i in entries.indices where entries[i].state.name == name { entries[i].endedAt = tickedAt }
   }
   /// Forgets a host that is not appointed.
   public mutating func forget(_ name: String) {
     if name != appointment?.host { entries.removeAll { $0.state.name == name } }
   }
 
+  /// How many hosts it knows, silent ones too.
+  var count: Int { entries.count }
   /// What the hosts that are not silent have said last, by name.
   public func heard(now: Instant) -> [HostState] {
-    entries.filter { $0.heardAt.map { now.nanoseconds(since: $0) < Self.silence } ?? false }.map(\.state)
+    entries.filter { Self.isHeard($0, now) }.map(\.state)
   }
-  /// For how many nanoseconds a host has said nothing while the listener ran; nil where it is known to have ended.
+  private static func isHeard(_ entry: Entry, _ now: Instant) -> Bool {
+    entry.endedAt == nil && now.nanoseconds(since: entry.heardAt) < silence
+  }
+  /// For how many nanoseconds a host has been heard to reach a quorum, without a gap and while the listener ran.
+  func steadiness(of name: String, now: Instant) -> UInt64 {
+    guard let since = entries.first(where: { $0.state.name == name && Self.isHeard($0, now) })?.steadySince else {
+      return 0
+    }
+    return now.nanoseconds(since: max(since, listeningSince))
+  }
+  /// For how many nanoseconds a host has said nothing while the listener ran; nil where it has just ended.
   public func silence(of name: String, now: Instant) -> UInt64? {
     guard let entry = entries.first(where: { $0.state.name == name }) else {
       return now.nanoseconds(since: max(listeningSince, appointedAt))
     }
-    return entry.heardAt.map { now.nanoseconds(since: max($0, listeningSince)) }
+    if let endedAt = entry.endedAt, now.nanoseconds(since: endedAt) < Self.silence { return nil }
+    return now.nanoseconds(since: max(entry.heardAt, listeningSince))
   }
 }
 
@@ -71,10 +91,11 @@ extension HostRoll {
 
   /// Whether the host of that name is to run the writer now.
   ///
-  /// It lets a predecessor end its transactions first, unless that is silent or takes too long.
+  /// It lets a predecessor end its transactions first, unless that is silent or takes too long. The answer can turn
+  /// false again when a silent predecessor is heard: a host closes its writer only where another host is appointed.
   public func isToWrite(_ name: String, now: Instant) -> Bool {
     guard let appointment, appointment.host == name else { return false }
-    guard now.nanoseconds(since: appointedAt) < Self.handover,
+    guard now.nanoseconds(since: appointedAt) < Self.handover, plantedBug != .skipDrain,
       let former = heard(now: now).first(where: { $0.name == appointment.predecessor && $0.name != name })
     else { return true }
     return former.duty == .follows
