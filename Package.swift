@@ -169,8 +169,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageNode", "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy",
+        "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
@@ -442,7 +442,7 @@ let package = Package(
     .testTarget(
       name: "SimulationTests",
       dependencies: [
-        "BorealisCore", "BorealisFileSystem", "BorealisReplicationPolicy", "BorealisSimulation",
+        "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy", "BorealisSimulation",
         "BorealisStorageBackend",
       ], path: "Tests/SimulationTests"),
     .testTarget(

@@ -53,6 +53,8 @@ struct SimulatedNetwork {
     var id: Int
     var side: [PeerID]
     var isOneWay: Bool
+    /// The peers from which `side` is cut off; nil: all others.
+    var others: [PeerID]?
   }
   /// What becomes of a message: up to two arrivals.
   struct Fate {
@@ -61,6 +63,8 @@ struct SimulatedNetwork {
   }
   var quality: NetworkQuality
   private(set) var cuts: [Cut] = []
+  /// The host in whose process an instance runs, and whose cuts it shares.
+  var homes: [PeerID: PeerID] = [:]
   private var nextCut = 0
   private(set) var sent: UInt64 = 0
   private(set) var lost: UInt64 = 0
@@ -68,9 +72,9 @@ struct SimulatedNetwork {
   init(quality: NetworkQuality) { self.quality = quality }
 
   /// Cuts `side` off; returns the cut's number.
-  mutating func cut(_ side: [PeerID], oneWay: Bool) -> Int {
+  mutating func cut(_ side: [PeerID], from others: [PeerID]? = nil, oneWay: Bool) -> Int {
     nextCut += 1
-    cuts.append(Cut(id: nextCut, side: side, isOneWay: oneWay))
+    cuts.append(Cut(id: nextCut, side: side, isOneWay: oneWay, others: others))
     return nextCut
   }
   /// Mends one cut.
@@ -80,10 +84,12 @@ struct SimulatedNetwork {
 
   /// Whether a message from `a` to `b` cannot pass.
   func isCut(_ a: PeerID, _ b: PeerID) -> Bool {
+    guard !cuts.isEmpty else { return false }
+    let (a, b) = (homes[a] ?? a, homes[b] ?? b)
     for cut in cuts {
       let from = cut.side.contains(a)
       let to = cut.side.contains(b)
-      if from != to, from || !cut.isOneWay { return true }
+      if from != to, from || !cut.isOneWay, cut.others?.contains(from ? b : a) ?? true { return true }
     }
     return false
   }

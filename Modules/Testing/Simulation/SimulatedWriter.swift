@@ -80,6 +80,10 @@ final class SimulatedWriter {
   var vdl = LSN.zero
   var isFenced = false
   var isDead = false
+  /// Whether its envelopes are of version 1, which name no opening.
+  var speaksFirstVersion = false
+  /// Whether its host hands the role over, and lets no new client in.
+  var isDraining = false
   /// Until when its process is stopped: it has no ticks and no new clients, and its messages wait for it.
   var stoppedUntil = Instant.zero
 

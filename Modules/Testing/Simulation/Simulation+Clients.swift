@@ -6,7 +6,7 @@ extension Simulation {
   func clientStep(_ client: Int) {
     guard phase == .safety else { return }
     queue.push(.client(client), at: now.advanced(byNanoseconds: clientPause(options.thinkTime)))
-    let open = writers.filter { $0.isOpen && now >= $0.stoppedUntil }
+    let open = writers.filter { $0.isOpen && !$0.isDraining && now >= $0.stoppedUntil }
     if !open.isEmpty, readers.count < options.readers { superviseReadersSoon() }
     guard !open.isEmpty else { return }
     if database != nil { return databaseStep(open) }

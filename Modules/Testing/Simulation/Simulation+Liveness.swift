@@ -45,7 +45,8 @@ extension Simulation {
   func lookAtProgress() {
     switch phase {
     case .safety:
-      if counts.transactions >= options.transactions || now.nanoseconds >= options.safetyTime {
+      let isEnough = counts.transactions >= options.transactions || now.nanoseconds >= options.safetyTime
+      if machines?.isOver ?? isEnough {
         beginLiveness()
       } else {
         repair()
@@ -58,7 +59,7 @@ extension Simulation {
       }
     case .ended: return
     }
-    if phase != .ended { queue.push(.liveness, at: now.advanced(byMilliseconds: phase == .safety ? 20 : 10)) }
+    if phase != .ended { queue.push(.liveness, at: now.advanced(byMilliseconds: phase == .safety ? 20 * pace : 10)) }
   }
 
   /// Heals everything; half of the time the fewest nodes that suffice have to open the volume and commit first.
@@ -79,7 +80,7 @@ extension Simulation {
       if !nodes[i].isUp { queue.push(.nodeStart(i), at: now.advanced(byMilliseconds: 1)) }
     }
     // (The creator of the volume is spared.)
-    if metadata.isCreated, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
+    if metadata.isCreated, machines == nil, faultChance.chance(1, in: 2), canCommitUnrepaired { keepOnlySurvivors() }
     superviseSoon()
   }
 

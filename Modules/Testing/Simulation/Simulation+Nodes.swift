@@ -6,7 +6,7 @@ import BorealisWire
 
 // Storage nodes: processes, disks, jobs.
 extension Simulation {
-  static let nodeTickInterval: UInt64 = 10_000_000
+  var nodeTickInterval: UInt64 { 10_000_000 * pace }
 
   /// Makes the nodes: as many in each zone as the policy's placement needs, then the spares.
   func makeFleet() {
@@ -42,13 +42,13 @@ extension Simulation {
     // Of the indexes of three chunks or so: then nodes fold beside the load, too.
     configuration.indexMemory = options.chunkBytes * 2
     configuration.stagedLimit = 256 << 10
-    configuration.gossipInterval = 25_000_000
+    configuration.gossipInterval = 25_000_000 * pace
     configuration.pullDelay = 8_000_000
     configuration.requestTimeout = 40_000_000
     configuration.openingPause = 20_000_000
     configuration.baselinePages = options.baselinePages
     configuration.baselineHold = 500_000_000
-    configuration.scrubInterval = 50_000_000
+    configuration.scrubInterval = 50_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
     return configuration
@@ -86,7 +86,7 @@ extension Simulation {
     lookAtSegments(node)
     queue.push(
       .nodeTick(i, incarnation: node.incarnation),
-      at: now.advanced(byNanoseconds: diskChance.within(1_000_000...Self.nodeTickInterval)))
+      at: now.advanced(byNanoseconds: diskChance.within(1_000_000...nodeTickInterval)))
     pump(i)
   }
 
@@ -117,7 +117,7 @@ extension Simulation {
     lookAtSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)
-    queue.push(.nodeTick(i, incarnation: incarnation), at: now.advanced(byNanoseconds: Self.nodeTickInterval))
+    queue.push(.nodeTick(i, incarnation: incarnation), at: now.advanced(byNanoseconds: nodeTickInterval))
     pump(i)
   }
 

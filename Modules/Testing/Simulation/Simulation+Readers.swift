@@ -27,7 +27,7 @@ extension Simulation {
     c.cacheBytes = options.cachePages * options.pageSize
     c.streamBytesMax = 64 << 10
     c.holeTimeout = 60_000_000
-    c.reportInterval = 30_000_000
+    c.reportInterval = 30_000_000 * pace
     c.attachRetryAfter = 40_000_000
     c.readTimeout = Self.readTimeout
     c.readHedgeAfter = 10_000_000
@@ -38,10 +38,11 @@ extension Simulation {
     let reader = SimulatedReader(
       peer: peer, writer: writer.peer, zone: zones[clientChance.index(zones.count)], process: ReaderProcess(machine))
     readers.append(reader)
+    machines?.adopt(reader)
     digest.event(now.nanoseconds, 120, peer.value, writer.peer.value)
     story.note(now, "reader \(peer) starts and follows \(writer.peer)")
     stepReader(reader) { machine, effects, now in machine.start(now: now, into: &effects) }
-    queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: Self.instanceTickInterval))
+    queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }
 
   /// The reader's process ends.

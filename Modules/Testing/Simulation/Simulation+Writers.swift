@@ -5,7 +5,7 @@ import BorealisWire
 
 // Instances that open the volume for writing.
 extension Simulation {
-  static let instanceTickInterval: UInt64 = 5_000_000
+  var instanceTickInterval: UInt64 { 5_000_000 * pace }
   static let readerDeadline: UInt64 = 400_000_000
   static let readTimeout: UInt64 = 1_000_000_000
 
@@ -13,7 +13,7 @@ extension Simulation {
   func supervise() {
     isSupervising = false
     let isAlive = writers.contains { !$0.isDead && !$0.isFenced }
-    if !isAlive { startWriter() }
+    if !isAlive, machines == nil { startWriter() }
   }
 
   /// Sees to it that `supervise` runs after a while: how long it takes to notice that the writer is gone.
@@ -24,18 +24,20 @@ extension Simulation {
   }
 
   /// Starts an instance, which asks the metadata service for an epoch.
-  func startWriter() {
+  func startWriter(on host: SimulatedHost? = nil) {
     let writer = SimulatedWriter(peer: .instance(nextInstance), zone: zones[clientChance.index(zones.count)])
     nextInstance += 1
     writers.append(writer)
+    if let host { machines?.adopt(writer, on: host) }
     digest.event(now.nanoseconds, 110, writer.peer.value)
     story.note(now, "\(writer.peer) in zone \(writer.zone) wants to open the volume")
     if options.isBackedUp { strandArchiver(of: writer) }
     askMetadata(writer)
-    queue.push(.instanceTick(writer.peer), at: now.advanced(byNanoseconds: Self.instanceTickInterval))
+    queue.push(.instanceTick(writer.peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }
 
   private func askMetadata(_ writer: SimulatedWriter) {
+    if let machines { return machines.askForEpoch(writer) }
     let delay = clientChance.within(200_000...4_000_000)
     queue.push(.metadata(writer.peer, read: metadata.epoch), at: now.advanced(byNanoseconds: delay))
   }
@@ -56,12 +58,13 @@ extension Simulation {
     }
     guard let epoch = metadata.advance(from: read, atLeast: writer.lowestEpoch) else {
       story.detail(now, "\(peer) gets no epoch")
+      if let machines { return machines.askForEpoch(writer) }
       queue.push(.metadata(peer, read: metadata.epoch), at: now.advanced(byMilliseconds: 20))
       return
     }
     writer.epoch = epoch
     writer.opening = OpeningID(UInt32(metadataChance.within(1...UInt64(UInt32.max))))
-    if options.plantedBug == .epochWithoutOpening { writer.opening = .none }
+    if options.plantedBug == .epochWithoutOpening || writer.speaksFirstVersion { writer.opening = .none }
     digest.event(now.nanoseconds, 111, peer.value, UInt64(epoch.value))
     if metadata.isCreated {
       counts.recoveriesBegun += 1
@@ -136,7 +139,7 @@ extension Simulation {
     } else {
       return
     }
-    queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: Self.instanceTickInterval))
+    queue.push(.instanceTick(peer), at: now.advanced(byNanoseconds: instanceTickInterval))
   }
 
   /// Looks whether an opening has come to its end.
@@ -213,7 +216,7 @@ extension Simulation {
     c.resendAfter = 30_000_000
     c.readTimeout = Self.readTimeout
     c.readHedgeAfter = 10_000_000
-    c.heartbeatInterval = 20_000_000
+    c.heartbeatInterval = 20_000_000 * pace
     c.readerDeadline = Self.readerDeadline
     c.policy = options.policy
     c.topology = topology.filter { !nodes[Int($0.node.value) - 1].isLost }

@@ -40,6 +40,10 @@ public final class Simulation {
   /// The machine of one that has ended in a process that goes on, with its cache.
   var formerWriter: WriterProcess?
   var readers: [SimulatedReader] = []
+  /// Hosts and controls, in a run on machines: they start and end the writers then, and have their own faults.
+  var machines: MachineWorld?
+  /// What the intervals of periodic work are multiplied by: a run on machines lasts for a minute, not for a second.
+  var pace: UInt64 { machines == nil ? 1 : 5 }
   /// The zones, by the policy's zone index.
   var zones: [ZoneID] = []
   /// Nodes that new groups are placed on at the beginning.
@@ -134,7 +138,9 @@ public final class Simulation {
     for client in 0..<options.clients {
       queue.push(.client(client), at: now.advanced(byMilliseconds: 5 + UInt64(client)))
     }
-    if !options.faults.isEmpty {
+    if let machines {
+      machines.begin()
+    } else if !options.faults.isEmpty {
       queue.push(.fault, at: now.advanced(byNanoseconds: clientPause(options.faultInterval)))
     }
     if options.isBackedUp { queue.push(.archive, at: now) }
@@ -173,10 +179,11 @@ public final class Simulation {
     case .fault: beginFault()
     case .heal(let healing): heal(healing)
     case .liveness: lookAtProgress()
+    case .machines(let step): step()
     }
   }
 
-  private func report() -> SimulationReport {
+  func report() -> SimulationReport {
     if !verdicts.isEmpty { tellState() }
     counts.messages = network.sent
     counts.messagesLost = network.lost

@@ -40,6 +40,8 @@ enum SimulationEvent {
   case heal(Healing)
   /// Progress of the liveness phase is looked at.
   case liveness
+  /// A host, a control or their store does something, in a run on machines.
+  case machines(() -> Void)
 }
 
 /// The end of a fault.

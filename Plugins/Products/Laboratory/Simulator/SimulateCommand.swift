@@ -29,6 +29,8 @@ struct SimulateCommand: ParsableCommand {
   @Flag(help: "The volume is backed up, and restored, cloned and backtracked from there.") var backup = false
   @Flag(help: "Run large commits of the file system instead, with a crash after each of their steps.")
   var largeCommits = false
+  @Flag(help: "Run hosts and controls on several machines instead, which are lost, cut off and paused.")
+  var machines = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
   @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false
@@ -39,6 +41,7 @@ struct SimulateCommand: ParsableCommand {
 
   func run() throws {
     if largeCommits { return try simulateLargeCommits() }
+    if machines { return try simulateMachines() }
     if plantedBugs { return try huntBugs() }
     var chosen: (any ReplicationPolicy)?
     if let policy {

@@ -1,0 +1,64 @@
+import BorealisCore
+import BorealisLeadership
+import BorealisReplicationPolicy
+
+/// Runs of a cluster on several machines, whose controls appoint the host of the writer, and what came of them.
+package struct MachineCampaign {
+  /// Runs made, and those of them that failed.
+  package private(set) var runs: UInt64 = 0
+  package private(set) var failed = 0
+  /// Hash over the digests of all runs, in order.
+  package private(set) var digest: UInt64 = 0
+  /// Runs in which writers of both wire versions have opened the volume.
+  package private(set) var mixedRuns = 0
+  /// Nanoseconds from each silent loss of the writer's machine until another host wrote, ascending.
+  private var failovers: [UInt64] = []
+  private var (acknowledged, moves, nanoseconds) = (0, 0, UInt64(0))
+  private let bug: LeadershipBug?
+
+  /// Makes a campaign without runs; `bug` is planted in each.
+  package init(bug: LeadershipBug? = nil) { self.bug = bug }
+
+  /// Makes one run more.
+  package mutating func run(seed: UInt64, isVerbose: Bool = false) -> SimulationReport {
+    var options = Self.options(seed: seed)
+    options.isVerbose = isVerbose
+    let simulation = Simulation(options)
+    let world = MachineWorld(simulation, bug: bug)
+    simulation.machines = world
+    simulation.begin()
+    simulation.loop()
+    let report = simulation.report()
+    runs += 1
+    if !report.passed { failed += 1 }
+    if world.versions.first && world.versions.second { mixedRuns += 1 }
+    digest = (digest ^ report.digest) &* 0x9E37_79B9_7F4A_7C15
+    failovers = (failovers + world.failovers).sorted()
+    acknowledged += report.counts.acknowledged
+    moves += world.moves
+    nanoseconds += report.virtualNanoseconds
+    return report
+  }
+
+  /// What the seed draws for any run, with a policy that outlasts a zone, few commits, and only the network's faults.
+  private static func options(seed: UInt64) -> SimulationOptions {
+    var options = SimulationOptions(seed: seed)
+    if options.policy.zones != 3 { options.policy = AuroraPolicy() }
+    (options.nodesPerZone, options.spares, options.fullDisksAtStart) = (2, 0, 0)
+    (options.hotChanges, options.commitsLater) = (0, false)
+    options.readers = min(options.readers, 2)
+    options.thinkTime = 120_000_000 * UInt64(options.clients)
+    options.faults.formIntersection([.loss, .delay, .duplication, .corruption])
+    return options
+  }
+
+  /// One line for people.
+  package var description: String {
+    let p95 = failovers.isEmpty ? 0 : failovers[(failovers.count * 95 - 1) / 100]
+    return
+      "\(runs) runs, \(failed) failed; \(failovers.count) writers' machines lost, replaced in \(p95 / 1_000_000) ms"
+      + " (p95), \((failovers.last ?? 0) / 1_000_000) ms at most; \(moves) appointments, \(acknowledged) commits"
+      + " acknowledged, \(mixedRuns) runs with both wire versions, \(nanoseconds / 1_000_000_000) s of virtual time,"
+      + " digest \(hexadecimal(digest, digits: 16))"
+  }
+}

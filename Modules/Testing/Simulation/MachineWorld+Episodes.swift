@@ -1,0 +1,172 @@
+import BorealisCore
+import BorealisLeadership
+
+/// One kind of trouble for a cluster at rest, and what has to hold until the cluster rests again.
+struct Episode {
+  /// What happens; the first two are not drawn like the others.
+  enum Kind: CaseIterable {
+    case start, storm
+    case writerMachineLost, writerKilled, writerPaused, writerCutOff, writerWithoutNodes
+    case otherMachineLost, otherMachineCutOff, controlCutOff, controlPaused, storeTrouble
+    case handover, deafHeir, heirWithoutStore, hostsSplit
+  }
+  var kind: Kind
+  var began: Instant
+  /// The writer at the beginning.
+  var writer: SimulatedWriter?
+  /// The count of appointments that must not be passed, and until when; nil: until the cluster rests.
+  var limit: (moves: Int, until: Instant?)?
+  /// Whether the writer has to stay open.
+  var keepsWriter = false
+  /// Within how many milliseconds a newer writer has to take connections; nil once one does.
+  var replacement: UInt64?
+  /// Since when no fault is open.
+  var healedAt: Instant?
+  /// Since when one writer has written under one appointment that everybody knows.
+  var rest: (since: Instant, appointment: Appointment, writer: PeerID)?
+}
+
+// The course of a run on machines, and its checkers. Those of the volume watch over what is acknowledged.
+extension MachineWorld {
+  /// So many milliseconds after the last fault the cluster has to rest, and for so many before the next episode.
+  private static let (settling, resting): (UInt64, UInt64) = (10_000, 3500)
+
+  private func beginEpisode(_ writer: SimulatedMachine) {
+    let drawn = Episode.Kind.allCases.dropFirst(2) + [.writerMachineLost, .storeTrouble]
+    let kind = chance.chance(1, in: 3) ? .storm : Array(drawn)[chance.index(drawn.count)]
+    let others = machines.filter { $0 !== writer }
+    let other = others[chance.index(others.count)]
+    episode = Episode(kind: kind, began: now, writer: writer.host?.writer)
+    note("episode: \(kind)")
+    switch kind {
+    case .start: break
+    case .storm:
+      let time = chance.within(2000...10_000)
+      fault("any fault may strike", for: time)
+      for _ in 0..<chance.within(3...14) { after(chance.below(time)) { self.strike() } }
+    case .writerMachineLost: lose(writer, for: expectReplacement(within: 3000))
+    case .writerKilled: killHost(on: writer, for: expectReplacement(within: 3000))
+    case .writerPaused: pause(writer.host, "the writer's host", for: expectReplacement(within: 3000))
+    case .writerCutOff:
+      let time = expectReplacement(within: 3000)
+      cut(peers(of: writer), oneWay: chance.chance(1, in: 2), "\(writer.name) is cut off", for: time)
+    case .writerWithoutNodes:
+      let time = expectReplacement(within: 6500)
+      if chance.chance(1, in: 2) { deafen(writer, for: time) } else { cutFromNodes(writer, for: time) }
+    case .otherMachineLost: lose(other, for: expectNoMove())
+    case .otherMachineCutOff:
+      let side = peers(of: other)
+      let rest = peers(beside: side + (chance.chance(1, in: 2) ? [Self.storePeer] : []))
+      cut(side, from: rest, "\(other.name) is cut off", for: expectNoMove())
+    case .controlCutOff: cutControl(of: machines[chance.index(machines.count)], writer: writer)
+    case .controlPaused: pause(other.control, "the control of \(other.name)", for: expectNoMove())
+    case .storeTrouble: troubleStoreAlone()
+    case .handover, .deafHeir, .heirWithoutStore: beginHandover(from: writer, to: other)
+    case .hostsSplit:
+      // Both sides reach the nodes and the store, and each believes that the other is gone.
+      let rest = machines.filter { $0 !== other }.flatMap { [$0.hostPeer, $0.controlPeer] }
+      cut([other.hostPeer, other.controlPeer], from: rest, "\(other.name) hears no other host", for: 15_000)
+      episode.limit = (moves + 4, nil)
+    }
+  }
+
+  /// Asks for one new writer in time; returns how long the fault is to last.
+  private func expectReplacement(within bound: UInt64, moves allowed: Int = 1) -> UInt64 {
+    (episode.replacement, episode.limit) = (bound, (moves + allowed, nil))
+    return bound + chance.within(100...1000)
+  }
+  /// Asks that the writer stays; returns how long the fault is to last.
+  private func expectNoMove() -> UInt64 {
+    (episode.keepsWriter, episode.limit) = (true, (moves, nil))
+    return chance.within(2000...6000)
+  }
+
+  private func cutControl(of machine: SimulatedMachine, writer: SimulatedMachine) {
+    let short = expectNoMove()
+    let time = chance.chance(1, in: 2) ? 33_000 : short
+    let isFromAll = chance.chance(1, in: 2)
+    // Only a control that hears other hosts may give up on the writer's.
+    if !isFromAll { episode.limit = (moves, now.advanced(byMilliseconds: 30_000)) }
+    cut(
+      [machine.controlPeer], from: isFromAll ? machines.map(\.hostPeer) : [writer.hostPeer],
+      "the control of \(machine.name) is cut off from \(isFromAll ? "all hosts" : "the writer")", for: time)
+  }
+
+  /// Troubles the store, and sees to it that the commits of that time are acknowledged before it is well again.
+  private func troubleStoreAlone() {
+    let time = expectNoMove() + 2000
+    let first = simulation.oracle.transactions.count
+    troubleStore(for: time)
+    after(time - 1500) { [self] in
+      let taken = first..<simulation.oracle.transactions.count
+      after(1499) { [self] in
+        let waiting = episode.writer?.waiters.contains { taken.contains($0.transaction) } ?? true
+        simulation.verdicts.require(!waiting, .i15, "commits wait while only the store is in trouble")
+      }
+    }
+  }
+
+  private func beginHandover(from writer: SimulatedMachine, to heir: SimulatedMachine) {
+    guard let host = writer.host else { return }
+    handOver(from: host, to: heir)
+    switch episode.kind {
+    case .deafHeir: deafen(heir, for: expectReplacement(within: 6000, moves: 2))
+    case .heirWithoutStore:
+      let time = expectReplacement(within: 8000, moves: 2)
+      cut([heir.hostPeer], from: [Self.storePeer], "\(heir.name) is cut off from the store", for: time)
+    default: _ = expectReplacement(within: 3000)
+    }
+  }
+
+  /// Runs every 20 ms: checks what the episode asks for, and begins the next one when the cluster has rested.
+  func watch() {
+    after(20) { self.watch() }
+    checkEpisode()
+    guard openFaults == 0 else { return }
+    let healedAt = episode.healedAt ?? now
+    episode.healedAt = healedAt
+    let writer = restingWriter
+    if let rest = episode.rest, let writer, rest.appointment == stored, rest.writer == writer.host?.writer?.peer {
+      guard !isOver, now >= rest.since.advanced(byMilliseconds: Self.resting), episode.replacement == nil else {
+        return
+      }
+      episodesLeft -= 1
+      if episodesLeft < 0 { isOver = true } else { beginEpisode(writer) }
+    } else if now > healedAt.advanced(byMilliseconds: Self.settling) {
+      let states = hosts.map { "\($0.state.name) \($0.state.duty) in term \($0.state.appointment?.term ?? 0)" }
+      report("no rest: the store has term \(stored?.term ?? 0); \(states.joined(separator: ", "))")
+    } else if let stored, let peer = writer?.host?.writer?.peer {
+      episode.rest = (now, stored, peer)
+    } else {
+      episode.rest = nil
+    }
+  }
+
+  /// The machine of the only writer, where all hosts run and know the store's appointment.
+  private var restingWriter: SimulatedMachine? {
+    guard simulation.writers.count == 1, let stored else { return nil }
+    let agree = machines.allSatisfy { machine in
+      machine.host?.state.appointment == stored
+        && machine.host?.state.duty == (machine.name == stored.host ? .writes : .follows)
+    }
+    return agree ? machines.first { $0.name == stored.host } : nil
+  }
+
+  private func checkEpisode() {
+    guard let former = episode.writer else { return }
+    if let limit = episode.limit, limit.until.map({ now < $0 }) ?? true {
+      if moves > limit.moves { report("needless move: term \(stored?.term ?? 0) is one too many") }
+      if episode.keepsWriter, !former.isOpen { report("needless close: the writer has ended") }
+    }
+    if episode.kind == .handover, former.isFenced { report("no drain: the writer is fenced while it hands over") }
+    guard let bound = episode.replacement else { return }
+    if hosts.contains(where: { $0.state.duty == .writes && $0.writer.map { $0.isOpen && $0 !== former } == true }) {
+      if episode.kind == .writerMachineLost { failovers.append(now.nanoseconds(since: episode.began)) }
+      episode.replacement = nil
+    } else if now >= episode.began.advanced(byMilliseconds: bound) {
+      report("no failover: no other host writes after \(bound) ms")
+    }
+  }
+
+  private func report(_ text: String) { simulation.verdicts.report(.liveness, "\(text) (\(episode.kind))") }
+}

@@ -1,0 +1,179 @@
+import BorealisCore
+import BorealisLeadership
+
+/// The machines of a run, with their hosts, their controls and the store that these share.
+///
+/// Nodes, writers, readers, clients and the checkers of the volume are the simulation's. Times are in milliseconds.
+final class MachineWorld {
+  /// The store's address; it runs on none of the machines.
+  static let storePeer = PeerID.instance(3_000_000)
+  /// After so long a request to the store counts as failed.
+  private static let storeTimeout: UInt64 = 2000
+
+  unowned let simulation: Simulation
+  let bug: LeadershipBug?
+  var chance: DeterministicGenerator
+  var machines: [SimulatedMachine] = []
+  /// Whether the store may forget; where it does not, some hosts speak wire version 1, which relies on it.
+  let storeForgets: Bool
+  /// The store's appointment; its epoch, and whether it is away, are those of `Simulation.metadata`.
+  var stored: Appointment?
+  /// What the store had before each swap.
+  var backups: [(appointment: Appointment?, epoch: VolumeEpoch)] = []
+  var isStoreSlow = false
+
+  /// The trouble that goes on, and how many are to follow it.
+  var episode = Episode(kind: .start, began: .zero)
+  var episodesLeft = 5
+  /// Faults that have begun and not ended.
+  var openFaults = 0
+  /// Whether the cluster has come to rest after the last episode.
+  var isOver = false
+
+  /// New appointments that the store has taken.
+  var moves = 0
+  /// Nanoseconds from each silent loss of the writer's machine until another host wrote.
+  var failovers: [UInt64] = []
+  /// Which wire versions writers have opened the volume with.
+  var versions = (first: false, second: false)
+
+  init(_ simulation: Simulation, bug: LeadershipBug?) {
+    self.simulation = simulation
+    self.bug = bug
+    chance = DeterministicGenerator(seed: simulation.options.seed ^ 0x0AC1_11E5_0F0D_5EED)
+    storeForgets = chance.chance(1, in: 2)
+  }
+
+  var now: Instant { simulation.now }
+  var hosts: [SimulatedHost] { machines.compactMap(\.host) }
+
+  /// Spreads the nodes of each zone over its machines, and starts hosts and controls.
+  func begin() {
+    let count = [3, 3, 4, 5][chance.index(4)]
+    machines = (1...count).map { SimulatedMachine(number: UInt32($0), tier: chance.index(2)) }
+    for (z, zone) in simulation.zones.enumerated() {
+      let own = Array(stride(from: z, to: count, by: simulation.zones.count))
+      let nodes = simulation.nodes.indices.filter { simulation.nodes[$0].zone == zone }
+      for (k, node) in nodes.enumerated() { machines[own[k % own.count]].nodes.append(node) }
+    }
+    for machine in machines { startProcesses(on: machine) }
+    watch()
+  }
+
+  /// Starts the host and the control of a machine, each in its own time.
+  func startProcesses(on machine: SimulatedMachine) {
+    after(chance.within(1...300)) { self.startHost(on: machine) }
+    after(chance.within(1...300)) { self.startControl(on: machine) }
+  }
+
+  /// Tells the story, and the digest.
+  func note(_ text: String) {
+    simulation.story.note(now, text)
+    simulation.digest.event(now.nanoseconds, 170, text.utf8.reduce(0) { $0 &* 31 &+ UInt64($1) })
+  }
+
+  /// Runs `step` later; in a process only if that still lives, and not while it is paused.
+  func after(_ milliseconds: UInt64, in process: SimulatedProcess? = nil, _ step: @escaping () -> Void) {
+    at(now.advanced(byMilliseconds: milliseconds), in: process, step)
+  }
+  private func at(_ time: Instant, in process: SimulatedProcess?, _ step: @escaping () -> Void) {
+    let event = SimulationEvent.machines {
+      guard let process else { return step() }
+      guard process.isAlive else { return }
+      if self.now < process.stoppedUntil { self.at(process.stoppedUntil, in: process, step) } else { step() }
+    }
+    simulation.queue.push(event, at: time)
+  }
+
+  /// Sends a word over the simulation's network, which may lose, delay or repeat it; `arrive` takes it in.
+  func send(from sender: SimulatedProcess, to receiver: SimulatedProcess, _ arrive: @escaping () -> Void) {
+    let fate = simulation.network.fate(from: sender.peer, to: receiver.peer, &chance)
+    if let delay = fate.delays.0, !fate.isCorrupt { at(now.advanced(byNanoseconds: delay), in: receiver, arrive) }
+    if let delay = fate.delays.1 { at(now.advanced(byNanoseconds: delay), in: receiver, arrive) }
+  }
+
+  /// Whether a question gets from one to the other, and its answer back.
+  func connects(_ a: PeerID, _ b: PeerID) -> Bool {
+    !simulation.network.isCut(a, b) && !simulation.network.isCut(b, a)
+  }
+  /// The names of the hosts whose machines refuse the connections of a process.
+  func refusals(to process: SimulatedProcess) -> [String] {
+    machines.filter { $0.host == nil && !$0.isLost && connects(process.peer, $0.hostPeer) }.map(\.name)
+  }
+
+  // MARK: the store
+
+  /// Has the store do `request`; `answer` gets nil where that fails, which does not say that it had no effect.
+  func askStore<Answer>(
+    from process: SimulatedProcess, _ request: @escaping () -> Answer, answer: @escaping (Answer?) -> Void
+  ) {
+    let latency: ClosedRange<UInt64> = isStoreSlow ? 50...900 : 1...4
+    after(chance.within(latency)) { [self] in
+      guard simulation.metadata.isAvailable, !simulation.network.isCut(process.peer, Self.storePeer) else {
+        return after(chance.chance(1, in: 2) ? 1 : Self.storeTimeout, in: process) { answer(nil) }
+      }
+      let result = request()
+      if simulation.network.isCut(Self.storePeer, process.peer) || isStoreSlow && chance.chance(1, in: 6) {
+        after(Self.storeTimeout, in: process) { answer(nil) }
+      } else {
+        after(chance.within(latency), in: process) { answer(result) }
+      }
+    }
+  }
+
+  /// The store's compare-and-swap; false where it has something else than `expected`.
+  func swap(_ expected: Appointment?, for appointment: Appointment, isNew: Bool, why: String) -> Bool {
+    guard stored == expected else { return false }
+    backups.append((stored, simulation.metadata.epoch))
+    stored = appointment
+    if isNew { moves += 1 }
+    note("term \(appointment.term) is \(appointment.host)'s: \(why)")
+    return true
+  }
+
+  // MARK: controls
+
+  func startControl(on machine: SimulatedMachine) {
+    guard machine.control == nil, !machine.isLost else { return }
+    let control = SimulatedControl(on: machine, now: now)
+    control.arbiter.roll.plantedBug = bug
+    machine.control = control
+    tick(control, of: machine.name)
+  }
+
+  private func tick(_ control: SimulatedControl, of name: String) {
+    after(50, in: control) { self.tick(control, of: name) }
+    for ended in refusals(to: control) { control.arbiter.roll.noteEnd(of: ended) }
+    let proposal = control.arbiter.decide(now: now)
+    guard !control.isAsking else { return }
+    if let proposal { return propose(proposal, by: control, of: name) }
+    guard now >= control.readsAt else { return }
+    (control.isAsking, control.readsAt) = (true, now.advanced(byMilliseconds: 1000))
+    askStore(from: control, { self.stored }) { [self] found in
+      control.isAsking = false
+      if let found { control.arbiter.read(found, now: now) } else { control.arbiter.loseStore() }
+    }
+  }
+
+  private func propose(_ proposal: Arbiter.Proposal, by control: SimulatedControl, of name: String) {
+    control.isAsking = true
+    let why = "\(proposal.reason.rawValue), says the control of \(name)"
+    let request = {
+      self.swap(proposal.expected, for: proposal.appointment, isNew: proposal.reason != .forgotten, why: why)
+    }
+    askStore(from: control, request) { [self] isSwapped in
+      control.isAsking = false
+      guard isSwapped == true else {
+        control.readsAt = now
+        return control.arbiter.loseStore()
+      }
+      control.arbiter.read(proposal.appointment, now: now)
+      for host in hosts {
+        send(from: control, to: host) { [self] in
+          host.roll.learn(proposal.appointment, now: now)
+          step(host)
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,158 @@
+import BorealisCore
+import BorealisLeadership
+import Testing
+
+private func state(_ name: String, _ appointment: Appointment?, _ change: (inout HostState) -> Void = { _ in })
+  -> HostState
+{
+  var state = HostState(name: name)
+  (state.appointment, state.reachesQuorum) = (appointment, true)
+  change(&state)
+  return state
+}
+private func at(_ milliseconds: UInt64) -> Instant { Instant.zero.advanced(byMilliseconds: milliseconds) }
+private let first = Appointment(term: 1, host: "a")
+
+/// A control that has heard hosts a, b and c for two seconds, of which a writes.
+private struct Control {
+  var arbiter = Arbiter(now: .zero)
+  var time: UInt64 = 0
+
+  init() {
+    arbiter.read(first, now: .zero)
+    #expect(hear(["a", "b", "c"].map { state($0, first) { $0.hearsWriter = true } }, for: 2000) == nil)
+  }
+  /// Hears these states ten times a second, until the time is over or the arbiter proposes something.
+  mutating func hear(_ states: [HostState], for milliseconds: UInt64) -> Arbiter.Proposal? {
+    for _ in 0..<milliseconds / 100 {
+      time += 100
+      for state in states { arbiter.roll.hear(state, now: at(time)) }
+      if let proposal = arbiter.decide(now: at(time)) { return proposal }
+    }
+    return nil
+  }
+}
+
+@Suite struct ArbiterTests {
+  private let orphans = [state("b", first), state("c", first)]
+  private let witnesses = ["b", "c"].map { state($0, first) { $0.hearsWriter = true } }
+
+  @Test("the first host is the candidate of the best tier, once hosts have had time to name an appointment")
+  func firstAppointment() {
+    var control = Control()
+    control.arbiter = Arbiter(now: at(control.time))
+    control.arbiter.read(nil, now: at(control.time))
+    let hosts = [
+      state("a", nil), state("b", nil) { ($0.tier, $0.isCandidate) = (0, false) }, state("c", nil) { $0.tier = 0 },
+    ]
+    #expect(control.hear(hosts, for: 2000) == nil)
+    #expect(control.hear(hosts, for: 100)?.appointment == Appointment(term: 1, host: "c"))
+  }
+
+  @Test("a host that nobody hears is replaced after 1.2 s, and later where only a minority says so")
+  func silence() {
+    var (control, minority) = (Control(), Control())
+    #expect(control.hear(orphans, for: 1100) == nil)
+    let proposal = control.hear(orphans, for: 100)
+    #expect(proposal?.reason == .silent && proposal?.expected == first)
+    #expect(proposal?.appointment == Appointment(term: 2, host: "b"))
+    #expect(minority.hear([orphans[0]], for: 1700) == nil)
+    #expect(minority.hear([orphans[0]], for: 100)?.reason == .silent)
+  }
+
+  @Test("a host that others hear is replaced after half a minute")
+  func unreachable() {
+    var control = Control()
+    #expect(control.hear(witnesses, for: 31_000) == nil)
+    #expect(control.hear(witnesses, for: 200)?.reason == .unreachable)
+  }
+
+  @Test("a control that was cut off or paused does not count that time", arguments: [false, true])
+  func absence(isPaused: Bool) {
+    var control = Control()
+    if isPaused { control.time += 60_000 } else { #expect(control.hear([], for: 60_000) == nil) }
+    #expect(control.hear(orphans, for: 1100) == nil)
+    #expect(control.hear(orphans, for: 300)?.reason == .silent)
+  }
+
+  @Test("a host that does not learn the appointment holds no failover up")
+  func deafBystander() {
+    var control = Control()
+    #expect(control.hear([orphans[0], state("c", nil) { $0.reachesQuorum = false }], for: 1200)?.reason == .silent)
+  }
+
+  @Test("an end is acted on at once, but not when it is old and others hear the host again")
+  func end() {
+    var control = Control()
+    control.arbiter.roll.noteEnd(of: "a")
+    var late = control
+    #expect(control.hear(witnesses, for: 100)?.reason == .ended)
+    late.arbiter.loseStore()
+    #expect(late.hear(witnesses, for: 5000) == nil)
+    late.arbiter.read(first, now: at(late.time))
+    #expect(late.hear(witnesses, for: 5000) == nil)
+  }
+
+  @Test("a host without a quorum is replaced 3 s after another one has a quorum")
+  func cutOff() {
+    var control = Control()
+    let lacking = ["a", "b", "c"].map { state($0, first) { $0.reachesQuorum = false } }
+    #expect(control.hear(lacking, for: 10_000) == nil)
+    #expect(control.hear([lacking[0]] + orphans, for: 2900) == nil)
+    #expect(control.hear([lacking[0]] + orphans, for: 100)?.reason == .cutOff)
+  }
+
+  @Test("a host that has failed gets 3 s with the store, and is appointed again where there is no other")
+  func failure() {
+    var control = Control()
+    let failed = [state("a", first) { $0.duty = .failed }]
+    control.arbiter.loseStore()
+    #expect(control.hear(failed, for: 10_000) == nil)
+    control.arbiter.read(first, now: at(control.time))
+    #expect(control.hear(failed, for: 2900) == nil)
+    #expect(control.hear(failed, for: 100)?.appointment == Appointment(term: 2, host: "a"))
+  }
+
+  @Test("a store that has forgotten gets the same appointment back")
+  func forgotten() {
+    var control = Control()
+    control.arbiter.read(nil, now: at(control.time))
+    let proposal = control.hear([state("a", first)], for: 100)
+    #expect(proposal?.reason == .forgotten && proposal?.expected == nil && proposal?.appointment == first)
+  }
+}
+
+@Suite struct HostRollTests {
+  @Test("only a higher appointment is taken in")
+  func highestAppointment() {
+    var roll = HostRoll(now: .zero)
+    roll.hear(state("b", Appointment(term: 2, host: "b")), now: at(1))
+    roll.learn(first, now: at(2))
+    roll.learn(nil, now: at(3))
+    #expect(roll.appointment?.term == 2 && roll.appointedAt == at(1))
+  }
+
+  @Test("hosts are heard in the order of their names, until they are silent, end or are forgotten")
+  func hearing() {
+    var roll = HostRoll(now: .zero)
+    for name in ["d", "b", "a", "c"] { roll.hear(state(name, first), now: .zero) }
+    roll.noteEnd(of: "b")
+    for name in ["a", "c"] { roll.forget(name) }
+    #expect(roll.heard(now: at(1199)).map(\.name) == ["a", "d"])
+    #expect(roll.hearsWriter(now: at(1199)) && !roll.hearsWriter(now: at(1200)))
+    #expect(roll.silence(of: "b", now: at(100)) == nil)
+  }
+
+  @Test("a successor waits until its predecessor follows, is silent, or has had ten seconds")
+  func handover() {
+    let next = Appointment(term: 2, host: "b", predecessor: "a")
+    var roll = HostRoll(now: .zero)
+    roll.hear(state("a", next) { $0.duty = .changes }, now: .zero)
+    #expect(!roll.isToWrite("b", now: at(1000)) && !roll.isToWrite("a", now: at(1000)))
+    #expect(roll.isToWrite("b", now: at(1200)))
+    roll.hear(state("a", next) { $0.duty = .changes }, now: at(9900))
+    #expect(!roll.isToWrite("b", now: at(9900)) && roll.isToWrite("b", now: at(10_000)))
+    roll.hear(state("a", next), now: at(9950))
+    #expect(roll.isToWrite("b", now: at(9950)))
+  }
+}
