@@ -34,6 +34,15 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
   /// When the cluster endpoint led to it.
   public var endpointMovedAt: UInt64
 
+  package init(
+    cause: Cause, oldWriter: String, newWriter: String, oldEpoch: UInt64, newEpoch: UInt64, failedAt: UInt64,
+    detectedAt: UInt64, fencedAt: UInt64, promotedAt: UInt64, endpointMovedAt: UInt64
+  ) {
+    (self.cause, self.oldWriter, self.newWriter) = (cause, oldWriter, newWriter)
+    (self.oldEpoch, self.newEpoch, self.failedAt, self.detectedAt) = (oldEpoch, newEpoch, failedAt, detectedAt)
+    (self.fencedAt, self.promotedAt, self.endpointMovedAt) = (fencedAt, promotedAt, endpointMovedAt)
+  }
+
   /// How long there was no writer: from the last sign of life, or, where it was planned, from the end of preparations,
   /// to the endpoint's move, in milliseconds.
   public var milliseconds: Double {

@@ -85,6 +85,7 @@
       case .storage: "storage"
       case .volume: "volume"
       case .backup: "backup"
+      case .hosts: "hosts"
       }
     }
     /// The text of an entry, where the event's own has more than one line.
@@ -121,6 +122,7 @@
       case .storage(let event): ["detail": "\(event)"]
       case .volume(let event): ["detail": "\(event)"]
       case .backup(let event): ["detail": "\(event)"]
+      case .hosts(let text, _): ["detail": "\(text)"]
       }
     }
   }

@@ -23,7 +23,9 @@ final class Desk: MessageReceiver {
     let isWanted: @Sendable () -> Bool
     let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
     /// Rounds that are left without a sign of life, how many there are after one, and rounds without a connection.
-    var (rounds, patience, unconnected) = (0, 0, 0)
+    var rounds = 0
+    var patience = 0
+    var unconnected = 0
     var isCancelled = false
     var isSent = false
   }

@@ -28,7 +28,8 @@ struct NewClusterOptions: ParsableArguments {
     }
     var options = first
     options.name = first.name ?? card.cluster
-    let file = try backup.applied(to: try options.cluster(in: directory), in: directory)
+    var file = try backup.applied(to: try options.cluster(in: directory), in: directory)
+    try first.machines.apply(to: &file, in: directory)
     try opened.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, isLive: live, storage: try first.address())
     let word = ShellWord.quoted(directory)

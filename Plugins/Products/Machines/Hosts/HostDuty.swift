@@ -15,6 +15,8 @@ actor HostDuty {
   private var served: Appointment?
   /// Whether it is taking the writer over, or giving it up.
   private var isChanging = false
+  /// Whether it has begun to give the writer up: that is carried through, even if it is appointed again meanwhile.
+  private var isDismissed = false
   /// The appointment for which its last takeover has failed, why, and when it tries again.
   private var failure: (appointment: Appointment, reason: String, retryAt: Instant)?
   /// The epoch of the writer whose secrets were copied last, and when they are copied again.
@@ -34,9 +36,9 @@ actor HostDuty {
     }
     let (appointment, hosts) = (roll.appointment, host.watch.hosts.filter { $0.report.state.name != host.name })
     let isMine = appointment?.host == host.name && !hasTwin
-    if let served, served != appointment || !isMine {
+    if let served, served != appointment || !isMine || isDismissed {
       let standing = await cluster.standing
-      if isMine, isChanging || standing.writer != nil && !standing.hasFailed {
+      if isMine, !isDismissed, isChanging || standing.writer != nil && !standing.hasFailed {
         self.served = appointment
       } else {
         await giveUp(isOrderly: appointment?.predecessor == host.name && !isMine)
@@ -44,7 +46,7 @@ actor HostDuty {
     } else if let appointment, served == nil, isMine, host.keys != nil, !isChanging, roll.isToWrite(host.name, now: now),
       failure.map({ $0.appointment != appointment || now >= $0.retryAt }) ?? true
     {
-      (served, isChanging) = (appointment, true)
+      (served, isChanging, isDismissed) = (appointment, true, false)
       Task { await takeOver(appointment) }
     }
     offer(hosts, appointment, now)
@@ -83,6 +85,7 @@ actor HostDuty {
     isChanging = false
   }
   private func giveUp(isOrderly: Bool) async {
+    isDismissed = true
     await cluster.dismiss(isOrderly: isOrderly)
     guard !isChanging, served != nil else { return }
     isChanging = true
@@ -155,7 +158,7 @@ actor HostDuty {
     let isMine = appointment?.host == host.name
     let hasFailed = isMine && (standing.hasFailed && served == appointment || failure?.appointment == appointment)
     let duty: HostState.Duty =
-      if isMine, standing.writer != nil, !isChanging { .writes } else if hasFailed { .failed } else if served != nil { .changes } else { .follows }
+      if isMine, standing.writer != nil, !isChanging, !isDismissed { .writes } else if hasFailed { .failed } else if served != nil { .changes } else { .follows }
     let instances = cluster.offered.map {
       HostReport.Instance(
         name: $0.member.instance.name, role: $0.member.role, zone: $0.member.zone.value, isAvailable: $0.member.isAvailable,

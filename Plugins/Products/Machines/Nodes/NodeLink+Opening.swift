@@ -104,7 +104,8 @@ extension NodeLink {
         advice: "mount their disks; where those are lost, restore the cluster from its backup")
     }
     let ordered = addresses.sorted { $0.description < $1.description }
-    var roster = try begun ?? Roster(storage, over: ordered.map { ($0.description, heard[$0]?.state.zone ?? "") })
+    let zones = ordered.map { ($0.description, heard[$0]?.state.zone ?? "") }
+    var roster = if let begun { begun } else { try Roster(storage, over: zones) }
     for (machine, address) in ordered.enumerated() {
       guard let membership = try ask(address, .assign(roster, machine: machine)).membership,
         membership.machine == machine, machine == 0 || membership.roster.volume == roster.volume

@@ -48,7 +48,7 @@ final class RemoteConnection: SQLBatchConnection {
   }
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?) {
     do throws(SQLError) {
-      let reply = try await inTurn { () async throws(SQLError) in try await reply(to: SQLCall(step: .batch, session: session, texts: batch)) }
+      let reply = try await inTurn { () async throws(SQLError) -> SQLReply in try await self.reply(to: SQLCall(step: .batch, session: session, texts: batch)) }
       return (reply.count, reply.failure)
     } catch { return (0, error) }
   }
