@@ -134,14 +134,14 @@ extension Cluster {
 
   /// Lets the transactions of a writer end, which no endpoint leads to any more, and has it leave the volume.
   func handOver(_ old: Member) async {
-      change(old.identifier) { $0.state = .changing }
-      // What readers do to follow it would be for nothing.
-      cancelJoins()
-      activities.change = "a failover from \(old.identifier), whose transactions end"
-      let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
-      directory.setAvailable(old.identifier, false)
-      log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
-      await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+    change(old.identifier) { $0.state = .changing }
+    // What readers do to follow it would be for nothing.
+    cancelJoins()
+    activities.change = "a failover from \(old.identifier), whose transactions end"
+    let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
+    directory.setAvailable(old.identifier, false)
+    log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
+    await perform(.finishHandover(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
   }
 
   /// Makes an instance the writer; the time at which the volume was its own, in nanoseconds since 1970.

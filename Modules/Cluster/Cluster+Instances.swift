@@ -26,7 +26,9 @@ extension Cluster {
       var described = InstanceConfiguration(.reader, capacity, tier: tier, identifier: identifier, zone: zone)
       if described.zone == nil { described.zone = configuration.zones[members.count % configuration.zones.count] }
       try check(described)
-      guard writerToFollow != nil else { throw .refused("there is no writer at the moment; try again after the failover") }
+      guard writerToFollow != nil else {
+        throw .refused("there is no writer at the moment; try again after the failover")
+      }
       return (identifier, enter(described, isKept: false))
     }
     let bytes = host.position(of: try await arrival.outcome().get())?.bytesRead ?? 0

@@ -206,7 +206,8 @@ public actor Cluster {
   func newMember(_ described: InstanceConfiguration, as role: InstanceRole) -> Member {
     let now = SystemClock.wallClock
     return Member(
-      identifier: described.identifier ?? InstanceIdentifier("\(configuration.instancePrefix)-\(nextNumber)"), role: role,
+      identifier: described.identifier ?? InstanceIdentifier("\(configuration.instancePrefix)-\(nextNumber)"),
+      role: role,
       zone: zone(named: described.zone), tier: described.tier, scaler: described.capacity,
       capacity: described.capacity.initial, lastSeen: now, caughtUpAt: now)
   }

@@ -206,7 +206,8 @@ extension Cluster {
       commits: statistics.commits, commitNanoseconds: statistics.commitNanoseconds, queries: statistics.queries,
       lagRecords: lag, lagMilliseconds: lagMilliseconds(member, vdl: vdl),
       readPoint: point?.value, readPointRecords: point.map { vdl > $0 ? vdl.value - $0.value : 0 },
-      address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil, host: configuration.hostName)
+      address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil,
+      host: configuration.hostName)
   }
   private func describeNodes(_ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
     let reports = fleet.reports(on: groups)
@@ -220,7 +221,8 @@ extension Cluster {
       }
       return ClusterStatus.Node(
         identifier: "\(place.node)", zone: report.machine?.zone ?? zoneName(place.zone), isRunning: statistics != nil,
-        segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil }, usedBytes: used, lagRecords: lag,
+        segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
+        usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
         trouble: trouble(of: place.node, statistics), address: report.machine?.address)
     }

@@ -9,7 +9,9 @@ extension ClusterFile {
     TCPOptions.Security(bundle: bundlePath(in: directory), isInsecure: insecure == true)
   }
   /// A path that somebody has written into the file is meant from there.
-  private func bundlePath(in directory: String) -> String? { bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" } }
+  private func bundlePath(in directory: String) -> String? {
+    bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
+  }
 
   /// The machines of the storage nodes; only a first start gives empty ones a volume.
   func place(on nodes: [String], in directory: String) throws(ControlError) -> StoragePlace {

@@ -40,7 +40,9 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var etcd: [String]
 
     /// Describes a host.
-    public init(name: String, listen: String, etcd: [String]) { (self.name, self.listen, self.etcd) = (name, listen, etcd) }
+    public init(name: String, listen: String, etcd: [String]) {
+      (self.name, self.listen, self.etcd) = (name, listen, etcd)
+    }
   }
   /// The version of this file's format.
   public var format = 1

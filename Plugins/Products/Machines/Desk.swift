@@ -100,7 +100,9 @@ final class Desk: MessageReceiver {
   // MARK: Calls
 
   /// Has `server` answer the calls of a topic; its task is cancelled with the caller's.
-  func serve(_ topic: DeskMessage.Topic, bytes server: @escaping Server) { state.withLock { $0.servers[topic] = server } }
+  func serve(_ topic: DeskMessage.Topic, bytes server: @escaping Server) {
+    state.withLock { $0.servers[topic] = server }
+  }
   /// The same for calls and answers in JSON; one that is not understood gets an empty answer.
   func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
     _ topic: DeskMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
@@ -128,7 +130,8 @@ final class Desk: MessageReceiver {
     let result: Result<[UInt8], Failure> = await withTaskCancellationHandler {
       await withCheckedContinuation { end in
         var call = Call(
-          peer: other, head: request.answer(.request, from: peer), isWanted: isWanted, end: end, isCancelled: Task.isCancelled)
+          peer: other, head: request.answer(.request, from: peer), isWanted: isWanted, end: end,
+          isCancelled: Task.isCancelled)
         call.patience = Int(patience / Self.round)
         call.rounds = call.patience
         let isOpen = state.withLock { state in

@@ -21,7 +21,9 @@ public struct MachinesError: Error, Hashable, Sendable, Codable, CustomStringCon
   /// What to do.
   public let advice: String?
 
-  init(_ code: Code, _ detail: String, advice: String? = nil) { (self.code, self.detail, self.advice) = (code, detail, advice) }
+  init(_ code: Code, _ detail: String, advice: String? = nil) {
+    (self.code, self.detail, self.advice) = (code, detail, advice)
+  }
   init(_ error: TCPError) { self.init(error.code == .invalidAddress ? .invalidArgument : .network, "\(error)") }
   /// One line for people.
   public var description: String { detail + (advice.map { "; " + $0 } ?? "") }

@@ -15,7 +15,8 @@ struct StartAttempt: Sendable {
   private let stopping: StopSignal
 
   init(
-    _ start: ClusterStart, _ stopping: StopSignal, _ attempt: @escaping @Sendable () async throws(ClusterError) -> Cluster
+    _ start: ClusterStart, _ stopping: StopSignal,
+    _ attempt: @escaping @Sendable () async throws(ClusterError) -> Cluster
   ) {
     self.attempt = attempt
     self.start = start

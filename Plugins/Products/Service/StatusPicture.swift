@@ -14,11 +14,15 @@ extension ClusterStatus {
     lines.append("")
     let hasHosts = instances.contains { $0.host != nil }
     lines += table(
-      ["instance", "role", "state", hasHosts ? "host" : "zone", "class", "tier", "connections", "commits", "queries", "lag", "read point"]
+      [
+        "instance", "role", "state", hasHosts ? "host" : "zone", "class", "tier", "connections", "commits", "queries",
+        "lag", "read point",
+      ]
         + (isServed ? ["address"] : []),
       instances.map { instance in
         [
-          instance.identifier, instance.role, instance.state, instance.host ?? instance.zone, instance.size, "\(instance.tier)",
+          instance.identifier, instance.role, instance.state, instance.host ?? instance.zone, instance.size,
+          "\(instance.tier)",
           "\(instance.connections) of \(instance.connectionsMax)", "\(instance.commits)", "\(instance.queries)",
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
         ] + (isServed ? [instance.address ?? ""] : [])

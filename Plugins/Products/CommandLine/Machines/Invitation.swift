@@ -14,7 +14,8 @@ struct Invitation: Codable, Equatable {
     func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
   }
   private static let mark = "borealis-invitation "
-  /// The ports of the storage nodes, the host, etcd's clients and its members, and of a server engine's writer endpoint.
+  /// The ports of the storage nodes, the host, etcd's clients and its members, and of a server engine's writer
+  /// endpoint.
   private static let (node, host, etcd, etcdPeers, endpoint): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
     7400, 7401, 7402, 7403, 5432
   )
@@ -44,7 +45,10 @@ struct Invitation: Codable, Equatable {
     }
     guard machines.count == 3, Set(machines.map(\.name)).count == 3, Set(machines.map(\.address)).count == 3,
       machines.contains(where: { $0.name == machine })
-    else { throw ControlError("give three machines with different names and addresses, as in a=10.0.0.1 b=10.0.0.2 c=10.0.0.3") }
+    else {
+      throw ControlError(
+        "give three machines with different names and addresses, as in a=10.0.0.1 b=10.0.0.2 c=10.0.0.3")
+    }
     guard ["sqlite", "postgresql"].contains(engine) else {
       throw ControlError("'\(engine)' is no engine; there are: sqlite, postgresql")
     }
@@ -62,13 +66,15 @@ struct Invitation: Codable, Equatable {
       + "--etcd \(machines.map { $0.at(Self.etcd) }.joined(separator: ","))"
     let server = engine == "sqlite" ? "" : " --engine \(engine) --port \(Self.endpoint)"
     // etcd listens on numbers only.
-    let bound = Machine(name: "", address: own.address.contains { $0.isLetter } && !own.address.contains(":") ? "0.0.0.0" : own.address)
+    let bound = Machine(
+      name: "", address: own.address.contains { $0.isLetter } && !own.address.contains(":") ? "0.0.0.0" : own.address)
     let values: KeyValuePairs = [
       "NODE_OPTIONS": "--listen \(own.at(Self.node)) --zone \(own.name) --bundle \(bundle)",
       "HOST_OPTIONS": "\(common) --host-name \(own.name) --listen \(own.at(Self.host))\(server)"
         + (backupTo.map { " --backup-to \($0)" } ?? ""),
       "CONTROL_OPTIONS": common, "ETCD_NAME": own.name, "ETCD_DATA_DIR": data,
-      "ETCD_LISTEN_CLIENT_URLS": "https://\(bound.at(Self.etcd))", "ETCD_ADVERTISE_CLIENT_URLS": "https://\(own.at(Self.etcd))",
+      "ETCD_LISTEN_CLIENT_URLS": "https://\(bound.at(Self.etcd))",
+      "ETCD_ADVERTISE_CLIENT_URLS": "https://\(own.at(Self.etcd))",
       "ETCD_LISTEN_PEER_URLS": "https://\(bound.at(Self.etcdPeers))",
       "ETCD_INITIAL_ADVERTISE_PEER_URLS": "https://\(own.at(Self.etcdPeers))",
       "ETCD_INITIAL_CLUSTER": machines.map { "\($0.name)=https://\($0.at(Self.etcdPeers))" }.joined(separator: ","),
@@ -77,7 +83,8 @@ struct Invitation: Codable, Equatable {
       "ETCD_TRUSTED_CA_FILE": authority, "ETCD_CLIENT_CERT_AUTH": "true", "ETCD_PEER_CERT_FILE": bundle,
       "ETCD_PEER_KEY_FILE": bundle, "ETCD_PEER_TRUSTED_CA_FILE": authority, "ETCD_PEER_CLIENT_CERT_AUTH": "true",
     ]
-    return "# Written by `borealis join`; the services of \(cluster) read it.\n" + values.map { "\($0)=\($1)\n" }.joined()
+    return "# Written by `borealis join`; the services of \(cluster) read it.\n"
+      + values.map { "\($0)=\($1)\n" }.joined()
   }
 
   /// Reads a machine's file, as whatever editor or mail program has left it.
@@ -90,6 +97,8 @@ struct Invitation: Codable, Equatable {
       let last = lines.lastIndex(of: "-----BEGIN CERTIFICATE-----"), last > head
     else { throw ControlError("\(path) is no machine's file of `borealis certs`") }
     try invitation.check()
-    return (invitation, lines[(head + 1)...].joined(separator: "\n") + "\n", lines[last...].joined(separator: "\n") + "\n")
+    return (
+      invitation, lines[(head + 1)...].joined(separator: "\n") + "\n", lines[last...].joined(separator: "\n") + "\n"
+    )
   }
 }

@@ -8,7 +8,8 @@ import Foundation
 /// `borealis certs`.
 struct CertsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "certs", abstract: "Make a cluster's certificate authority, and a file for each machine and application.",
+    commandName: "certs",
+    abstract: "Make a cluster's certificate authority, and a file for each machine and application.",
     discussion: """
         borealis certs orders --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
         borealis certs orders --application shop
@@ -22,7 +23,8 @@ struct CertsCommand: ParsableCommand {
   var machines: [String] = []
   @Option(help: "The cluster's name.") var name = "demo"
   @Option(help: "Its SQL engine: sqlite, postgresql.") var engine = "sqlite"
-  @Option(help: ArgumentHelp("A place for its backup that all machines reach, as s3://bucket/prefix.", valueName: "place"))
+  @Option(
+    help: ArgumentHelp("A place for its backup that all machines reach, as s3://bucket/prefix.", valueName: "place"))
   var backupTo: String?
   @Option(help: ArgumentHelp("Make a bundle for an application, or for `borealis up --nodes`.", valueName: "name"))
   var application: [String] = []
@@ -55,11 +57,14 @@ struct CertsCommand: ParsableCommand {
   private func invitations() throws -> [Invitation] {
     let all = try machines.map { written in
       let parts = written.split(separator: "=", maxSplits: 1).map(String.init)
-      guard parts.count == 2 else { throw ValidationError("'\(written)' is no machine; write NAME=ADDRESS, as in a=10.0.0.1") }
+      guard parts.count == 2 else {
+        throw ValidationError("'\(written)' is no machine; write NAME=ADDRESS, as in a=10.0.0.1")
+      }
       return Invitation.Machine(name: parts[0], address: parts[1].lowercased())
     }
     return try all.map { machine in
-      let invitation = Invitation(cluster: name, engine: engine, backupTo: backupTo, machines: all, machine: machine.name)
+      let invitation = Invitation(
+        cluster: name, engine: engine, backupTo: backupTo, machines: all, machine: machine.name)
       try invitation.check()
       return invitation
     }
@@ -91,7 +96,8 @@ struct JoinCommand: ParsableCommand {
     // A bundle that is cut off must not take the place of one that works.
     try Files.write(bundle, to: folder + "/trial.pem", mode: 0o600)
     defer { unlink(folder + "/trial.pem") }
-    guard (try? TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))) != nil else {
+    guard (try? TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))) != nil
+    else {
       throw ControlError("the keys in \(file) are damaged: copy it again")
     }
     try Files.move(folder + "/trial.pem", to: folder + "/bundle.pem")

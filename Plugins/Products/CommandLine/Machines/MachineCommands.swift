@@ -51,7 +51,9 @@ struct HostCommand: AsyncParsableCommand {
   @Argument(help: "This host's directory.") var directory: String
   @Option(help: ArgumentHelp("Where the other hosts reach this one, as in 10.0.0.1:7401.", valueName: "address"))
   var listen: String?
-  @Option(help: ArgumentHelp("The members of etcd, comma-separated, as in db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
+  @Option(
+    help: ArgumentHelp(
+      "The members of etcd, comma-separated, as in db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
   var etcd: String?
   @Option(help: ArgumentHelp("This host's name, when it is made. Default: the machine's.", valueName: "name"))
   var hostName: String?
@@ -60,7 +62,8 @@ struct HostCommand: AsyncParsableCommand {
   func run() async throws { try await options.run(in: directory, asHost: apply) }
 
   private func apply(to file: inout ClusterFile) throws {
-    guard file.nodes != nil, let listen = listen ?? file.host?.listen, let etcd = etcd.map(listed) ?? file.host?.etcd else {
+    guard file.nodes != nil, let listen = listen ?? file.host?.listen, let etcd = etcd.map(listed) ?? file.host?.etcd
+    else {
       throw ValidationError("a host needs --nodes, --listen and --etcd the first time")
     }
     let machine = ProcessInfo.processInfo.hostName.lowercased().prefix { $0 != "." }

@@ -26,7 +26,8 @@ struct SecurityOptions: ParsableArguments {
 struct NodesOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "The machines that run `borealis node`, comma-separated, as in db1:7400,db2:7400,db3:7400.", valueName: "addresses"))
+      "The machines that run `borealis node`, comma-separated, as in db1:7400,db2:7400,db3:7400.",
+      valueName: "addresses"))
   var nodes: String?
   @OptionGroup var security: SecurityOptions
 

@@ -65,7 +65,8 @@ public final class ClusterControl: Sendable {
         nextReport = now.advanced(byMilliseconds: Self.reporting)
         report()
         let refusals = link.addresses.compactMap(link.desk.transport.trouble).filter { $0.code == .refused }
-        let lines = ["it hears \(hosts.isEmpty ? "no host" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
+        let lines =
+          ["it hears \(hosts.isEmpty ? "no host" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
         for (i, line) in lines.enumerated() where !told.contains(line) { onEvent(i == 0 ? .info : .warning, line) }
         told = lines
       }
@@ -109,6 +110,8 @@ public final class ClusterControl: Sendable {
     }
     report()
     let (host, term) = (proposal.appointment.host, proposal.appointment.term)
-    onEvent(proposal.reason == .first ? .info : .warning, "\(host) is appointed for term \(term): \(proposal.reason.rawValue)")
+    onEvent(
+      proposal.reason == .first ? .info : .warning, "\(host) is appointed for term \(term): \(proposal.reason.rawValue)"
+    )
   }
 }

@@ -11,7 +11,9 @@ extension ClusterHost {
   public func status() async -> ClusterStatus {
     var status = await cluster.status()
     let (now, others) = (SystemClock.now, watch.hosts.filter { $0.report.state.name != name })
-    let (appointment, controlHeardAt, storeTrouble) = state.withLock { ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble) }
+    let (appointment, controlHeardAt, storeTrouble) = state.withLock {
+      ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble)
+    }
     var troubles = [storeTrouble].compactMap(\.self)
     if now > controlHeardAt.advanced(byMilliseconds: Self.controlSilence), keys != nil {
       troubles.append("no control is heard, so nobody would replace a lost writer: start `borealis control`")
@@ -19,18 +21,27 @@ extension ClusterHost {
     if appointment == nil { troubles.append("no host is appointed to write yet") }
     for other in others {
       let (host, silence) = (other.report.state.name, now.nanoseconds(since: other.at))
-      guard silence < HostRoll.silence, case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000) else {
-        if other.report.state.isCandidate { troubles.append("host \(host) has not been heard for \(silence / 1_000_000_000) s") }
+      guard silence < HostRoll.silence, case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
+      else {
+        if other.report.state.isCandidate {
+          troubles.append("host \(host) has not been heard for \(silence / 1_000_000_000) s")
+        }
         continue
       }
       status.instances += theirs.instances
       status.failovers += theirs.failovers
-      if let underWay = theirs.underWay { status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" } }
+      if let underWay = theirs.underWay {
+        status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" }
+      }
       guard host == appointment?.host else { continue }
-      (status.epoch, status.vdl, status.groups, status.backup) = (theirs.epoch, theirs.vdl, theirs.groups, theirs.backup)
+      (status.epoch, status.vdl, status.groups, status.backup) = (
+        theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
+      )
       (status.dataBytes, status.freeDataBytes) = (theirs.dataBytes, theirs.freeDataBytes)
     }
-    status.instances.sort { ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier) }
+    status.instances.sort {
+      ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier)
+    }
     status.failovers.sort { $0.newEpoch < $1.newEpoch }
     status.hostTroubles = troubles.isEmpty ? nil : troubles
     return status
@@ -40,7 +51,8 @@ extension ClusterHost {
   ///
   /// - Parameter target: who shall write; nil: the best tier of another host, or of the same one where there is none.
   /// - Returns: what happened, once the new writer takes connections.
-  /// - Throws: `.refused` where there is no writer or no successor, or the store does not answer; `.notFound`; `.failed`.
+  /// - Throws: `.refused` where there is no writer or no successor, or the store does not answer; `.notFound`;
+  ///   `.failed`.
   @discardableResult
   public func failover(to target: InstanceIdentifier? = nil) async throws(ManagementError) -> FailoverReport {
     guard case .failover(let report) = try await onWritersHost(.failover(to: target?.name)) else {
@@ -79,7 +91,9 @@ extension ClusterHost {
   {
     try await reply(of: peer, to: .manage(request), patience: patience)
   }
-  private func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError) -> ManagementReply {
+  private func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError)
+    -> ManagementReply
+  {
     switch await link.desk.call(peer, .host, request, patience: patience) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
@@ -119,7 +133,8 @@ extension ClusterHost {
   /// Appoints another host, and waits until that writes; nil where the successor is an instance of this one.
   private func handOver(to target: String?) async throws(ManagementError) -> FailoverReport? {
     guard let keys, let next = try successor(target) else { return nil }
-    guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }), current.host == name
+    guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }),
+      current.host == name
     else { throw ManagementError(.refused, "the writer is being replaced already; try again when `status` shows one") }
     let askedAt = SystemClock.wallClock
     await cluster.prepareHandover()
@@ -136,21 +151,30 @@ extension ClusterHost {
     state.withLock { $0.roll.learn(new, now: SystemClock.now) }
     changed.raise()
     let preparedAt = SystemClock.wallClock
-    while !watch.hosts.contains(where: { $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer }) {
+    while !watch.hosts.contains(where: {
+      $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
+    }) {
       guard state.withLock({ $0.roll.appointment }) == new, link.desk.transport.isListening(next.peer),
         !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
         (try? await Task.sleep(for: .milliseconds(10))) != nil
       else { throw ManagementError(.failed, "host \(new.host) has got no writer; the controls appoint another one") }
     }
-    guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else { return nil }
+    guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else {
+      return nil
+    }
     (report.failedAt, report.detectedAt) = (askedAt, preparedAt)
     return report
   }
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Heard? {
-    let able = Set(state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
+    let able = Set(
+      state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
     guard let target else {
       return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
-        .min { ($0.report.state.tier, $0.report.state.name > name ? 0 : 1) < ($1.report.state.tier, $1.report.state.name > name ? 0 : 1) }
+        .min {
+          ($0.report.state.tier, $0.report.state.name > name ? 0 : 1) < (
+            $1.report.state.tier, $1.report.state.name > name ? 0 : 1
+          )
+        }
     }
     guard let other = host(of: target) else { return nil }
     guard able.contains(other.report.state.name) else {

@@ -97,12 +97,14 @@ public final class ClusterHost: Sendable {
       throw .refused("'\(options.name)' is no name for a host: \(problem)")
     }
     if let listening = options.candidacy?.listening, ["0.0.0.0", "::"].contains((try? TCPAddress(listening))?.host) {
-      throw .refused("the other hosts dial what a host listens on: give an address of this machine, and not \(listening)")
+      throw .refused(
+        "the other hosts dial what a host listens on: give an address of this machine, and not \(listening)")
     }
     let identifier = configuration.identifier
     let link = try await onThread(throwing: { () throws(ClusterError) in
       do throws(MachinesError) {
-        return try NodeLink(cluster: identifier, options.nodes, options.security, listening: options.candidacy?.listening)
+        return try NodeLink(
+          cluster: identifier, options.nodes, options.security, listening: options.candidacy?.listening)
       } catch { throw .storage(StorageBackendError(error)) }
     })
     let keys = options.candidacy.map { ClusterKeys($0.store, cluster: identifier) }
@@ -117,7 +119,9 @@ public final class ClusterHost: Sendable {
       throw error
     }
   }
-  private static func prepared(_ described: ClusterConfiguration, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?)
+  private static func prepared(
+    _ described: ClusterConfiguration, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?
+  )
     -> ClusterConfiguration
   {
     var configuration = described
@@ -126,7 +130,8 @@ public final class ClusterHost: Sendable {
     if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
       configuration.instances[0].role = .writer
     }
-    configuration.storage.place = StoragePlace(options.nodes.joined(separator: ",")) { storage throws(StorageBackendError) in
+    configuration.storage.place = StoragePlace(options.nodes.joined(separator: ",")) {
+      storage throws(StorageBackendError) in
       do throws(MachinesError) {
         let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil)
         options.onStorage(fleet)
@@ -152,7 +157,9 @@ public final class ClusterHost: Sendable {
       throw .refused("another host of the cluster is called '\(name)'; give this one another name")
     }
     _ = WorkerThread("host report") { [self] in sendReports() }
-    if let keys { _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } } }
+    if let keys {
+      _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } }
+    }
     let duty = Task { await HostDuty(self).run() }
     await cluster.setAtEnd { [self] in
       duty.cancel()
@@ -260,7 +267,8 @@ extension Cluster {
   ) async throws(ClusterError) -> Cluster {
     let name = "app" + hexadecimal(.random(in: 0..<1 << 24), digits: 6)
     let host = try await ClusterHost.start(
-      ClusterConfiguration(identifier) { Reader(capacity) }, ClusterHost.Options(name, nodes: nodes, security: security))
+      ClusterConfiguration(identifier) { Reader(capacity) }, ClusterHost.Options(name, nodes: nodes, security: security)
+    )
     let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
     while !host.cluster.offered.allSatisfy(\.member.isAvailable) {
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil else {

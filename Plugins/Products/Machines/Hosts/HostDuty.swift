@@ -43,7 +43,8 @@ actor HostDuty {
       } else {
         await giveUp(isOrderly: appointment?.predecessor == host.name && !isMine)
       }
-    } else if let appointment, served == nil, isMine, host.keys != nil, !isChanging, roll.isToWrite(host.name, now: now),
+    } else if let appointment, served == nil, isMine, host.keys != nil, !isChanging,
+      roll.isToWrite(host.name, now: now),
       failure.map({ $0.appointment != appointment || now >= $0.retryAt }) ?? true
     {
       (served, isChanging, isDismissed) = (appointment, true, false)
@@ -67,12 +68,14 @@ actor HostDuty {
       }
       failure = nil
       if let last, let epoch = await cluster.standing.writer?.epoch {
-        let cause: FailoverReport.Cause = appointment.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
+        let cause: FailoverReport.Cause =
+          appointment.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
         let now = SystemClock.wallClock
         await cluster.note(
           FailoverReport(
             cause: cause, oldWriter: last.name, newWriter: writer.name, oldEpoch: UInt64(last.epoch),
-            newEpoch: UInt64(epoch.value), failedAt: last.heardAt, detectedAt: cause == .planned ? last.heardAt : detectedAt,
+            newEpoch: UInt64(epoch.value), failedAt: last.heardAt,
+            detectedAt: cause == .planned ? last.heardAt : detectedAt,
             fencedAt: fencedAt, promotedAt: now, endpointMovedAt: now))
       }
     } catch {
@@ -120,7 +123,8 @@ actor HostDuty {
               == (other.peer, instance.name, instance.run, instance.role, instance.address?.value)
           } ?? RemoteInstance(instance, of: other.peer, host.link.desk)
         remote.note(connections: instance.connections)
-        let member = EndpointMember(remote.name, role: remote.role, zone: ZoneID(instance.zone), isAvailable: isAvailable)
+        let member = EndpointMember(
+          remote.name, role: remote.role, zone: ZoneID(instance.zone), isAvailable: isAvailable)
         offered.append(OfferedInstance(member, isDraining: isDraining, run: instance.run, engine: remote))
       }
     }
@@ -138,7 +142,8 @@ actor HostDuty {
     let heardAt = SystemClock.wallClock - now.nanoseconds(since: other.at)
     host.state.withLock { $0.lastWriter = (name, writer.epoch, heardAt, other.peer) }
     guard await copySecrets(of: other, writer.epoch, now) else { return await cluster.follow(nil) }
-    await cluster.follow(FollowedWriter(epoch: VolumeEpoch(writer.epoch), vdl: LSN(writer.vdl), address: writer.address?.value))
+    await cluster.follow(
+      FollowedWriter(epoch: VolumeEpoch(writer.epoch), vdl: LSN(writer.vdl), address: writer.address?.value))
   }
   /// Gets the passwords and the authority of the writer's servers; whether this host has them.
   private func copySecrets(of other: HostWatch.Heard, _ epoch: UInt32, _ now: Instant) async -> Bool {
@@ -158,10 +163,13 @@ actor HostDuty {
     let isMine = appointment?.host == host.name
     let hasFailed = isMine && (standing.hasFailed && served == appointment || failure?.appointment == appointment)
     let duty: HostState.Duty =
-      if isMine, standing.writer != nil, !isChanging, !isDismissed { .writes } else if hasFailed { .failed } else if served != nil { .changes } else { .follows }
+      if isMine, standing.writer != nil, !isChanging, !isDismissed { .writes } else if hasFailed {
+        .failed
+      } else if served != nil { .changes } else { .follows }
     let instances = cluster.offered.map {
       HostReport.Instance(
-        name: $0.member.instance.name, role: $0.member.role, zone: $0.member.zone.value, isAvailable: $0.member.isAvailable,
+        name: $0.member.instance.name, role: $0.member.role, zone: $0.member.zone.value,
+        isAvailable: $0.member.isAvailable,
         isDraining: $0.isDraining, run: $0.run, address: $0.engine.address.map(HostReport.Address.init),
         connections: $0.member.connections)
     }

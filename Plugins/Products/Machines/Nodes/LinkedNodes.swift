@@ -27,7 +27,9 @@ struct LinkedNodes: RemoteNodes {
     guard let roster = link.roster, let address = link.address(ofMachine: roster.machine(of: node), in: roster) else {
       throw StorageBackendError(MachinesError(.network, "the machine of \(node) was never heard"))
     }
-    do { try link.ask(address, .run(node: node.value, isRunning: isRunning)) } catch { throw StorageBackendError(error) }
+    do { try link.ask(address, .run(node: node.value, isRunning: isRunning)) } catch {
+      throw StorageBackendError(error)
+    }
   }
 
   var reports: [NodeReport] {
@@ -63,7 +65,8 @@ extension NodeLink {
       return "\(roster.machines[machine].address): it does not answer"
     }
     guard let state = heard()[address]?.state else { return silence(of: address) }
-    let what = state.membership == nil ? "has come back empty, and has forgotten what it acknowledged" : "has another disk"
+    let what =
+      state.membership == nil ? "has come back empty, and has forgotten what it acknowledged" : "has another disk"
     return "\(address) \(what): mount its disk, or start `borealis node --replace` there on an empty directory"
   }
 }

@@ -20,7 +20,9 @@ struct NodeBackedMetadataStore: MetadataStore {
     guard let found, !found.isBeingCreated, found.volume != roster.volumeID else { return found }
     throw MetadataStoreError(
       .corrupt, "it is that of another volume than the one on the storage nodes",
-      advice: "name the right nodes; where the cluster was made anew, delete the old metadata (volume.meta, or its keys in etcd)")
+      advice:
+        "name the right nodes; where the cluster was made anew, delete the old metadata (volume.meta, or its keys in etcd)"
+    )
   }
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {
     // Where the volume exists, this has the store say so.

@@ -41,7 +41,8 @@ final class NodeDirectory: Sendable {
         return nil
       }
       throw MachinesError(
-        .directory, "\(path) has \(name), and no node.json", advice: "give the storage nodes a directory of their own; " + advice)
+        .directory, "\(path) has \(name), and no node.json",
+        advice: "give the storage nodes a directory of their own; " + advice)
     }
     let bytes = Files.bytes(of: file)
     if let format = Head(json: bytes)?.format, format != 1 {

@@ -62,7 +62,8 @@ extension NodeLink {
         throw MachinesError(
           .network,
           "\(heard.count) of \(addresses.count) machines with storage nodes answer"
-            + (heard.isEmpty ? "" : ", and a new volume needs all") + ": " + silent.map(silence).joined(separator: "; "),
+            + (heard.isEmpty ? "" : ", and a new volume needs all") + ": "
+            + silent.map(silence).joined(separator: "; "),
           advice: isRefused ? nil : "start `borealis node` there")
       }
       ThreadSignal().wait(milliseconds: 10)
@@ -95,7 +96,9 @@ extension NodeLink {
     throws(MachinesError) -> Roster
   {
     let stored: VolumeMetadata?
-    do { stored = try store.load() } catch { throw MachinesError(.network, error.detail, advice: error.advice ?? "a new volume needs it") }
+    do { stored = try store.load() } catch {
+      throw MachinesError(.network, error.detail, advice: error.advice ?? "a new volume needs it")
+    }
     // Another host may just have created the volume: it is on the machines before it is in the store.
     let begun = try commonRoster(self.heard())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
@@ -109,7 +112,10 @@ extension NodeLink {
     for (machine, address) in ordered.enumerated() {
       guard let membership = try ask(address, .assign(roster, machine: machine)).membership,
         membership.machine == machine, machine == 0 || membership.roster.volume == roster.volume
-      else { throw MachinesError(.taken, "\(address) was given another place meanwhile", advice: "name the machines alike on all hosts") }
+      else {
+        throw MachinesError(
+          .taken, "\(address) was given another place meanwhile", advice: "name the machines alike on all hosts")
+      }
       roster = membership.roster
       if roster.metadata != nil { break }
     }

@@ -41,7 +41,8 @@ final class NodeLink: Sendable {
     guard let address = known ?? addresses.first(where: { desk.others(at: $0).contains(sender) }) else { return }
     state.withLock { state in
       // A report may be overtaken by an answer, and a machine is never empty again within one process.
-      guard told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
+      guard
+        told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
       else { return }
       state.heard[address] = Heard(peer: sender, state: told, at: SystemClock.now)
       guard let other = told.membership?.roster, other != state.roster else { return }
@@ -91,7 +92,9 @@ final class NodeLink: Sendable {
     }
     let written = try? TCPAddress(roster.machines[machine].address)
     return seen ?? addresses.first { $0 == written }
-      ?? addresses.first { heard[$0].map { $0.state.membership == nil && $0.state.zone == roster.machines[machine].zone } ?? false }
+      ?? addresses.first {
+        heard[$0].map { $0.state.membership == nil && $0.state.zone == roster.machines[machine].zone } ?? false
+      }
   }
   /// What the volume's nodes have told within so many milliseconds.
   func nodes(within milliseconds: UInt64 = silence) -> [NodeID: MachineState.Node] {

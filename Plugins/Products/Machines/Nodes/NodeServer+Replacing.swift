@@ -2,8 +2,8 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
-// An empty machine that the others dial has lost its disk. It never answers under the old numbers: most machines have to
-// grant it a new generation first, and as each grants one only once, no two disks ever get the same numbers.
+// An empty machine that the others dial has lost its disk. It never answers under the old numbers: most machines have
+// to grant it a new generation first, and as each grants one only once, no two disks ever get the same numbers.
 extension NodeServer {
   func replaceLostDisk(knownTo others: [PeerID: Membership]) throws(MachinesError) {
     guard var roster = others.values.map(\.roster).filter({ $0.metadata != nil }).min(by: { $0.volume < $1.volume })
@@ -26,7 +26,8 @@ extension NodeServer {
         advice: "give it the zone and the address of the lost one")
     }
     let needed = roster.machines.count / 2 + 1
-    let shortage = MachinesError(.network, "waiting for \(needed) other machines, which have to agree to new nodes here")
+    let shortage = MachinesError(
+      .network, "waiting for \(needed) other machines, which have to agree to new nodes here")
     guard Set(voters.values.map(\.machine)).count >= needed else { throw shortage }
     let generation = roster.machines[machine].generation + 1
     let request = MachineRequest.grant(volume: roster.volume, machine: machine, generation: generation)

@@ -76,7 +76,9 @@ public final class NodeServer: Sendable {
       state.withLock { $0.machines[sender] = (membership, SystemClock.now) }
     }
     desk.listen(to: .hostAddress) { [self] (_, address: String) in
-      state.withLock { if $0.hosts.count < Self.hostsMax || $0.hosts[address] != nil { $0.hosts[address] = SystemClock.now } }
+      state.withLock {
+        if $0.hosts.count < Self.hostsMax || $0.hosts[address] != nil { $0.hosts[address] = SystemClock.now }
+      }
     }
     desk.serve(.machine) { [self] (request: MachineRequest) in await onThread { [self] in answer(request) } }
     every("machine report") { [self] in desk.tell(.machineState, report) }
@@ -158,7 +160,9 @@ public final class NodeServer: Sendable {
       guard membership != nil else { return try replaceLostDisk(knownTo: others) }
       try change { roster in for other in others.values { roster.merge(other.roster) } }
       if membership?.isReplaced == true {
-        warn("another disk has taken the place of this one, whose nodes are of no use any more; --replace on an empty directory brings the machine back")
+        warn(
+          "another disk has taken the place of this one, whose nodes are of no use any more; --replace on an empty directory brings the machine back"
+        )
       }
     } catch { if !desk.isClosed { warn("\(error)") } }
   }

@@ -48,14 +48,18 @@ final class RemoteConnection: SQLBatchConnection {
   }
   func execute(batch: [String]) async -> (done: Int, failure: SQLError?) {
     do throws(SQLError) {
-      let reply = try await inTurn { () async throws(SQLError) -> SQLReply in try await self.reply(to: SQLCall(step: .batch, session: session, texts: batch)) }
+      let reply = try await inTurn { () async throws(SQLError) -> SQLReply in
+        try await self.reply(to: SQLCall(step: .batch, session: session, texts: batch))
+      }
       return (reply.count, reply.failure)
     } catch { return (0, error) }
   }
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
     try await inTurn { () async throws(SQLError) in try await allRows(sql, parameters) }
   }
-  private func allRows(_ sql: String, _ parameters: [SQLValue], isWithinBody: Bool = false) async throws(SQLError) -> [SQLRow] {
+  private func allRows(_ sql: String, _ parameters: [SQLValue], isWithinBody: Bool = false) async throws(SQLError)
+    -> [SQLRow]
+  {
     let (number, mayCommit) = (nextSource(), !isWithinBody && mayCommit([sql]))
     var reply = try await call(.rows, number: number, [sql], parameters, mayCommit: mayCommit)
     var rows = reply.rows
@@ -83,7 +87,8 @@ final class RemoteConnection: SQLBatchConnection {
   ) async throws -> T {
     let outcome: Result<T, any Error> = try await inTurn { () async throws(SQLError) in
       try await withTaskCancellationHandler {
-        await Result<Result<T, any Error>, SQLError>(awaiting: { () async throws(SQLError) in try await run(kind, body) })
+        await Result<Result<T, any Error>, SQLError>(awaiting: { () async throws(SQLError) in try await run(kind, body)
+        })
       } onCancel: {
         post(.interrupt)
       }.get()
@@ -127,7 +132,8 @@ final class RemoteConnection: SQLBatchConnection {
     let (statements, bytes) = (call.step == .open ? [] : call.texts, call.encoded)
     func lost(_ text: String, isUnknown: Bool) -> SQLError {
       close()
-      return SQLError(.connectionLost, text, sql: statements.first, instance: instance.name, isOutcomeUnknown: isUnknown)
+      return SQLError(
+        .connectionLost, text, sql: statements.first, instance: instance.name, isOutcomeUnknown: isUnknown)
     }
     guard isUsable else { throw lost("the connection is lost; connect again", isUnknown: false) }
     guard bytes.count <= DeskMessage.bodyMax else {

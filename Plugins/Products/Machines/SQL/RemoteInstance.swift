@@ -20,7 +20,9 @@ final class RemoteInstance: EngineInstance {
   private let state = Guarded(State())
 
   init(_ instance: HostReport.Instance, of host: PeerID, _ desk: Desk) {
-    (name, role, address, run) = (InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run)
+    (name, role, address, run) = (
+      InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run
+    )
     (self.host, self.desk) = (host, desk)
   }
 
@@ -31,7 +33,9 @@ final class RemoteInstance: EngineInstance {
   var sessions: [UInt64] { state.withLock { $0.sessions.sorted() } }
   var hasEnded: Bool { state.withLock { $0.hasEnded } }
   func note(connections: Int) { state.withLock { $0.statistics.connections = connections } }
-  func note(_ position: LSN) { if position > .zero { state.withLock { $0.position = max($0.position ?? .zero, position) } } }
+  func note(_ position: LSN) {
+    if position > .zero { state.withLock { $0.position = max($0.position ?? .zero, position) } }
+  }
   func forget(session: UInt64) { _ = state.withLock { $0.sessions.remove(session) } }
   /// Its connections are lost, and nobody waits for its answers any more.
   func terminate() { state.withLock { ($0.hasEnded, $0.sessions) = (true, []) } }
@@ -46,7 +50,8 @@ final class RemoteInstance: EngineInstance {
   func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool {
     if lsn <= position ?? .zero { return true }
     let call = SQLCall(
-      step: .wait, session: 0, number: lsn.value, texts: [name.name], values: [.integer(Int64(clamping: timeoutMilliseconds))])
+      step: .wait, session: 0, number: lsn.value, texts: [name.name],
+      values: [.integer(Int64(clamping: timeoutMilliseconds))])
     let bytes = try? await desk.call(host, .sql, bytes: call.encoded) { [self] in !hasEnded }
     guard bytes.flatMap({ SQLReply($0, of: name, to: nil) })?.count == 1 else { return false }
     note(lsn)

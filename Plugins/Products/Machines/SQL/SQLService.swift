@@ -33,7 +33,8 @@ final class SQLService: Sendable {
         call.step == .wait || instance.member.isAvailable && instance.run == call.number
       else { throw SQLError(.connectionLost, "the instance has ended, or has changed its role") }
       if call.step == .wait, case .integer(let milliseconds)? = call.values.first {
-        let shows = await instance.engine.waitUntilVisible(LSN(call.number), timeoutMilliseconds: UInt64(clamping: milliseconds))
+        let shows = await instance.engine.waitUntilVisible(
+          LSN(call.number), timeoutMilliseconds: UInt64(clamping: milliseconds))
         return SQLReply(count: shows ? 1 : 0)
       }
       let session = ServedSession(try await instance.engine.connect(), instance.engine)
@@ -91,7 +92,9 @@ private final class ServedSession: Sendable {
   private let engine: any EngineInstance
   private let state = Guarded(State())
 
-  init(_ connection: any SQLConnection, _ engine: any EngineInstance) { (self.connection, self.engine) = (connection, engine) }
+  init(_ connection: any SQLConnection, _ engine: any EngineInstance) {
+    (self.connection, self.engine) = (connection, engine)
+  }
 
   func close() {
     let last = state.withLock { state in
@@ -181,7 +184,8 @@ private final class ServedSession: Sendable {
     }
     guard bytes < DeskMessage.bodyMax - Self.replyBytes else {
       fetch(nil, instead: number)
-      throw SQLError(.full, "a row of \(bytes >> 20) MiB is too large for another host: read it where its instance runs")
+      throw SQLError(
+        .full, "a row of \(bytes >> 20) MiB is too large for another host: read it where its instance runs")
     }
     reply.hasMore = !rows.isEmpty || source != nil
     state.withLock { [rows, source] in if $0.number == number { ($0.rows, $0.source) = (rows, source) } }

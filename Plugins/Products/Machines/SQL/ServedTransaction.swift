@@ -47,7 +47,9 @@ final class ServedTransaction: Sendable {
         return true
       }
       signal.raise()
-      if !isTaken { continuation.resume(returning: SQLReply(failure: SQLError(.connectionLost, "the transaction has ended"))) }
+      if !isTaken {
+        continuation.resume(returning: SQLReply(failure: SQLError(.connectionLost, "the transaction has ended")))
+      }
     }
   }
   private func answer(_ reply: SQLReply, isLast: Bool = false) {
