@@ -1,0 +1,200 @@
+"""Clients of both engines, and the ledger of what they were told."""
+import itertools, json, os, select, socket, subprocess, threading, time
+from fleet import PATIENCE, expect
+
+
+class Refusal(Exception):
+    """A statement has failed; where `is_known`, it says that nothing was committed."""
+
+    def __init__(self, text, is_known):
+        super().__init__(text)
+        self.is_known = is_known
+
+
+class SocketSession:
+    """SQL through a directory's control.sock, as `borealis sql` does it."""
+
+    def __init__(self, place, endpoint):
+        self.line = socket.socket(socket.AF_UNIX)
+        self.line.settimeout(PATIENCE)
+        self.answers = self.line.makefile()
+        try:
+            self.line.connect(place.directory + "/control.sock")
+            self.ask("connect", endpoint=endpoint)
+        except (OSError, Refusal) as error:
+            self.close()
+            raise Refusal(str(error), True)
+
+    def ask(self, command, **arguments):
+        rows = []
+        try:
+            self.line.sendall(json.dumps({"command": command, "arguments": arguments}).encode() + b"\n")
+            while "done" not in (answer := json.loads(self.answers.readline())):
+                if "error" in answer:
+                    raise Refusal(answer["error"]["text"], not answer["error"]["isOutcomeUnknown"])
+                rows += [[str(value) for value in row] for row in answer.get("rows", {}).get("_0", [])]
+        except (OSError, ValueError) as error:
+            raise Refusal(f"no answer: {error}", False)
+        return rows
+
+    def run(self, sql):
+        return self.ask("sql", sql=sql)
+
+    def close(self):
+        self.answers.close()
+        self.line.close()
+
+
+class PSQLSession:
+    """One psql on an endpoint, with the password and the authority that its host keeps."""
+
+    def __init__(self, place, endpoint):
+        status = place.status() or {"endpoints": []}
+        address = next((one.get("address") for one in status["endpoints"] if one["name"] == endpoint), None)
+        try:
+            authority = status["certificateAuthority"]
+            password = open(os.path.dirname(authority) + "/superuser-password").read().strip()
+            host, port = address.split(":")
+        except (OSError, KeyError, AttributeError) as error:
+            raise Refusal(f"no endpoint: {error}", True)
+        self.target = f"host={host} port={port} user=postgres dbname=postgres sslmode=verify-ca sslrootcert={authority} connect_timeout=20"
+        self.environment = {**os.environ, "PGPASSWORD": password, "LC_ALL": "C"}
+        self.psql = subprocess.Popen(
+            place.prefix + ["psql", "-XqAtw", self.target], env=self.environment, bufsize=0,
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+        )
+        try:
+            self.run("SELECT 1")
+        except Refusal as error:
+            self.close()
+            raise Refusal(str(error), True)
+
+    def run(self, sql):
+        said = b""
+        try:
+            self.psql.stdin.write(sql.encode() + b";\n\\echo ended :ERROR\n")
+        except OSError:
+            pass
+        while not said.endswith((b"ended true\n", b"ended false\n")):
+            part = select.select([self.psql.stdout], [], [], PATIENCE)[0] and self.psql.stdout.read(1 << 16)
+            if not part:
+                raise Refusal("no answer: " + " ".join(said.decode().split()), False)
+            said += part
+        *lines, end = said.decode().splitlines()
+        if end == "ended true":
+            raise Refusal(" ".join(lines), any("ERROR:" in line for line in lines))
+        return [line.split("|") for line in lines]
+
+    def close(self):
+        self.psql.kill()
+        self.psql.communicate()
+
+
+def session(place, endpoint="cluster"):
+    return (SocketSession if place.fleet.engine == "sqlite" else PSQLSession)(place, endpoint)
+
+
+def sql(place, *statements, endpoint="cluster"):
+    """Runs statements that may be repeated, until they succeed; gives the rows of the last one."""
+    deadline = time.monotonic() + PATIENCE
+    while True:
+        try:
+            line = session(place, endpoint)
+            try:
+                return [line.run(statement) for statement in statements][-1]
+            finally:
+                line.close()
+        except Refusal as error:
+            expect(time.monotonic() < deadline, f"{statements} on {place.name}: {error}")
+            time.sleep(0.1)
+
+
+class Ledger:
+    """On each place one client inserts numbers, and one reads. What was acknowledged must stay, and what was refused must not come."""
+
+    def __init__(self, fleet, places):
+        self.fleet, self.places, self.numbers = fleet, places, itertools.count(1)
+        self.acknowledged, self.refused, self.failures, self.threads = {}, set(), [], []
+        # By place and kind of client: when the last statement that has succeeded was begun.
+        self.succeeded = {}
+        self.reads = 0
+        sql(places[0], "CREATE TABLE IF NOT EXISTS ledger (n BIGINT PRIMARY KEY, filling TEXT)")
+        fleet.endings.append(self.pause)
+        self.resume()
+
+    def resume(self):
+        self.is_paused = False
+        self.threads = [
+            threading.Thread(target=self.work, args=(place, endpoint), daemon=True) for place in self.places for endpoint in ("cluster", "reader")
+        ]
+        for thread in self.threads:
+            thread.start()
+
+    def pause(self):
+        self.is_paused = True
+        for thread in self.threads:
+            thread.join()
+
+    def insert(self, line):
+        number = next(self.numbers)
+        line.run(f"INSERT INTO ledger VALUES ({number}, '{'x' * 200}')")
+        return number
+
+    def settle(self, line, place, number, statement):
+        """Runs the statement that commits a number, and notes what is said of it."""
+        begin = time.monotonic()
+        try:
+            line.run(statement)
+        except Refusal as error:
+            if error.is_known:
+                self.refused.add(number)
+            raise
+        self.acknowledged[number] = (place, begin, time.monotonic())
+
+    def work(self, place, endpoint):
+        line = None
+        while not self.is_paused:
+            begin = time.monotonic()
+            try:
+                line = line or session(place, endpoint)
+                if endpoint == "reader":
+                    line.run("SELECT max(n) FROM ledger")
+                    self.reads += 1
+                else:
+                    number = next(self.numbers)
+                    self.settle(line, place, number, f"INSERT INTO ledger VALUES ({number}, '{'x' * 200}')")
+                self.succeeded[place, endpoint] = begin
+                time.sleep(0.02)
+            except Refusal as error:
+                self.failures.append(f"{place.name}, {endpoint}: {error}")
+                line = line and line.close()
+                time.sleep(0.25)
+        if line:
+            line.close()
+
+    def goes_on(self, places=None):
+        """Waits until each client has succeeded with something that it began from now on."""
+        now, clients = time.monotonic(), [(place, endpoint) for place in places or self.places for endpoint in ("cluster", "reader")]
+        try:
+            self.fleet.until("all clients go on", lambda: all(self.succeeded.get(client, 0) > now for client in clients))
+        except Exception:
+            print("the last failures:", *self.failures[-8:], sep="\n   ")
+            raise
+
+    def numbers_on(self, place, endpoint="cluster"):
+        return {int(row[0]) for row in sql(place, "SELECT n FROM ledger", endpoint=endpoint)}
+
+    def check(self, places=None):
+        """The writer has all that was acknowledged and nothing that was refused, and so the readers come to have."""
+        self.goes_on(places)
+        wanted = set(self.acknowledged)
+        for place in places or self.places:
+            found = self.numbers_on(place)
+            expect(wanted <= found, f"{place.name} lacks commits that were acknowledged: {sorted(wanted - found)[:20]}")
+            expect(not found & self.refused, f"{place.name} has commits that were refused: {sorted(found & self.refused)[:20]}")
+            self.fleet.until(f"the reader of {place.name} has all", lambda: wanted <= self.numbers_on(place, "reader"))
+
+    def longest_wait(self, since):
+        """The most seconds without any commit."""
+        times = sorted([since] + [end for _, _, end in list(self.acknowledged.values()) if end > since])
+        return max((later - earlier for earlier, later in zip(times, times[1:])), default=0)

@@ -1,0 +1,334 @@
+"""Scenarios for three machines with all four services. Each gets a cluster that is whole and under load, and leaves it so."""
+import glob, os, random, re, signal, time
+from clients import Refusal, session, sql
+from fleet import SERVICES, expect, family, send
+
+
+def commit_fails_or_stays(ledger, line, place, number):
+    """Commits a transaction that was open during some trouble; the ledger holds the cluster to the answer."""
+    try:
+        ledger.settle(line, place, number, "COMMIT")
+    except Refusal:
+        pass
+    line.close()
+
+
+def open_transaction(ledger, place):
+    def begun():
+        line = None
+        try:
+            line = session(place)
+            line.run("BEGIN IMMEDIATE" if place.fleet.engine == "sqlite" else "BEGIN")
+            return line, ledger.insert(line)
+        except Refusal:
+            return line and line.close()
+
+    return place.fleet.until("a transaction is open", begun)
+
+
+def fail_over(fleet, target=None):
+    old = fleet.writer()
+    target = target or random.choice(fleet.others(old))
+    if target is not old:
+        random.choice(fleet.machines).ask("failover", f"orders-{target.name}-1")
+    return fleet.writer()
+
+
+def planned(fleet, ledger):
+    """`borealis failover`, asked of a host that does not write."""
+    old = fleet.writer()
+    fleet.others(old)[0].ask("failover")
+    expect(fleet.writer() is not old, "the writer has not moved")
+
+
+def kills(fleet, ledger):
+    """kill -9 of each kind of process on the writer's machine, and its restart."""
+    for service in ["node", "control", "etcd", "host"]:
+        machine = fleet.writer()
+        process = machine.running.pop(service)
+        process.kill()
+        process.wait()
+        ledger.goes_on(fleet.others(machine))
+        machine.start(service)
+        fleet.whole()
+
+
+def servers(fleet, ledger):
+    """kill -9 of the postmaster of the writer and of a reader, and of a backend; with SQLite `chaos kill-writer`."""
+    if fleet.engine == "sqlite":
+        fleet.others(fleet.writer())[0].ask("chaos", "kill-writer")
+        return
+    for endpoint, is_postmaster in [("cluster", True), ("reader", True), ("cluster", False)]:
+        ledger.goes_on()
+        line = session(fleet.others(fleet.writer())[0], endpoint)
+        pid = int(line.run("SELECT pg_backend_pid()")[0][0])
+        if is_postmaster:
+            pid = int(re.search(r"PPid:\s+(\d+)", open(f"/proc/{pid}/status").read())[1])
+        expect(any(pid in family(machine.running["host"].pid) for machine in fleet.machines), f"{pid} is no server of these hosts")
+        send([pid], signal.SIGKILL)
+        line.close()
+        ledger.check()
+
+
+def machine_lost(fleet, ledger):
+    """The writer's machine loses its power while another host's client has a transaction open, and comes back."""
+    old = fleet.writer()
+    rest = fleet.others(old)
+    line, number = open_transaction(ledger, rest[0])
+    old.kill()
+    fleet.writer(rest)
+    commit_fails_or_stays(ledger, line, rest[0], number)
+    expect(number not in ledger.acknowledged, "a transaction was committed whose writer is gone")
+    ledger.check(rest)
+    expect(f"host {old.name} has not been heard" in rest[0].ask("status"), "the status does not miss the machine")
+    old.start()
+
+
+def frozen(fleet, ledger):
+    """The writer's machine falls silent with a transaction open, is replaced, and wakes up: it commits nothing, and reads."""
+    old = fleet.writer()
+    line, number = open_transaction(ledger, old)
+    old.freeze()
+    ledger.goes_on(fleet.others(old))
+    old.thaw()
+    commit_fails_or_stays(ledger, line, old, number)
+    expect(number not in ledger.acknowledged, "a writer that was fenced has acknowledged a commit")
+
+
+def without_etcd(fleet, ledger):
+    """All members of etcd are gone: no commit and no read fails, and a failover is refused."""
+    ledger.goes_on()
+    failures, commits, reads = len(ledger.failures), len(ledger.acknowledged), ledger.reads
+    for machine in fleet.machines:
+        machine.kill("etcd")
+    end = time.monotonic() + fleet.seconds_without_etcd
+    writer = fleet.writer()
+    expect("a failover needs it" in writer.ask("failover", fails=True), "the refusal of a failover does not name the store")
+    fleet.until("the status misses etcd", lambda: "failovers wait" in writer.ask("status"))
+    fleet.until("the time is over", lambda: time.monotonic() > end, fleet.seconds_without_etcd + 1)
+    ledger.goes_on()
+    expect(len(ledger.failures) == failures, f"without etcd there were failures: {ledger.failures[failures:][:5]}")
+    for machine in fleet.machines:
+        machine.start("etcd")
+    return f"{len(ledger.acknowledged) - commits} commits, {ledger.reads - reads} reads, no failure"
+
+
+def etcd_forgets(fleet, ledger):
+    """etcd is wiped as a whole while the writer's host is lost."""
+    old = fleet.writer()
+    for machine in fleet.machines:
+        machine.kill("etcd")
+        machine.wipe("etcd")
+    old.kill("host")
+    for machine in fleet.machines:
+        machine.start("etcd")
+    ledger.check(fleet.others(old))
+    old.start("host")
+
+
+def replace_disk(fleet, machine, place):
+    """Gives a machine whose nodes do not run new ones, and waits until they are members of all groups, with the data."""
+    machine.start("node", options=["--replace"])
+
+    def has_copied():
+        nodes = (place.status() or {}).get("nodes", [])
+        return nodes and all(node["isRunning"] and not node.get("trouble") and node["segments"] == nodes[0]["segments"] > 0 for node in nodes)
+
+    fleet.until("the new nodes have their data", has_copied, 900)
+
+
+def disk_lost(fleet, ledger):
+    """A node's directory is emptied: it is refused, and replaced; then the cluster needs the new nodes."""
+    writer = fleet.writer()
+    empty, other = fleet.others(writer)
+    empty.kill("node")
+    empty.wipe("node")
+    empty.start("node")
+    fleet.until("the status says why", lambda: all("has come back empty" in m.ask("status") for m in (writer, other)))
+    fleet.until("the node says why", lambda: "--replace makes new nodes" in empty.said("node"))
+    ledger.goes_on()
+    empty.stop("node")
+    replace_disk(fleet, empty, writer)
+    writer.kill()
+    ledger.check([empty, other])
+    writer.start()
+
+
+def machine_replaced(fleet, ledger):
+    """The writer's machine comes back with nothing but its invitation: no nodes, no host's directory, no etcd."""
+    old = fleet.writer()
+    old.kill()
+    rest = fleet.others(old)
+    ledger.goes_on(rest)
+    fleet.unmount(old.root)
+    for service in ("node", "host", "etcd"):
+        old.wipe(service)
+    for machine in rest:
+        machine.stop("etcd")
+        machine.wipe("etcd")
+    for machine in fleet.machines:
+        machine.start("etcd")
+    old.start("host", "control")
+    replace_disk(fleet, old, rest[0])
+    fleet.whole()
+    fail_over(fleet, old)
+
+
+def restart(fleet, ledger):
+    """All twelve services are stopped, and started again, in any order."""
+    services = [(machine, service) for machine in fleet.machines for service in SERVICES]
+    for machine, service in random.sample(services, len(services)):
+        machine.stop(service)
+    for machine, service in random.sample(services, len(services)):
+        machine.start(service)
+        time.sleep(random.uniform(0, 0.3))
+
+
+def power_cut(fleet, ledger):
+    """All machines lose their power, and two come back first."""
+    for machine in fleet.machines:
+        machine.kill()
+    late = random.choice(fleet.machines)
+    for machine in fleet.others(late):
+        machine.start()
+    ledger.check(fleet.others(late))
+    late.start()
+
+
+def instances(fleet, ledger):
+    """Readers come and go on any host, are named on any other, and one of them gets the writer."""
+    first, second = fleet.others(fleet.writer())
+    first.ask("add-reader")
+    added = next(one["identifier"] for one in first.status()["instances"] if one["host"] == first.name and not one["identifier"].endswith("-1"))
+    fleet.writer()
+    fleet.tool("sql", "--cluster", second.directory, "--endpoint", added, "SELECT count(*) FROM ledger", prefix=second.prefix)
+    second.ask("failover", added)
+    expect(fleet.writer() is first, "the writer is not where it was sent")
+    ledger.check()
+    second.ask("remove", added)
+    expect(added not in [one["identifier"] for one in first.status()["instances"]], "the instance is still there")
+
+
+def restored(fleet, ledger, source, wanted, *options, command="restore"):
+    """Makes a cluster of a backup, which must have the numbers `wanted`; gives all that it has."""
+    copy = fleet.place(f"copy-{len(fleet.places)}")
+    fleet.tool(command, source, copy.directory, "--readers", "0", "--backup-to", "none", *options)
+    found = ledger.numbers_on(copy.up())
+    copy.stop()
+    expect(wanted <= found, f"the {command} lacks {len(wanted - found)} commits, from {min(wanted - found, default=0)} on")
+    return found
+
+
+def backtrack(fleet, ledger, place, places):
+    """Takes the cluster back to a snapshot, and sees that through all places."""
+    ledger.pause()
+    wanted, name = ledger.numbers_on(place), f"s{next(ledger.numbers)}"
+    place.ask("snapshot", name)
+    ledger.resume()
+    ledger.goes_on()
+    yield name, wanted
+    ledger.pause()
+    place.ask("backtrack", "--to", "snapshot:" + name, "--yes")
+    for other in places:
+        expect(ledger.numbers_on(other) == wanted, f"the backtrack has not brought the snapshot to {other.name}")
+        fleet.until("the readers show the snapshot", lambda: ledger.numbers_on(other, "reader") == wanted)
+    ledger.acknowledged = {number: told for number, told in ledger.acknowledged.items() if number in wanted}
+    ledger.resume()
+
+
+def shared_backup(fleet, ledger):
+    """One backup goes on across failovers: it is verified and restored, and the cluster goes back in it."""
+    for name, wanted in backtrack(fleet, ledger, fleet.others(fleet.writer())[0], fleet.machines):
+        fail_over(fleet)
+        ledger.goes_on()
+        reader = fleet.others(fleet.writer())[0]
+        restored(fleet, ledger, reader.directory, set(ledger.acknowledged), "--replication", "single")
+        fleet.tool("backups", "verify", fleet.backup)
+    fail_over(fleet)
+
+
+def own_backups(fleet, ledger):
+    """Each host backs up to its own directory while it writes: there and back, a restore has all."""
+    first = fleet.writer()
+    for target in (fleet.others(first)[0], first):
+        fail_over(fleet, target)
+        ledger.goes_on()
+        restored(fleet, ledger, target.directory, set(ledger.acknowledged), "--replication", "single")
+    reader = fleet.others(first)[0]
+    expect(f"host {first.name}" in fleet.tool("restore", reader.directory, fleet.work + "/stale", fails=True), "no host is named")
+    expect("one place" in first.ask("backtrack", "--to", "latest", "--yes", fails=True), "a backtrack is not refused")
+
+
+# Partitions, which need network namespaces.
+
+
+def cut(fleet, pairs, rule=""):
+    for source, target in pairs:
+        fleet.network.drop(source.name, target.name, rule)
+
+
+def cut_off(fleet, ledger, ways):
+    """Cuts the writer's machine off while its own clients go on talking to it."""
+    old = fleet.writer()
+    rest = fleet.others(old)
+    cut(fleet, [pair for other in rest for pair in ways(old, other)])
+    fleet.writer(rest)
+    fenced = time.monotonic()
+    ledger.check(rest)
+    time.sleep(5)
+    late = [number for number, (place, begin, _) in list(ledger.acknowledged.items()) if place is old and begin > fenced]
+    expect(not late, f"the writer that is cut off has acknowledged {late[:20]}")
+    fleet.network.heal()
+    expect(fleet.whole() is not old, "the old writer has not come back as a reader")
+
+
+def isolated(fleet, ledger):
+    """The writer's machine neither hears nor is heard."""
+    cut_off(fleet, ledger, lambda old, other: [(old, other), (other, old)])
+
+
+def mute(fleet, ledger):
+    """The writer's machine hears, and is not heard."""
+    cut_off(fleet, ledger, lambda old, other: [(old, other)])
+
+
+def deaf(fleet, ledger):
+    """The writer's machine is heard, and hears nothing."""
+    cut_off(fleet, ledger, lambda old, other: [(other, old)])
+
+
+def one_link(fleet, ledger):
+    """The writer's machine and one other do not hear each other, and the third hears both."""
+    writer = fleet.writer()
+    far, near = fleet.others(writer)
+    cut(fleet, [(writer, far), (far, writer)])
+    time.sleep(8)
+    ledger.check([writer, near])
+    fleet.network.heal()
+
+
+def reader_isolated(fleet, ledger):
+    """A machine that only reads is cut off: the writer stays."""
+    writer = fleet.writer()
+    far = fleet.others(writer)[0]
+    cut(fleet, [pair for other in fleet.others(far) for pair in [(far, other), (other, far)]])
+    time.sleep(8)
+    ledger.check(fleet.others(far))
+    fleet.network.heal()
+    expect(fleet.whole() is writer, "the writer has moved for nothing")
+
+
+def all_apart(fleet, ledger):
+    """No machine hears another: nothing is acknowledged until they do again."""
+    cut(fleet, [(machine, other) for machine in fleet.machines for other in fleet.others(machine)])
+    since = time.monotonic()
+    time.sleep(10)
+    expect(all(begin < since for _, begin, _ in list(ledger.acknowledged.values())), "a commit was acknowledged without a quorum")
+    fleet.network.heal()
+
+
+def lossy(fleet, ledger):
+    """A tenth of all packets is lost."""
+    cut(fleet, [(machine, other) for machine in fleet.machines for other in fleet.others(machine)], "numgen random mod 10 0")
+    time.sleep(10)
+    fleet.network.heal()
