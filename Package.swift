@@ -115,8 +115,8 @@ let package = Package(
     .target(
       name: "BorealisVolumeHost",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisSystem",
-        "BorealisTransport", "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisGlobal", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisWire",
       ], path: "Modules/VolumeHost"),
     .target(
       name: "BorealisStorageFleet",
@@ -128,6 +128,9 @@ let package = Package(
     .target(
       name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
     ),
+    .target(
+      name: "BorealisGlobal", dependencies: ["BorealisArchive", "BorealisCore", "BorealisVolume", "BorealisWire"],
+      path: "Modules/Global"),
     .target(
       name: "BorealisBackup",
       dependencies: [

@@ -6,9 +6,6 @@ import BorealisWire
 ///
 /// A pure machine.
 ///
-/// The writer hands it each batch that it forgets. What it misses, after a crash or beside a slow sink, it pulls from
-/// the storage nodes. It follows the volume's chain, so it leaves no record out and notices a hole.
-///
 /// Invariant I23: a layer holds no void record and none above VDL, and a hole between layers is one that `isLost` told.
 package struct LogArchiver: Sendable {
   /// Records for one layer, in the volume's order.
@@ -39,29 +36,16 @@ package struct LogArchiver: Sendable {
   }
   /// Bytes of a layer, about.
   package static let layerBytes = 16 << 20
-  /// Bytes that wait behind a hole, at most; what comes beyond them is pulled later.
-  private static let waitingMax = 64 << 20
-  /// Nanoseconds without progress after which nodes are asked, and between two questions.
-  private static let pullAfter: UInt64 = 50_000_000
-  /// Rounds of questions without progress after which the records count as lost: where nodes refuse, and in any case.
-  private static let (refusedRounds, silentRounds) = (40, 1200)
   /// A clock that falls back by more nanoseconds than this was set back, and ends a layer.
   private static let clockJitter: UInt64 = 1_000_000_000
 
-  private let envelope: MessageHeader
-  private let truncation: TruncationList
-  private var stream = StreamBuffer()
+  private var log: DurableLog
   private var cut: Cut
   private var isClockSetBack = false
-  /// The last record that a pull has brought, by group.
-  private var pulled: [ProtectionGroupID: LSN] = [:]
-  /// The last record of the chain when nodes were asked last, and when they are asked next.
-  private var stalledAt: LSN?
-  private var nextPull = Instant.zero
-  private var isPulling = false
-  private var rounds = 0
-  private var refusals = 0
-  package var plantedBug: PlantedBug?
+  package var plantedBug: PlantedBug? {
+    get { log.plantedBug }
+    set { log.plantedBug = newValue }
+  }
 
   /// Goes on after `position`, under the name `envelope.sender`.
   ///
@@ -69,74 +53,36 @@ package struct LogArchiver: Sendable {
   package init(
     after position: ArchivePosition, time: UInt64, run: UInt32, truncation: TruncationList, envelope: MessageHeader
   ) {
-    self.envelope = envelope
-    self.truncation = truncation
+    log = DurableLog(after: position.lsn, truncation: truncation, envelope: envelope)
     cut = Cut(layer: LogLayer(after: position, through: .init(position.lsn, run: run), firstTime: time, lastTime: time))
-    // An empty buffer has nothing that could fail to decode.
-    try? stream.start(after: position.lsn, epoch: .zero)
   }
 
   /// The last record that it has in order, cut or not.
-  package var reached: LSN { stream.chainEnd }
+  package var reached: LSN { log.reached }
   /// Bytes that it holds.
-  package var backlog: Int { stream.bytes + cut.size }
+  package var backlog: Int { log.bytes + cut.size }
   /// Whether the records after `reached` cannot be had any more: the archive has a gap, and needs a new base.
-  package var isLost: Bool { rounds >= (refusals > 0 ? Self.refusedRounds : Self.silentRounds) }
+  package var isLost: Bool { log.isLost }
 
   /// Takes a batch of the writer, all of whose records are durable.
-  package mutating func add(_ batch: RecordBatch) {
-    guard stream.bytes < Self.waitingMax else { return }
-    // A batch that cannot be read leaves a hole, which is pulled.
-    try? stream.add(batch, epoch: .zero)
-  }
-
+  package mutating func add(_ batch: RecordBatch) { log.add(batch) }
   /// Takes a node's answer to a pull.
-  package mutating func receive(_ bytes: [UInt8], vdl: LSN) {
-    guard let (header, message) = try? Message.decode(bytes), header.volume == envelope.volume else { return }
-    if case .reject(_, .belowGCPoint, _) = message { refusals += 1 }
-    guard case .records(_, let batch) = message else { return }
-    // A node that was away may still have void records below VDL.
-    var (kept, last): ([UInt8], LSN) = ([], .zero)
-    try? batch.forEach { record, bytes in
-      guard record.lsn <= vdl || plantedBug == .archiveAboveVDL else { return }
-      guard !truncation.isVoid(record.lsn) || plantedBug == .archiveVoidRecord else { return }
-      kept.append(contentsOf: bytes)
-      last = record.lsn
-    }
-    guard (try? stream.add(RecordBatch(kept), epoch: .zero)) != nil else { return }
-    pulled[header.group] = max(last, pulled[header.group] ?? .zero)
-  }
-
+  package mutating func receive(_ bytes: [UInt8], vdl: LSN) { log.receive(bytes, vdl: vdl) }
   /// Asks nodes for what is durable and has not come; to be called some times a second, and after each answer.
   package mutating func pull(upTo vdl: LSN, from groups: [GroupConfiguration], now: Instant, into out: inout [Outgoing])
   {
-    guard reached < vdl else { return (stalledAt, isPulling, rounds, refusals) = (nil, false, 0, 0) }
-    if stalledAt != reached {
-      // The writer's batches come by themselves. After a pull has helped, the next one follows at once.
-      (stalledAt, rounds, refusals) = (reached, 0, 0)
-      nextPull = isPulling ? now : now.advanced(byNanoseconds: Self.pullAfter)
-    }
-    guard now >= nextPull, stream.readyCount == 0 else { return }
-    (nextPull, isPulling) = (now.advanced(byNanoseconds: Self.pullAfter), true)
-    rounds += 1
-    for group in groups where pulled[group.group] ?? .zero <= reached {
-      var header = envelope
-      header.group = group.group
-      let member = group.members[(rounds - 1) % group.members.count].node
-      let pull = Message.pull(after: reached, through: plantedBug == .archiveAboveVDL ? .max : vdl, limit: 4 << 20)
-      out.append(Outgoing(to: .node(member), bytes: pull.encoded(header)))
-    }
+    log.pull(upTo: vdl, from: groups, now: now, into: &out)
   }
 
   /// The next layer: one that is full, or, where `isDue`, whatever there is.
   package mutating func take(isDue: Bool) -> Cut? {
-    while cut.size < Self.layerBytes, !isClockSetBack, let (bytes, offset) = stream.first() {
+    while cut.size < Self.layerBytes, !isClockSetBack, let (bytes, offset) = log.first() {
       bytes.withUnsafeBytes { raw in
         // The buffer has decoded it before.
         guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
         add(record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
       }
-      if !isClockSetBack { stream.removeFirst() }
+      if !isClockSetBack { log.removeFirst() }
     }
     guard !cut.isEmpty, isDue || isClockSetBack || cut.size >= Self.layerBytes else { return nil }
     let (end, time) = (cut.layer.through, cut.layer.lastTime)

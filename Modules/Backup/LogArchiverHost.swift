@@ -340,15 +340,3 @@ package actor LogArchiverHost {
   }
   func wake(_ job: String) { naps[job]?.cancel() }
 }
-
-/// Keeps the nodes' answers until the archiver looks.
-private final class Inbox: MessageReceiver {
-  private let messages = Guarded<[[UInt8]]>([])
-  func receive(_ bytes: [UInt8]) { messages.withLock { $0.append(bytes) } }
-  func take() -> [[UInt8]] {
-    messages.withLock { messages in
-      defer { messages = [] }
-      return messages
-    }
-  }
-}

@@ -12,12 +12,20 @@ extension VolumeWriter {
   public mutating func discardExtent(
     of object: ObjectID, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
+    try discardExtent(of: object, within: 0..<UInt64.max, timestamp: timestamp, now: now, into: &e)
+  }
+  /// The same for an extent that lies within some pages of the object.
+  package mutating func discardExtent(
+    of object: ObjectID, within pages: Range<UInt64>, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
+  ) throws(VolumeError) -> LSN? {
     try checkUsable("discard")
     guard object != .catalog else {
       throw VolumeError(.invalidArgument, operation: "discard", detail: "object 0 is the volume's own")
     }
     var next = catalog.firstEntry(of: object)
-    while let number = next, catalog.entries[number].state != .live {
+    while let number = next {
+      let extent = extent(of: PageID(object: object, index: catalog.firstPage(ofEntry: number)))
+      if catalog.entries[number].state == .live, extent.clamped(to: pages) == extent { break }
       let following = catalog.entries[number].nextOfObject
       next = following == 0 ? nil : Int(following) - 1
     }

@@ -38,7 +38,8 @@ extension VolumeWriter {
     var lowest = vdl
     if let own = pages.readPoints.lowest { lowest = min(lowest, own) }
     for reader in readers { lowest = min(lowest, reader.lowest) }
-    if let hold = tap.hold { lowest = min(lowest, hold) }
+    if let hold = tap.archive.hold { lowest = min(lowest, hold) }
+    if let hold = tap.regions.hold { lowest = min(lowest, hold) }
     guard lowest > minReadPoint else { return }
     minReadPoint = lowest
     catalog.purge(upTo: lowest)
@@ -61,7 +62,9 @@ extension VolumeWriter {
       if marks[1].last > vdl { break }
       marks.removeFirst()
     }
-    if let hold = tap.hold, hold < bound || !troubles.isEmpty { tap.hold = nil }
+    if let hold = tap.archive.hold, hold < bound || !troubles.isEmpty { tap.archive.hold = nil }
+    if let hold = tap.regions.hold, hold < bound || !troubles.isEmpty { tap.regions.hold = nil }
+    expiredBelow = max(expiredBelow, bound)
     guard minReadPoint < bound else { return }
     if pages.readPoints.removeAll(below: bound) { e.events.append(.readPointsExpired(below: bound)) }
     while let i = readers.firstIndex(where: { $0.lowest < bound }) { endRegistration(i, into: &e) }

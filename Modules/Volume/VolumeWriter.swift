@@ -98,7 +98,9 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var lapsedReaders: [ReaderRegistration] = []
   /// VDL that readers were told last.
   var streamedVDL: LSN
-  var tap = ArchiveTap()
+  var tap = LogTaps()
+  /// Read points below this LSN were given up.
+  var expiredBelow = LSN.zero
 
   // Reused, so that a commit does not allocate.
   var delta = DeltaEncoder()

@@ -174,7 +174,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     queued -= 1
   }
   /// Forgets batches that VDL has passed; an archiver may want them.
-  mutating func purge(vdl: LSN, into tap: inout ArchiveTap) {
+  mutating func purge(vdl: LSN, into tap: inout LogTaps) {
     while let first = batches.first, first.last <= vdl {
       batches.popFirst()
       tap.keep(first.bytes)

@@ -32,6 +32,8 @@ public struct VolumeOptions: Sendable {
   ///
   /// `Volume.onEvent` tells of each decision. Decided by the writer, as long as it is open.
   public var repair: RepairPlanner.Settings? = RepairPlanner.Settings()
+  /// Given where the volume is opened by a Region of a global database; without it a secondary's is refused.
+  package var gate: CommitGate?
 
   /// The defaults: six copies in three zones, groups of 10 GiB.
   public init() {}

@@ -1,5 +1,6 @@
 import BorealisArchive
 import BorealisCore
+import BorealisGlobal
 import BorealisSystem
 import BorealisVolume
 
@@ -94,6 +95,6 @@ extension VolumeWriterHost {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
     try waitUntilDurable(lsn)
-    for object in objects where object > Inheritance.firstReserved && object.value < .max { _ = try discardRaw(object) }
+    for object in objects where object > Inheritance.firstReserved && object < RegionState.spool { _ = try discardRaw(object) }
   }
 }

@@ -58,7 +58,7 @@ extension VolumeWriterHost {
     metadata.epoch = opened.epoch
     return try Volume(
       metadata: metadata, opened: opened, configuration: writerConfiguration(metadata, options, access),
-      instance: .instance(opened.epoch.value), access: access, deadline: deadline, cacheSurvives: options.cacheSurvives)
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options)
   }
 
   /// Where only the metadata is gone, or older than the volume, the data is not: nodes would take the first records of
@@ -204,7 +204,7 @@ extension VolumeWriterHost {
     metadata.epoch = opened.epoch
     return try Volume(
       metadata: metadata, opened: opened, configuration: writerConfiguration(metadata, options, access),
-      instance: .instance(opened.epoch.value), access: access, deadline: deadline, cacheSurvives: options.cacheSurvives,
+      instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options,
       former: former?.access.peers === access.peers ? former : nil)
   }
 

@@ -47,18 +47,19 @@ public final class VolumeWriterHost: MessageReceiver {
   private let eventHandler = Mutex<(@Sendable (VolumeEvent) -> Void)?>(nil)
   private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
   private let cacheSurvives: Bool
+  let gate: CommitGate?
 
   /// - Parameter former: a writer whose cache this one goes on with.
   init(
     metadata: VolumeMetadata, opened: OpenedVolume, configuration: VolumeWriterConfiguration, instance: PeerID,
-    access: VolumeAccess, deadline: Instant, cacheSurvives: Bool, former: Volume? = nil
+    access: VolumeAccess, deadline: Instant, options: VolumeOptions, former: Volume? = nil
   ) throws(VolumeError) {
     self.metadata = metadata
     self.epoch = opened.epoch
     self.access = access
     truncation = opened.truncation
     self.instance = instance
-    self.cacheSurvives = cacheSurvives
+    (cacheSurvives, gate) = (options.cacheSurvives, options.gate)
     writer = Guarded(
       VolumeWriter(
         opened: opened, configuration: configuration, instance: instance, now: SystemClock.now,
@@ -83,6 +84,7 @@ public final class VolumeWriterHost: MessageReceiver {
     }
     if former != nil { trimCache() }
     try findHeir()
+    try refuseSecondary()
   }
 
   deinit { close() }
@@ -172,7 +174,7 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   func tryCommitRaw(_ transaction: borrowing MiniTransaction, isAwaited: Bool) throws(VolumeError) -> LSN {
     var effects = VolumeEffects()
-    let timestamp = SystemClock.wallClock
+    let timestamp = timestamp
     let now = SystemClock.now
     // `withLock` cannot borrow a parameter that is not copyable into an escaping closure; a typed-throws closure can.
     let lsn = try writer.withLock { writer throws(VolumeError) in
@@ -193,15 +195,15 @@ public final class VolumeWriterHost: MessageReceiver {
     if let heir = heirs.active() { return try discard(object, as: heir) }
     return try discardRaw(object)
   }
-  func discardRaw(_ object: ObjectID) throws(VolumeError) -> LSN? {
+  package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN? {
     var last: LSN?
     while true {
       var effects = VolumeEffects()
-      let (timestamp, now) = (SystemClock.wallClock, SystemClock.now)
+      let (timestamp, now) = (timestamp, SystemClock.now)
       let lsn: LSN?
       do throws(VolumeError) {
         lsn = try writer.withLock { writer throws(VolumeError) in
-          try writer.discardExtent(of: object, timestamp: timestamp, now: now, into: &effects)
+          try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
         }
       } catch {
         guard error.code == .wouldBlock else { throw error }
@@ -211,7 +213,7 @@ public final class VolumeWriterHost: MessageReceiver {
       perform(effects)
       guard let lsn else { return last }
       // Commits of others wait for all that is before them in the log: that must not be a whole object's discards.
-      if let last { try waitUntilDurable(last) }
+      if let last { try waitUntilStored(last) }
       last = lsn
     }
   }
@@ -220,11 +222,23 @@ public final class VolumeWriterHost: MessageReceiver {
   ///
   /// - Throws: `.fenced` with outcome `.unknown`: the next writer's recovery decides whether it is kept.
   public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {
+    try waitUntilStored(lsn)
+    if gate != nil { try waiters.wait { passGate(lsn, $0) } }
+  }
+  /// The same, however far other Regions are behind.
+  package func waitUntilStored(_ lsn: LSN) throws(VolumeError) {
     try waiters.wait { id throws(VolumeError) in
       // This sends the batch. A client that is alone then writes and flushes the nodes' logs itself.
       try access.transport.flushingOnThisThread { () throws(VolumeError) in try beginWait(lsn, id) }
     }
   }
+
+  /// Enters a waiter whose commit is durable; true where no other Region has to be waited for.
+  private func passGate(_ lsn: LSN, _ id: WaiterID) -> Bool {
+    gate?.admit(lsn) { [waiters] in waiters.finish(id, .durable) } ?? true
+  }
+  /// The time of a commit that is made now, in nanoseconds since 1970.
+  private var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
   /// Enters a waiter; true where there is nothing to wait for.
   private func beginWait(_ lsn: LSN, _ id: WaiterID) throws(VolumeError) -> Bool {
@@ -242,6 +256,7 @@ public final class VolumeWriterHost: MessageReceiver {
     try await waiters.value { id in
       do throws(VolumeError) { return .success(try self.beginWait(lsn, id)) } catch { return .failure(error) }
     }
+    if gate != nil { try await waiters.value { .success(self.passGate(lsn, $0)) } }
   }
 
   /// Has `body` called once: when everything up to `lsn` is durable, or with the reason why nobody will know.
@@ -254,13 +269,18 @@ public final class VolumeWriterHost: MessageReceiver {
     _ lsn: LSN, mayFlush: Bool = false, _ body: @escaping @Sendable (VolumeError?) -> Void
   ) {
     guard !mayFlush else { return access.transport.flushingOnThisThread { whenDurable(lsn, body) } }
-    waiters.call(
-      { outcome in
-        if case .failed(let error) = outcome { body(error) } else { body(nil) }
-      },
-      { id in
-        do throws(VolumeError) { return .success(try beginWait(lsn, id)) } catch { return .failure(error) }
-      })
+    var end: @Sendable (CommitWaiters.Outcome) -> Void = { outcome in
+      if case .failed(let error) = outcome { body(error) } else { body(nil) }
+    }
+    if gate != nil {
+      end = { [self, end] outcome in
+        guard case .durable = outcome else { return end(outcome) }
+        waiters.call(end) { .success(passGate(lsn, $0)) }
+      }
+    }
+    waiters.call(end) { id in
+      do throws(VolumeError) { return .success(try beginWait(lsn, id)) } catch { return .failure(error) }
+    }
   }
 
   // MARK: Reading
@@ -361,6 +381,13 @@ public final class VolumeWriterHost: MessageReceiver {
   package func takeDurableBatches() -> [RecordBatch] { writer.withLock { $0.takeDurableBatches() } }
   /// Has the nodes keep the records above `lsn` for as long as commits do not suffer; nil lets them go.
   package func holdLog(after lsn: LSN?) { writer.withLock { $0.holdLog(after: lsn) } }
+
+  /// The durable batches since the last call that wanted more, for other Regions.
+  func takeBatchesForRegions(wantingMore: Bool) -> [RecordBatch] {
+    writer.withLock { $0.takeBatchesForRegions(wantingMore: wantingMore) }
+  }
+  func holdLogForRegions(after lsns: [LSN]) { writer.withLock { $0.holdLogForRegions(after: lsns) } }
+  func extent(of page: PageID) -> Range<UInt64> { writer.withLock { $0.extent(of: page) } }
 
   // MARK: Operating
 

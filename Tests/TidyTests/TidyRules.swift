@@ -85,7 +85,7 @@ enum TidyRules {
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [
     "Modules/Core/", "Modules/Wire/", "Modules/StorageNode/", "Modules/Volume/", "Modules/Testing/Simulation/",
-    "Modules/Leadership/",
+    "Modules/Global/", "Modules/Leadership/",
   ]
 
   /// What would make a machine depend on the process, the clock or the scheduler, and what to use instead.

@@ -1,0 +1,226 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+
+/// One Region of a global database on one opening of its volume: the primary sends, and a secondary follows.
+///
+/// It has no clock and no network. Its host calls it on one thread, tells it the records that other Regions have, and
+/// sees to it that no engine writes while this is no primary. Where a call throws, the volume has to be opened anew.
+package struct RegionMachine<Volume: RegionVolume> {
+  /// How a secondary is, as its primary sees it.
+  package struct Secondary: Hashable, Sendable {
+    /// The LSN of this term that it has durably, and when that was committed; nil where it has none.
+    package var position: GlobalPosition?
+    package var isConnected = false
+    package var isComparing = false
+    /// Bytes of changes that it was sent on this opening.
+    package var bytesSent: UInt64 = 0
+  }
+  package typealias Outgoing = (to: String, message: RegionMessage)
+
+  package let name: String
+  /// Nil until it has founded a global database, or has heard of one.
+  package private(set) var state: RegionState?
+  private let volume: Volume
+  private let limits: ReplicationLimits
+  private var generator: DeterministicGenerator
+  /// By name.
+  private var secondaries: [(name: String, known: Secondary, source: ReplicationSource?)] = []
+  private var follower: VolumeFollower?
+
+  /// Reads what the volume says of its Region.
+  ///
+  /// - Parameter seed: drawn anew for each opening.
+  package init(_ name: String, on volume: Volume, limits: ReplicationLimits = ReplicationLimits(), seed: UInt64) throws(VolumeError) {
+    (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
+    state = try RegionState.load { page throws(VolumeError) in
+      var bytes: [UInt8] = []
+      try volume.read(PageSpan(first: page, count: 1), notBefore: volume.vdl) { bytes = Array($1) }
+      return bytes
+    }
+    guard let known = state?.name, known != name else { return }
+    throw VolumeError(
+      .invalidArgument, operation: "open", detail: "the volume is that of Region '\(known)', and not of '\(name)'",
+      advice: "give that name")
+  }
+  package var isPrimary: Bool { state?.isPrimary == true }
+  /// Whether a secondary compares its pages with the primary's, and the bytes that it has got in this session.
+  package var following: (isComparing: Bool, bytes: UInt64)? { follower.map { ($0.isComparing, $0.bytesReceived) } }
+  package func secondary(_ name: String) -> Secondary { secondaries.first { $0.name == name }?.known ?? Secondary() }
+  /// The highest LSN that a secondary has.
+  package var replicated: LSN { LSN(secondaries.compactMap(\.known.position?.lsn).max() ?? 0) }
+  /// The recovery point, while there is a secondary that commits can wait for.
+  package var bound: UInt64? {
+    guard let record = state?.record, isPrimary, record.members.contains(where: { $0.isCounted && $0.name != name }) else { return nil }
+    return record.recoveryPoint
+  }
+
+  // MARK: Replication
+
+  /// Takes a message of another Region of the same global database.
+  package mutating func receive(_ message: RegionMessage, from sender: String, now: Instant, into out: inout [Outgoing]) {
+    guard let state else { return }
+    guard state.isPrimary else {
+      if sender == state.record.primary, message.session == follower?.session {
+        follower?.receive(message.body, pageSize: volume.pageSize, now: now)
+      }
+      return
+    }
+    guard state.record.members.contains(where: { $0.name == sender }), sender != name else { return }
+    if !secondaries.contains(where: { $0.name == sender }) { secondaries.append((sender, Secondary(), nil)) }
+    guard let i = secondaries.firstIndex(where: { $0.name == sender }) else { return }
+    let isKnown = secondaries[i].source?.session == message.session
+    switch message.body {
+    case .hello(let term, let position) where term == state.record.term && !isKnown:
+      let lsn = position.flatMap { ownLSN(of: $0, state) }
+      let source = ReplicationSource(session: message.session, after: lsn, volume, limits, now: now)
+      secondaries[i].source = source
+      // It may have come back with another volume, or an empty one.
+      secondaries[i].known.position = source?.isComparing == false ? lsn.map { GlobalPosition(term, lsn: $0, time: position?.time ?? 0) } : nil
+    case .progress(_, _, let position) where isKnown:
+      if let position, position.term == state.record.term, secondaries[i].source?.isComparing == false,
+        position.lsn <= secondaries[i].source?.sent.value ?? 0, position.lsn >= secondaries[i].known.position?.lsn ?? 0
+      {
+        secondaries[i].known.position = position
+      }
+    case .progress where !isKnown, .digests where !isKnown:
+      out.append((sender, RegionMessage(message.session, .reset(needsComparison: false))))
+    default: break
+    }
+    if isKnown { secondaries[i].source?.receive(message.body, now: now) }
+  }
+  /// The LSN at which this primary has had the pages of a position; nil where that is not known.
+  private func ownLSN(of position: GlobalPosition, _ state: RegionState) -> LSN? {
+    if position.term == state.record.term { return LSN(position.lsn) }
+    guard state.record.fork?.holds(position) == true || limits.plantedBug == .rejoinWithoutComparison else { return nil }
+    return state.position.map { LSN($0.lsn) }
+  }
+  /// Whether `step` should be called before further messages are given to it.
+  package var isFull: Bool { follower?.isFull == true }
+
+  /// Sends or applies what there is; whether more work waits. To be called every few milliseconds.
+  package mutating func step(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
+    guard var current = state else { return false }
+    guard !current.isPrimary else { return try send(now: now, into: &out) }
+    defer { state = current }
+    try VolumeFollower.applySpool(&current, volume, limits)
+    guard current.record.primary != name else { return false }
+    if follower == nil || follower?.end != nil {
+      let wantsComparison = follower?.end == true
+      follower = VolumeFollower(session: generator.next(), term: current.record.term, wantsComparison: wantsComparison, limits, now: now)
+    }
+    var messages: [RegionMessage] = []
+    let isBusy = try follower?.step(&current, volume, now: now, into: &messages)
+    out += messages.map { (current.record.primary, $0) }
+    return isBusy == true
+  }
+  private mutating func send(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
+    var isBusy = false
+    for i in secondaries.indices {
+      guard var source = secondaries[i].source.take() else { continue }
+      let before = source.bytesSent
+      let step = try source.step(volume, now: now)
+      if let message = source.end ?? step.parcel { out.append((secondaries[i].name, message)) }
+      isBusy = isBusy || step.isBusy
+      secondaries[i].known.bytesSent += source.bytesSent - before
+      (secondaries[i].known.isConnected, secondaries[i].known.isComparing) = (source.end == nil, source.isComparing)
+      if source.end == nil { secondaries[i].source = source }
+    }
+    volume.holdLog(after: secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent].compactMap(\.self) })
+    for secondary in secondaries where secondary.known.position != nil {
+      guard let i = state?.record.members.firstIndex(where: { $0.name == secondary.name && !$0.isCounted }) else { continue }
+      try change { $0.members[i].isCounted = true }
+    }
+    return isBusy
+  }
+
+  // MARK: Roles
+
+  private mutating func save(_ new: RegionState) throws(VolumeError) {
+    var transaction = MiniTransaction(pageSize: volume.pageSize)
+    new.write(into: &transaction)
+    try volume.commit(transaction, isWhole: new.isWhole)
+    if new.record.term != state?.record.term || !new.isPrimary && isPrimary {
+      (secondaries, follower) = ([], nil)
+      volume.holdLog(after: [])
+    }
+    state = new
+  }
+  /// Changes the record, on the primary; durable on return.
+  package mutating func change(_ body: (inout GlobalRecord) -> Void) throws(VolumeError) {
+    guard var new = state, new.isPrimary else { return }
+    body(&new.record)
+    guard new != state else { return }
+    new.record.revision += 1
+    try save(new)
+    secondaries.removeAll { secondary in !new.record.members.contains { $0.name == secondary.name } }
+  }
+
+  /// Becomes the primary of a global database of its own, with the pages that it has: at the start, or by detaching.
+  package mutating func found(at address: String) throws(VolumeError) {
+    if var known = state {
+      try VolumeFollower.applySpool(&known, volume, limits)
+      state = known
+    }
+    let term = Term(generation: 1, nonce: generator.next())
+    let record = GlobalRecord(identity: generator.next(), term: term, primary: name, members: [.init(name: name, address: address)])
+    try save(RegionState(name: name, record: record, position: GlobalPosition(term, lsn: volume.vdl, time: 0)))
+  }
+
+  /// Takes in the record of another Region, where that is a later one, or the first that it hears of.
+  ///
+  /// A primary becomes a secondary by it, so its engines must have ended. A secondary to which the primary has handed
+  /// over becomes the primary.
+  package mutating func hear(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
+    guard var new = state else { return try save(RegionState(name: name, record: record)) }
+    if record.supersedes(new.record), !new.isPrimary || record.term != new.record.term {
+      if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
+      new.record = record
+      try save(new)
+    }
+    guard !new.isPrimary, new.record.primary == name, let position = new.position, let fork = new.record.fork,
+      fork.isOrderly, fork.holds(position)
+    else { return }
+    try begin(new.record)
+  }
+
+  /// Makes a secondary the primary, which has all pages up to `lsn`; after that LSN no engine has written here.
+  ///
+  /// This Region never writes in its term again once this has returned, and the successor begins when it hears of it.
+  package mutating func handOver(to successor: String, after lsn: LSN) throws(VolumeError) {
+    guard var new = state, new.isPrimary, let position = secondary(successor).position, position.lsn >= lsn.value else {
+      throw VolumeError(.invalidArgument, operation: "switchover", detail: "\(successor) does not have all commits")
+    }
+    new.position = position
+    new.record.fork = GlobalRecord.Fork(term: position.term, lsns: lsn.value...UInt64.max, isOrderly: true)
+    (new.record.term, new.record.revision, new.record.primary) = (nextTerm(after: position.term), 0, successor)
+    for i in new.record.members.indices where new.record.members[i].name == name { new.record.members[i].isCounted = true }
+    try save(new)
+  }
+
+  /// Becomes the primary with the pages that it has, whatever the one before has committed since.
+  package mutating func promote() throws(VolumeError) {
+    guard let position = state?.position, var record = state?.record, !isPrimary else {
+      throw VolumeError(.invalidArgument, operation: "failover", detail: "\(name) does not have all pages yet, or is the primary")
+    }
+    record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
+    if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
+    record.primary = name
+    // Commits must not wait for Regions that may have been lost with the primary; each counts again once it follows.
+    for i in record.members.indices { record.members[i].isCounted = false }
+    try begin(record)
+  }
+  private mutating func begin(_ record: GlobalRecord) throws(VolumeError) {
+    guard var new = state else { return }
+    if limits.plantedBug == .promoteWithSpool { new.unapplied = 0 }
+    try VolumeFollower.applySpool(&new, volume, limits)
+    // A comparison that was under way has left its part there.
+    try volume.release(RegionState.spool, within: 0..<UInt64.max)
+    new.record = record
+    new.record.revision += 1
+    new.position = GlobalPosition(record.term, lsn: volume.vdl, time: new.position?.time ?? 0)
+    try save(new)
+    follower = nil
+  }
+  private mutating func nextTerm(after term: Term) -> Term { Term(generation: term.generation &+ 1, nonce: generator.next()) }
+}

@@ -1,0 +1,130 @@
+import BorealisCore
+
+/// What a secondary and its primary say to each other, in a session that the secondary begins.
+///
+/// Nothing is sent twice: where a message is lost, the secondary begins another session from what it has durably.
+/// `Documentation/Network.md` has the bytes.
+package struct RegionMessage: Hashable, Sendable {
+  package enum Body: Hashable, Sendable {
+    /// The secondary begins: it takes this term, and its pages show a position. Without one they are to be compared.
+    case hello(Term, GlobalPosition?)
+    /// The digests of all pages that it has in a range, which begins where the list before has ended.
+    case digests(number: UInt32, DigestList)
+    /// It has taken in so many parcels and has sent so many lists, and its pages show a position durably.
+    case progress(parcels: UInt64, lists: UInt32, GlobalPosition?)
+    /// The primary sends changes (`PageChanges`), and says how many lists it has compared, where it wants any.
+    case parcel(number: UInt64, compared: UInt32?, changes: [UInt8])
+    /// The primary does not know the session, or cannot go on with it; where its log is gone, pages have to be compared.
+    case reset(needsComparison: Bool)
+  }
+  private static let version: UInt8 = 1
+
+  /// Drawn by the secondary; it is the key of the digests, too.
+  package var session: UInt64
+  package var body: Body
+
+  package init(_ session: UInt64, _ body: Body) { (self.session, self.body) = (session, body) }
+
+  package var encoded: [UInt8] {
+    var b = [Self.version, 0]
+    b.appendInteger(session)
+    switch body {
+    case .hello(let term, let position):
+      b[1] = 1
+      b.append(term)
+      b.append(position)
+    case .digests(let number, let list):
+      b[1] = 2
+      b.appendInteger(number)
+      b.append(list.end)
+      b.appendInteger(UInt32(list.spans.count))
+      for span in list.spans {
+        b.append(span.first)
+        b.appendInteger(UInt32(span.digests.count))
+        for digest in span.digests { b.appendInteger(digest) }
+      }
+    case .progress(let parcels, let lists, let position):
+      b[1] = 3
+      b.appendInteger(parcels)
+      b.appendInteger(lists)
+      b.append(position)
+    case .parcel(let number, let compared, let changes):
+      b[1] = 4
+      b.appendInteger(number)
+      b.appendInteger(compared ?? .max)
+      b += changes
+    case .reset(let needsComparison):
+      b[1] = 5
+      b.append(needsComparison ? 1 : 0)
+    }
+    return b
+  }
+  /// Reads a message; nil where it is of a later version, or is none.
+  package init?(_ bytes: [UInt8]) {
+    let message = bytes.decoded { r throws(DecodeError) -> RegionMessage? in
+      let (version, kind, session) = (try r.u8(), try r.u8(), try r.u64())
+      guard version == Self.version, let body = try Self.body(kind, &r) else { return nil }
+      return RegionMessage(session, body)
+    }
+    guard let message = message ?? nil else { return nil }
+    self = message
+  }
+  private static func body(_ kind: UInt8, _ r: inout ByteReader) throws(DecodeError) -> Body? {
+    switch kind {
+    case 1: return .hello(try r.term(), try r.position())
+    case 2:
+      let number = try r.u32()
+      var list = DigestList(end: try r.page())
+      for _ in 0..<(try r.count(itemSize: 20)) {
+        var span = DigestList.Span(first: try r.page())
+        for _ in 0..<(try r.count(itemSize: 8)) { span.digests.append(try r.u64()) }
+        guard span.first.object.isShared, span.first.index <= .max / 2, !span.digests.isEmpty else { return nil }
+        list.spans.append(span)
+      }
+      return .digests(number: number, list)
+    case 3: return .progress(parcels: try r.u64(), lists: try r.u32(), try r.position())
+    case 4:
+      let (number, compared) = (try r.u64(), try r.u32())
+      return .parcel(number: number, compared: compared == .max ? nil : compared, changes: try r.array(r.remaining))
+    case 5: return .reset(needsComparison: try r.u8() != 0)
+    default: return nil
+    }
+  }
+}
+
+extension [UInt8] {
+  mutating func append(text: String) {
+    appendInteger(UInt32(text.utf8.count))
+    append(contentsOf: text.utf8)
+  }
+  mutating func append(_ page: PageID) {
+    appendInteger(page.object.value)
+    appendInteger(page.index)
+  }
+  mutating func append(_ term: Term) {
+    appendInteger(term.generation)
+    appendInteger(term.nonce)
+  }
+  /// Generation 0 stands for none.
+  mutating func append(_ position: GlobalPosition?) {
+    append(position?.term ?? Term(generation: 0, nonce: 0))
+    appendInteger(position?.lsn ?? 0)
+    appendInteger(position?.time ?? 0)
+  }
+  func decoded<T>(_ body: (inout ByteReader) throws(DecodeError) -> T) -> T? {
+    withUnsafeBytes { bytes in
+      var reader = ByteReader(bytes, structure: "region")
+      return try? body(&reader)
+    }
+  }
+}
+
+extension ByteReader {
+  mutating func text() throws(DecodeError) -> String { String(decoding: try raw(try count(itemSize: 1)), as: UTF8.self) }
+  mutating func page() throws(DecodeError) -> PageID { PageID(object: ObjectID(try u64()), index: try u64()) }
+  mutating func term() throws(DecodeError) -> Term { Term(generation: try u32(), nonce: try u64()) }
+  mutating func position() throws(DecodeError) -> GlobalPosition? {
+    let position = GlobalPosition(try term(), lsn: try lsn(), time: try u64())
+    return position.term.generation == 0 ? nil : position
+  }
+}

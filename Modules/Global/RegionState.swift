@@ -1,0 +1,100 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+
+/// What a Region keeps on its own volume about its place in a global database.
+///
+/// It changes in the same mini-transaction as the pages that it speaks of, so no crash separates the two.
+/// `Documentation/Formats-Archive.md` has the bytes.
+package struct RegionState: Hashable, Sendable {
+  /// The object that holds it, and the one that holds changes which are too many for one mini-transaction.
+  package static let (object, spool) = (ObjectID(.max - 1), ObjectID(.max - 2))
+  private static let magic: UInt64 = 0x4E4F_4947_4552_4252
+  private static let version: UInt32 = 1
+  private static let bytesMax = 1 << 16
+
+  /// The Region's name.
+  package var name: String
+  package var record: GlobalRecord
+  /// A secondary: what its pages show, and nil until it has them all. The primary: where its term has begun.
+  package var position: GlobalPosition?
+  /// Bytes in the spool that have to be applied before the pages show `position`.
+  package var unapplied: UInt64 = 0
+
+  package var isPrimary: Bool { record.primary == name && position?.term == record.term }
+  /// Whether its pages are a state that the database has had.
+  package var isWhole: Bool { position != nil && unapplied == 0 }
+
+  package var encoded: [UInt8] {
+    var body: [UInt8] = []
+    // What changes with each commit comes first, and has a fixed size.
+    body.append(position)
+    body.appendInteger(unapplied)
+    body.append(text: name)
+    body.appendInteger(record.identity)
+    body.append(record.term)
+    body.appendInteger(record.revision)
+    body.append(text: record.primary)
+    body.append(record.fork.map { $0.isOrderly ? 2 : 1 } ?? 0)
+    body.append(record.fork?.term ?? Term(generation: 0, nonce: 0))
+    body.appendInteger(record.fork?.lsns.lowerBound ?? 0)
+    body.appendInteger(record.fork?.lsns.upperBound ?? 0)
+    body.appendInteger(record.recoveryPoint ?? .max)
+    body.appendInteger(UInt32(record.members.count))
+    for member in record.members {
+      body.append(text: member.name)
+      body.append(text: member.address)
+      body.append(member.isCounted ? 1 : 0)
+    }
+    var bytes: [UInt8] = []
+    bytes.appendInteger(Self.magic)
+    bytes.appendInteger(Self.version)
+    bytes.appendInteger(UInt32(body.count))
+    return bytes + body
+  }
+  /// Adds writing it to a mini-transaction.
+  func write(into transaction: inout MiniTransaction) {
+    let (bytes, size) = (encoded, transaction.pageSize)
+    for start in stride(from: 0, to: bytes.count, by: size) {
+      let page = PageID(object: Self.object, index: UInt64(start / size))
+      transaction.write(page, at: 0, Array(bytes[start..<min(bytes.count, start + size)]))
+    }
+  }
+
+  /// Reads a volume's state; nil where it has never been a Region's.
+  package static func load(_ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError) -> RegionState? {
+    var bytes = try read(PageID(object: object, index: 0))
+    let size = bytes.count
+    let head = bytes.decoded { r throws(DecodeError) in (magic: try r.u64(), version: try r.u32(), count: Int(try r.u32())) }
+    guard let head, head.magic == magic else { return nil }
+    while bytes.count < 16 + min(head.count, bytesMax) {
+      bytes += try read(PageID(object: object, index: UInt64(bytes.count / size)))
+    }
+    guard head.version == version, let state = Array(bytes[16...]).decoded(RegionState.init(from:)) else {
+      throw VolumeError(
+        .damaged, operation: "open", detail: "the volume's place in its global database is written in a later version")
+    }
+    return state
+  }
+}
+
+extension RegionState {
+  private init(from r: inout ByteReader) throws(DecodeError) {
+    (position, unapplied, name) = (try r.position(), try r.u64(), try r.text())
+    record = GlobalRecord(identity: try r.u64(), term: try r.term(), revision: try r.u64(), primary: try r.text(), members: [])
+    let (kind, term, from, through) = (try r.u8(), try r.term(), try r.u64(), try r.u64())
+    if kind != 0, from <= through { record.fork = GlobalRecord.Fork(term: term, lsns: from...through, isOrderly: kind == 2) }
+    let bound = try r.u64()
+    record.recoveryPoint = bound == .max ? nil : bound
+    for _ in 0..<(try r.count(itemSize: 9)) {
+      var member = GlobalRecord.Member(name: try r.text(), address: try r.text())
+      member.isCounted = try r.u8() != 0
+      record.members.append(member)
+    }
+  }
+}
+
+extension ObjectID {
+  /// Whether all Regions have the same pages of it; the others are each volume's own matter.
+  package var isShared: Bool { self != .catalog && self < Inheritance.firstReserved }
+}

@@ -1,0 +1,71 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+import BorealisWire
+
+/// A Region's own volume, open for writing, as replication uses it; its calls block.
+///
+/// The host of a Region gives it the real one, and the simulator one in memory.
+package protocol RegionVolume: AnyObject {
+  var pageSize: Int { get }
+  /// Everything at or below is durable.
+  var vdl: LSN { get }
+  /// The first pages from `page` on that may hold something, 256 at most; only those of shared objects.
+  func span(from page: PageID) -> PageSpan?
+  /// Calls `body` with each whole page of a span, as it was at some durable LSN that is not below `lsn`.
+  func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError)
+  /// The pages that are given room, and give it back, together with this one.
+  func extent(of page: PageID) -> Range<UInt64>
+  /// The durable records above an LSN, in order; nil where that is no point of this volume's log.
+  func log(after lsn: LSN) -> (any RegionLog)?
+  /// Has the log above the lowest of these LSNs kept, as far as it is still there and commits do not suffer.
+  func holdLog(after lsns: [LSN])
+
+  /// Applies a mini-transaction; durable on return.
+  ///
+  /// - Parameter isWhole: whether the shared pages are a state of the database afterwards, which a backup may restore.
+  func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError)
+  /// Gives back the room of the extents that lie within these pages of an object, which read as zeros then.
+  func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError)
+  /// Returns when no instance reads the volume any more; they are started anew once its pages are whole.
+  func stopReaders()
+}
+
+/// A place in a volume's durable log that moves on.
+package protocol RegionLog: AnyObject {
+  /// Calls `body` with the next records that are at hand and their payloads, for as long as it says true.
+  func read(_ body: (RecordHeader, UnsafeRawBufferPointer) -> Bool)
+  /// Whether the next record cannot be had any more.
+  var isLost: Bool { get }
+}
+
+/// Sizes and times of replication; the simulator takes small ones.
+package struct ReplicationLimits: Sendable {
+  /// Bytes of a parcel, about, and of those that may be on their way.
+  package var (parcelBytes, windowBytes) = (256 << 10, 8 << 20)
+  /// Bytes of log that a secondary puts into one mini-transaction; more go through its spool.
+  package var transactionBytes = 32 << 20
+  /// Pages in a list of digests, and lists that may wait for the primary.
+  package var (listPages, lists) = (2048, UInt32(16))
+  /// Nanoseconds between two signs of life, and without one after which a session is given up.
+  package var (heartbeat, silence): (UInt64, UInt64) = (250_000_000, 5_000_000_000)
+  package var plantedBug: GlobalBug?
+
+  package init() {}
+}
+
+/// Faults that are planted to show that the simulator finds them.
+package enum GlobalBug: String, CaseIterable, Sendable {
+  /// A secondary applies changes that end within a mini-transaction of the primary.
+  case applyWithoutCommit
+  /// It goes on after a parcel was lost.
+  case skipLostParcel
+  /// A comparison counts as done before the log has reached the last page that was read.
+  case commitBeforeLogCatchesUp
+  /// A Region that has had commits of its own takes the new primary's log without a comparison.
+  case rejoinWithoutComparison
+  /// A Region becomes the primary within the term of the one before.
+  case promoteWithoutTerm
+  /// A Region becomes the primary while changes wait in its spool.
+  case promoteWithSpool
+}

@@ -1,0 +1,222 @@
+import BorealisArchive
+import BorealisCore
+import BorealisVolume
+import BorealisWire
+
+/// A secondary's side of one session: it takes the primary's changes, and has its volume show them commit by commit.
+///
+/// The volume goes from one state of the primary to a later one in a single mini-transaction, with its new position.
+/// Changes that are too many for one wait in a spool on the volume until the last has come, and are then applied from
+/// there, also after a crash. So a Region that has had all pages once can take over at every moment. Only its first copy
+/// goes straight to the pages.
+struct VolumeFollower {
+  let session: UInt64
+  let term: Term
+  private let limits: ReplicationLimits
+  private let wantsComparison: Bool
+  private var helloAt: Instant?
+  private var heardAt: Instant
+  /// The parcels that it has taken in, and those that the primary was told of.
+  private var (parcels, told): (UInt64, UInt64) = (0, 0)
+  /// The lists that were sent and compared, and the page with which the next one begins; nil while none is wanted.
+  private var comparison: (sent: UInt32, done: UInt32, cursor: PageID)?
+  /// Changes that are not applied, with the bytes of log that they make.
+  private var pending: [UInt8] = []
+  private var weight = 0
+  /// The last commit among them, with the offset of its end and the weight up to there.
+  private var commit: (lsn: LSN, time: UInt64, end: Int, weight: Int)?
+  /// Bytes in the spool, which are whole pages, and whether a commit of this session was applied.
+  private var spooled: UInt64 = 0
+  private(set) var hasCommit = false
+  /// Bytes of all its parcels.
+  private(set) var bytesReceived: UInt64 = 0
+  /// Nil while it can go on; else whether the next session has to compare pages.
+  private(set) var end: Bool?
+
+  init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
+    (self.session, self.term, self.wantsComparison, self.limits, heardAt) = (session, term, wantsComparison, limits, now)
+  }
+  var isComparing: Bool { comparison != nil && !hasCommit }
+
+  mutating func receive(_ body: RegionMessage.Body, pageSize: Int, now: Instant) {
+    if case .reset(let needsComparison) = body { end = needsComparison || wantsComparison && !hasCommit }
+    guard end == nil, case .parcel(let number, let compared, let changes) = body, number >= parcels else { return }
+    guard number == parcels || limits.plantedBug == .skipLostParcel else { return giveUp() }
+    (parcels, heardAt) = (number + 1, now)
+    bytesReceived += UInt64(changes.count)
+    if let compared { comparison = (comparison?.sent ?? 0, compared, comparison?.cursor ?? DigestList.firstPage) }
+    let offset = pending.count
+    let end = try? PageChanges.forEach(in: changes, pageSize: pageSize) { entry, end in
+      weight += PageChanges.weight(of: entry, pageSize: pageSize)
+      if case .commit(let lsn, let time) = entry { commit = (lsn, time, offset + end, weight) }
+    }
+    guard end == changes.count else { return giveUp() }
+    pending += changes
+    if limits.plantedBug == .applyWithoutCommit, let last = commit { commit = (last.lsn, last.time, pending.count, weight) }
+  }
+  private mutating func giveUp() { end = wantsComparison && !hasCommit }
+  /// Whether it should apply what it has before it takes more in.
+  var isFull: Bool { weight >= limits.transactionBytes / 2 }
+
+  /// Applies what has come, and says what the primary has to hear; whether more work waits.
+  mutating func step(_ state: inout RegionState, _ volume: some RegionVolume, now: Instant, into out: inout [RegionMessage])
+    throws(VolumeError) -> Bool
+  {
+    if now.nanoseconds(since: heardAt) > limits.silence { giveUp() }
+    guard end == nil else { return false }
+    guard parcels > 0 else {
+      guard helloAt.map({ now.nanoseconds(since: $0) >= 2 * limits.heartbeat }) ?? true else { return false }
+      helloAt = now
+      out.append(RegionMessage(session, .hello(term, wantsComparison ? nil : state.position)))
+      return false
+    }
+    try apply(&state, volume)
+    let isBusy = try sendDigests(volume, into: &out)
+    if told < parcels {
+      told = parcels
+      out.append(RegionMessage(session, .progress(parcels: parcels, lists: comparison?.sent ?? 0, state.position)))
+    }
+    return isBusy
+  }
+
+  // MARK: Applying
+
+  private mutating func apply(_ state: inout RegionState, _ volume: some RegionVolume) throws(VolumeError) {
+    if let commit {
+      // What readers have in memory may be of a history that the new pages are not.
+      if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
+      var next = state
+      next.position = GlobalPosition(term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : state.position?.time ?? 0)
+      let changes = Array(pending[..<commit.end])
+      if state.position != nil, spooled > 0 || commit.weight > limits.transactionBytes {
+        next.unapplied = spooled + UInt64(changes.count)
+        try spool(changes, with: next, volume)
+        (state, spooled) = (next, 0)
+      } else if next != state || commit.weight > PageChanges.weight(of: .commit(.zero, time: 0), pageSize: 0) {
+        let releases = try Self.apply(changes, with: next, volume)
+        state = next
+        for (object, pages) in releases { try volume.release(object, within: pages) }
+      }
+      pending.removeFirst(commit.end)
+      (weight, self.commit, hasCommit) = (weight - commit.weight, nil, true)
+      try Self.applySpool(&state, volume, limits)
+    }
+    guard isFull else { return }
+    if state.position == nil {
+      _ = try Self.apply(pending, with: nil, volume)
+      pending.removeAll(keepingCapacity: true)
+    } else {
+      let count = pending.count / volume.pageSize * volume.pageSize
+      if count > 0 { try spool(Array(pending[..<count]), with: nil, volume) }
+      pending.removeFirst(count)
+      spooled += UInt64(count)
+      // What stays is less than a page, and goes to the spool with the next commit.
+      guard spooled > 0 else { return }
+    }
+    weight = 0
+  }
+  /// Applies whole entries as one mini-transaction, with the state that the pages show then where they show one.
+  ///
+  /// - Returns: the pages whose room may be given back.
+  private static func apply(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume) throws(VolumeError)
+    -> [(ObjectID, Range<UInt64>)]
+  {
+    var transaction = MiniTransaction(pageSize: volume.pageSize)
+    var releases: [UInt64: [Range<UInt64>]] = [:]
+    let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
+    defer { scratch.deallocate() }
+    do throws(DecodeError) {
+      try PageChanges.forEach(in: changes, pageSize: volume.pageSize) { entry, _ in
+        PageChanges.add(entry, to: &transaction, scratch: scratch)
+        switch entry {
+        case .release(let page, let count): releases[page.object.value, default: []].append(page.index..<page.index + count)
+        // An object that is written again keeps its room.
+        case .change(let page, let kind, _): if kind != .discard, !releases.isEmpty { releases[page.object.value] = nil }
+        case .commit: break
+        }
+      }
+    } catch { throw damaged(error) }
+    state?.write(into: &transaction)
+    if !transaction.isEmpty { try volume.commit(transaction, isWhole: state != nil) }
+    return releases.keys.sorted().flatMap { object in (releases[object] ?? []).map { (ObjectID(object), $0) } }
+  }
+  private static func damaged(_ error: DecodeError) -> VolumeError {
+    VolumeError(.damaged, operation: "follow", detail: "the changes of the primary cannot be read: \(error)")
+  }
+
+  // MARK: The spool
+
+  private func spool(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume) throws(VolumeError) {
+    let size = volume.pageSize
+    var transaction = MiniTransaction(pageSize: size)
+    changes.withUnsafeBytes { raw in
+      for start in stride(from: 0, to: raw.count, by: size) {
+        let page = PageID(object: RegionState.spool, index: (spooled + UInt64(start)) / UInt64(size))
+        transaction.write(page, at: 0, UnsafeRawBufferPointer(rebasing: raw[start..<min(raw.count, start + size)]))
+      }
+    }
+    state?.write(into: &transaction)
+    try volume.commit(transaction, isWhole: true)
+  }
+  /// Applies the spool of a state that has one, from its beginning, and gives its room back.
+  static func applySpool(_ state: inout RegionState, _ volume: some RegionVolume, _ limits: ReplicationLimits) throws(VolumeError) {
+    guard state.unapplied > 0 else { return }
+    volume.stopReaders()
+    let size = UInt64(volume.pageSize)
+    // The smallest entries make some ten times their bytes of log.
+    let portion = max(1, UInt64(limits.transactionBytes / 32) / size)
+    var (rest, read): ([UInt8], UInt64) = ([], 0)
+    while read < state.unapplied {
+      let count = min(portion, (state.unapplied - read + size - 1) / size)
+      let span = PageSpan(first: PageID(object: RegionState.spool, index: read / size), count: Int(count))
+      try volume.read(span, notBefore: volume.vdl) { _, bytes in
+        rest += bytes.prefix(Int(min(size, state.unapplied - read)))
+        read += min(size, state.unapplied - read)
+      }
+      for part in try parts(of: &rest, volume.pageSize, limits) { _ = try apply(part, with: nil, volume) }
+    }
+    var next = state
+    next.unapplied = 0
+    _ = try apply([], with: next, volume)
+    state = next
+    try volume.release(RegionState.spool, within: 0..<UInt64.max)
+  }
+  /// Takes the whole entries off the front, in parts that each fit a mini-transaction.
+  private static func parts(of bytes: inout [UInt8], _ pageSize: Int, _ limits: ReplicationLimits) throws(VolumeError) -> [[UInt8]] {
+    var (ends, weight) = ([0], 0)
+    do throws(DecodeError) {
+      let last = try PageChanges.forEach(in: bytes, pageSize: pageSize) { entry, end in
+        weight += PageChanges.weight(of: entry, pageSize: pageSize)
+        guard weight >= limits.transactionBytes / 2 else { return }
+        ends.append(end)
+        weight = 0
+      }
+      ends.append(last)
+    } catch { throw damaged(error) }
+    defer { bytes.removeFirst(ends[ends.count - 1]) }
+    return zip(ends, ends.dropFirst()).map { Array(bytes[$0..<$1]) }
+  }
+
+  // MARK: Digests
+
+  /// Sends the next list, where the primary wants one; whether it has.
+  private mutating func sendDigests(_ volume: some RegionVolume, into out: inout [RegionMessage]) throws(VolumeError) -> Bool {
+    guard let (sent, done, first) = comparison, first < DigestList.endOfPages, sent < done &+ limits.lists else { return false }
+    var (list, count, cursor) = (DigestList(end: DigestList.endOfPages), 0, first)
+    while let span = volume.span(from: cursor) {
+      guard count < limits.listPages else {
+        list.end = cursor
+        break
+      }
+      var listed = DigestList.Span(first: span.first)
+      try volume.read(span, notBefore: volume.vdl) { [session] _, bytes in listed.digests.append(DigestList.digest(bytes, key: session)) }
+      // Extents that were given room and hold nothing need no word.
+      while listed.digests.last == 0 { listed.digests.removeLast() }
+      if !listed.digests.isEmpty { list.spans.append(listed) }
+      (cursor, count) = (span.end, count + span.count)
+    }
+    out.append(RegionMessage(session, .digests(number: sent, list)))
+    comparison = (sent + 1, done, list.end)
+    return true
+  }
+}

@@ -1,0 +1,16 @@
+import BorealisSystem
+import BorealisTransport
+
+/// Keeps the nodes' answers until whoever has asked looks.
+package final class Inbox: MessageReceiver {
+  private let messages = Guarded<[[UInt8]]>([])
+
+  package init() {}
+  package func receive(_ bytes: [UInt8]) { messages.withLock { $0.append(bytes) } }
+  package func take() -> [[UInt8]] {
+    messages.withLock { messages in
+      defer { messages = [] }
+      return messages
+    }
+  }
+}

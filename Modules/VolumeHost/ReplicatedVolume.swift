@@ -1,0 +1,136 @@
+import BorealisArchive
+import BorealisCore
+import BorealisGlobal
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisWire
+
+/// A volume as the Region that has opened it uses it for replication; for one thread.
+package final class ReplicatedVolume: RegionVolume {
+  /// A reader of its own keeps comparisons out of the writer's cache.
+  private static let cacheBytes = ByteCount.mebibytes(16)
+
+  private let volume: Volume
+  private let onStopReaders: () -> Void
+  /// The reader, and when it was used last.
+  private var reader: (host: VolumeReaderHost, usedAt: Instant)?
+  private var logs: [() -> Log?] = []
+  /// The shared objects that had pages when the last comparison began.
+  private var objects: [ObjectID]?
+
+  package init(_ volume: Volume, stoppingReadersBy stop: @escaping () -> Void) { (self.volume, onStopReaders) = (volume, stop) }
+
+  package var pageSize: Int { volume.pageSize }
+  package var vdl: LSN { volume.vdl }
+  package func extent(of page: PageID) -> Range<UInt64> { volume.extent(of: page) }
+  package func holdLog(after lsns: [LSN]) { volume.holdLogForRegions(after: lsns) }
+  package func stopReaders() { onStopReaders() }
+
+  package func span(from page: PageID) -> PageSpan? {
+    // An object that is made during a comparison has all its pages in the log that follows.
+    if objects == nil || page <= PageID(object: ObjectID(1), index: 0) { objects = volume.objects.filter(\.isShared) }
+    let all = objects ?? []
+    for object in all[firstPlace(all.count) { all[$0] >= page.object }...] {
+      guard let range = volume.rawPagesInUse(of: object, from: object == page.object ? page.index : 0) else { continue }
+      return PageSpan(first: PageID(object: object, index: range.lowerBound), count: min(256, range.count))
+    }
+    return nil
+  }
+  package func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError) {
+    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
+    defer { buffer.deallocate() }
+    // The Region's own pages are written by this thread alone, and are durable when it reads them.
+    guard span.first.object.isShared else {
+      for page in span.pages {
+        _ = try volume.readRaw(page, at: nil, into: buffer)
+        body(page, UnsafeRawBufferPointer(buffer))
+      }
+      return
+    }
+    let host =
+      if let reader { reader.host } else {
+        try VolumeReaderHost(rawOn: volume.access, following: volume.epoch, cacheBytes: Self.cacheBytes, timeoutMilliseconds: 10_000)
+      }
+    reader = (host, SystemClock.now)
+    guard host.waitUntilApplied(lsn) else {
+      throw VolumeError(.unavailable, operation: "read", lsn: lsn, detail: "the stream did not reach this LSN")
+    }
+    for page in span.pages {
+      try host.read(page, into: buffer)
+      body(page, UnsafeRawBufferPointer(buffer))
+    }
+  }
+
+  package func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError) {
+    volume.gate?.hidesCommits = !isWhole
+    try volume.waitUntilStored(try volume.commit(transaction))
+  }
+  package func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
+    _ = try volume.discardRaw(object, within: pages)
+  }
+
+  package func log(after lsn: LSN) -> (any RegionLog)? {
+    // The log of a volume that inherits pages does not say what it shows.
+    guard lsn <= vdl, !volume.truncation.isVoid(lsn), volume.heir == nil else { return nil }
+    let log = Log(volume, after: lsn)
+    logs.append { [weak log] in log }
+    tick()
+    return log
+  }
+  /// Gives the logs what has become durable, and lets go of a reader that nobody needs; called before each step.
+  package func tick() {
+    logs.removeAll { $0() == nil }
+    let batches = volume.takeBatchesForRegions(wantingMore: !logs.isEmpty)
+    for log in logs { log()?.add(batches) }
+    if let reader, SystemClock.now > reader.usedAt.advanced(byMilliseconds: 5000) { self.reader = nil }
+  }
+
+  private final class Log: RegionLog {
+    private let volume: Volume
+    private let inbox = Inbox()
+    private let peer: PeerID
+    private var log: DurableLog
+
+    init(_ volume: Volume, after lsn: LSN) {
+      (self.volume, peer) = (volume, volume.access.newPeer())
+      let envelope = MessageHeader(volume: volume.access.volume, sender: peer, volumeEpoch: volume.epoch)
+      log = DurableLog(after: lsn, truncation: volume.truncation, envelope: envelope)
+      volume.access.transport.register(peer, inbox)
+    }
+    deinit { volume.access.transport.unregister(peer) }
+
+    var isLost: Bool { log.isLost }
+    func add(_ batches: [RecordBatch]) { for batch in batches { log.add(batch) } }
+    func read(_ body: (RecordHeader, UnsafeRawBufferPointer) -> Bool) {
+      let vdl = volume.vdl
+      for answer in inbox.take() { log.receive(answer, vdl: vdl) }
+      var wantsMore = true
+      while wantsMore, let (bytes, offset) = log.first() {
+        bytes.withUnsafeBytes { raw in
+          // The log has decoded it before.
+          guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
+          wantsMore = body(record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
+        }
+        log.removeFirst()
+      }
+      var out: [Outgoing] = []
+      log.pull(upTo: vdl, from: log.reached < vdl ? volume.configurations : [], now: SystemClock.now, into: &out)
+      if !out.isEmpty { volume.access.transport.send(out) }
+    }
+  }
+}
+
+extension VolumeWriterHost {
+  /// Keeps everybody but its Region from writing to a secondary's volume, which would no longer be the primary's.
+  func refuseSecondary() throws(VolumeError) {
+    guard gate == nil, rawPagesInUse(of: RegionState.object, from: 0) != nil else { return }
+    let state = try RegionState.load { page throws(VolumeError) in
+      try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in try readRaw(page, at: nil, into: buffer) }.bytes
+    }
+    guard let state, !state.isPrimary else { return }
+    throw VolumeError(
+      .invalidArgument, operation: "open", detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
+      advice: "start it as that Region; `borealis global detach` makes it a database of its own")
+  }
+}
