@@ -95,6 +95,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard state.record.fork?.holds(position) == true || limits.plantedBug == .rejoinWithoutComparison else { return nil }
     return state.position.map { LSN($0.lsn) }
   }
+  /// Has a secondary begin another session at once: the primary has opened its volume anew, and knows none.
+  package mutating func beginSessionAnew() { follower?.giveUp() }
   /// Whether `step` should be called before further messages are given to it.
   package var isFull: Bool { follower?.isFull == true }
 

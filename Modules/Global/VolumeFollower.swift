@@ -54,7 +54,7 @@ struct VolumeFollower {
     pending += changes
     if limits.plantedBug == .applyWithoutCommit, let last = commit { commit = (last.lsn, last.time, pending.count, weight) }
   }
-  private mutating func giveUp() { end = wantsComparison && !hasCommit }
+  mutating func giveUp() { end = end ?? (wantsComparison && !hasCommit) }
   /// Whether it should apply what it has before it takes more in.
   var isFull: Bool { weight >= limits.transactionBytes / 2 }
 
