@@ -309,7 +309,8 @@ let package = Package(
       name: "BorealisCoordinator", dependencies: ["BorealisFileMetadataStore", "BorealisMetadataStore"],
       path: "Plugins/Products/Deprecated/Coordinator"),
     .target(
-      name: "BorealisMachines", dependencies: ["Borealis", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
+      name: "BorealisMachines",
+      dependencies: ["Borealis", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
       path: "Plugins/Products/Machines"),
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),

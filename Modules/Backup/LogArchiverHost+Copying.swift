@@ -37,7 +37,7 @@ extension LogArchiverHost {
         let next = portion.next ?? PageID(object: Inheritance.firstReserved, index: 0)
         let lsn = try volume.copy(portion.pages, goingOnAt: next, as: heir)
         // Commits of clients never queue behind more than two portions.
-        if let committed { try volume.waitUntilDurable(committed) }
+        if let committed { try volume.waitUntilStored(committed) }
         return lsn
       }
       left -= min(left, UInt64(portion.pages.count))

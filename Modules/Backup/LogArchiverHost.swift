@@ -241,7 +241,7 @@ package actor LogArchiverHost {
   private func write(_ lineage: VolumeLineage) async throws(BackupError) {
     try await onThread(throwing: { [volume] () throws(BackupError) in
       do throws(VolumeError) {
-        try volume.waitUntilDurable(try volume.write { $0.write(VolumeLineage.page, at: 0, lineage.encoded) })
+        try volume.waitUntilStored(try volume.write { $0.write(VolumeLineage.page, at: 0, lineage.encoded) })
       } catch { throw BackupError(error) }
     })
   }

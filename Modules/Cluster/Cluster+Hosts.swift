@@ -11,9 +11,11 @@ package struct FollowedWriter: Hashable, Sendable {
   package let epoch: VolumeEpoch
   package let vdl: LSN
   package let address: EngineAddress?
+  /// Tells engines apart that readers follow one after the other within an epoch, as those of another Region.
+  package let revision: UInt64
 
-  package init(epoch: VolumeEpoch, vdl: LSN, address: EngineAddress?) {
-    (self.epoch, self.vdl, self.address) = (epoch, vdl, address)
+  package init(epoch: VolumeEpoch, vdl: LSN, address: EngineAddress?, revision: UInt64 = 0) {
+    (self.epoch, self.vdl, self.address, self.revision) = (epoch, vdl, address, revision)
   }
 }
 
@@ -35,8 +37,8 @@ package struct OfferedInstance: Sendable {
 struct OtherHosts: Sendable {
   /// The writer of another host, which the readers here follow.
   var writer: FollowedWriter?
-  /// The epoch that they were last told to follow.
-  var followedEpoch: VolumeEpoch?
+  /// The one that they were last told to follow.
+  var followed: FollowedWriter?
   /// Whether this host is to run the writer.
   var isAppointed = false
   /// Whether its last try to get a writer has failed.
@@ -82,11 +84,7 @@ extension Cluster {
   }
   /// Has the endpoints lead to these instances of other hosts, too.
   package nonisolated func setElsewhere(_ instances: [OfferedInstance]) {
-    let entries = instances.map {
-      EndpointDirectory.Entry(
-        instance: $0.member.instance, role: $0.member.role, zone: $0.member.zone, isAvailable: $0.member.isAvailable,
-        engine: $0.engine, isDraining: $0.isDraining)
-    }
+    let entries = instances.map(EndpointDirectory.Entry.init)
     guard directory.setElsewhere(entries) else { return }
     let names = entries.filter(\.isAvailable).map { "\($0.role) \($0.instance)" }
     tell("other hosts offer \(names.isEmpty ? "no instance" : names.joined(separator: ", "))", .info)
@@ -99,8 +97,8 @@ extension Cluster {
     let before = hosts?.writer
     hosts?.writer = writer
     guard let writer else { return before == nil ? () : cancelJoins() }
-    guard writer.epoch != hosts?.followedEpoch else { return }
-    hosts?.followedEpoch = writer.epoch
+    guard writer.epoch != hosts?.followed?.epoch || writer.revision != hosts?.followed?.revision else { return }
+    hosts?.followed = writer
     lastEpoch = UInt64(writer.epoch.value)
     cancelJoins()
     _ = withdrawReaders()

@@ -7,6 +7,7 @@ import BorealisInstanceHost
 import BorealisReplicationPolicy
 import BorealisStorageNode
 import BorealisSystem
+import BorealisVolumeHost
 
 /// Where the backup of a running cluster ended at some moment.
 public struct BackupEnd: Hashable, Sendable, Codable {
@@ -145,6 +146,9 @@ extension Cluster {
   /// backup for as long as the window. After a crash the cluster is where it was, or at `point`.
   @discardableResult
   public func backtrack(to point: PointInTime) async throws(BackupError) -> BacktrackReport {
+    guard configuration.storage.volume.gate == nil else {
+      throw BackupError(.refused, "a Region of a global database cannot be taken back in place; clone it at that point")
+    }
     let (history, found) = try await resolve(point)
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)

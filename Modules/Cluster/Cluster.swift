@@ -124,6 +124,9 @@ public actor Cluster {
     _ taking: VolumeTaking?
   ) async throws(ClusterError) -> Cluster {
     do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
+    guard configuration.regions.isEmpty else {
+      throw .refused("the configuration has Regions: start it with `GlobalDatabase.start`, from BorealisMachines")
+    }
     start.enter("opening the storage nodes")
     var storage = configuration.storage
     storage.owner = (configuration.identifier, (configuration.engine ?? engine).name, configuration.zones)

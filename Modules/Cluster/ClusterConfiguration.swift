@@ -52,7 +52,13 @@ public struct ClusterConfiguration: Sendable {
   public var healthChecks = HealthChecks()
   /// Where it is backed up to, and for how long.
   public var backup = Backup()
-  /// Where this is one of several hosts of a cluster: its name, which the names of its instances get.
+  /// The Regions, where this is a global database; `GlobalDatabase.start` starts that.
+  public var regions: [Region] = []
+  /// The lines between Regions of one process.
+  public var link = Link()
+  /// The most that the loss of the primary Region may lose; nil: what was on its way, however much that is.
+  public var recoveryPoint: RecoveryPoint?
+  /// Where this is one of several hosts of a cluster, or a Region: its name, which the names of its instances get.
   package var hostName: String?
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }

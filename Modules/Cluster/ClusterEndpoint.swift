@@ -23,6 +23,11 @@ public final class ClusterEndpoint: Sendable {
     /// What the reader happens to show.
     case eventual
   }
+  /// What a statement on a reader shows where the writer may be far away.
+  public enum GlobalConsistency: Sendable {
+    /// All that anybody had committed when it began; it asks the writer first, and fails where that is out of reach.
+    case global
+  }
   private static let visibleMilliseconds: UInt64 = 1000
   /// Connections kept for each instance while nobody uses them.
   static let idleMax = 16
@@ -34,6 +39,8 @@ public final class ClusterEndpoint: Sendable {
   let directory: EndpointDirectory
   let zone: ZoneID?
   private let consistency: Consistency
+  /// The writer's endpoint, where each statement asks how far that is.
+  private let latest: ClusterEndpoint?
   private let statementTimeout: Duration?
   /// A connection, and the engine that it is to: an instance that was started again has another one under its name.
   private struct Lent {
@@ -45,8 +52,9 @@ public final class ClusterEndpoint: Sendable {
 
   init(
     _ endpoint: Endpoint, _ directory: EndpointDirectory, from zone: ZoneID? = nil, timeout: UInt64 = 10_000,
-    _ consistency: Consistency = .session, statementTimeout: Duration? = nil
+    _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil
   ) {
+    self.latest = latest
     self.statementTimeout = statementTimeout
     self.endpoint = endpoint
     self.consistency = consistency
@@ -68,11 +76,19 @@ public final class ClusterEndpoint: Sendable {
     ClusterEndpoint(
       endpoint, directory, from: zone ?? self.zone,
       timeout: connectTimeoutMilliseconds ?? self.connectTimeoutMilliseconds, consistency ?? self.consistency,
+      latest: consistency == nil ? latest : nil, statementTimeout: statementTimeout)
+  }
+  /// The same endpoint for those who have to see the commits of all programs and Regions.
+  @_disfavoredOverload
+  public func with(consistency: GlobalConsistency) -> ClusterEndpoint {
+    ClusterEndpoint(
+      endpoint, directory, from: zone, timeout: connectTimeoutMilliseconds, .session,
+      latest: ClusterEndpoint(.cluster, directory, timeout: connectTimeoutMilliseconds),
       statementTimeout: statementTimeout)
   }
   func with(timeout: UInt64, statementTimeout: Duration) -> ClusterEndpoint {
     ClusterEndpoint(
-      endpoint, directory, from: zone, timeout: timeout, consistency, statementTimeout: statementTimeout)
+      endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest, statementTimeout: statementTimeout)
   }
   /// The instances that it leads to now.
   public var members: [EndpointMember] { directory.members(of: endpoint) }
@@ -168,6 +184,8 @@ public final class ClusterEndpoint: Sendable {
   // MARK: Connections
 
   private func acquire(reuse: Bool) async throws(SQLError) -> Lent {
+    // Its answer says how far the writer is, as that of a commit does.
+    if reuse, endpoint != .cluster { _ = try await latest?.rows("SELECT 1") }
     directory.connecting.add(1, ordering: .sequentiallyConsistent)
     defer { directory.connecting.subtract(1, ordering: .sequentiallyConsistent) }
     var deadline = SystemClock.now.advanced(byMilliseconds: connectTimeoutMilliseconds)
@@ -209,8 +227,12 @@ public final class ClusterEndpoint: Sendable {
   /// Whether an instance shows what it must; waits for a reader that is a little behind.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
     guard reuse, consistency == .session, entry.role == .reader else { return true }
-    return await entry.engine.waitUntilVisible(
-      directory.acknowledged, timeoutMilliseconds: ClusterEndpoint.visibleMilliseconds)
+    var lsn = directory.acknowledged
+    if let forwarded = directory.forwarded {
+      guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
+      lsn = max(lsn, here)
+    }
+    return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)
   }
   private func takeIdle(to engine: any EngineInstance) -> Lent? {
     let (found, dead) = idle.withLock { idle in

@@ -32,6 +32,8 @@ final class EndpointDirectory: Sendable {
     var isOver = false
     /// Where the writer was when the last change of this program was acknowledged.
     var acknowledged = LSN.zero
+    /// Set in a Region of a global database, where changes may have been made on another volume.
+    var forwarded: ForwardedCommits?
     /// When somebody last asked for an instance, or changed the cluster.
     var wantedAt = Instant.zero
     /// Whether the cluster is paused, or about to be: who asks for an instance wakes it.
@@ -114,7 +116,7 @@ final class EndpointDirectory: Sendable {
   func close() {
     state.withLock { state in
       state.isOver = true
-      (state.entries, state.elsewhere) = ([], [])
+      (state.entries, state.elsewhere, state.forwarded) = ([], [], nil)
     }
   }
   /// The instances of other hosts are these from now on; whether anybody is led elsewhere than before.
@@ -174,6 +176,10 @@ final class EndpointDirectory: Sendable {
   /// What a program was told to be committed up to here must be seen by what it reads next.
   var acknowledged: LSN { state.withLock { $0.acknowledged } }
   func noteAcknowledged(_ lsn: LSN) { state.withLock { $0.acknowledged = max($0.acknowledged, lsn) } }
+  var forwarded: ForwardedCommits? {
+    get { state.withLock { $0.forwarded } }
+    set { state.withLock { $0.forwarded = newValue } }
+  }
 
   var isOver: Bool { state.withLock { $0.isOver } }
   /// The instances of this host.

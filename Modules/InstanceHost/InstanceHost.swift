@@ -3,11 +3,13 @@ import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
+import BorealisVolumeHost
 
 /// Runs the instances of one cluster as the cluster orders: it opens the volume for them, and starts their engines.
 ///
 /// The cluster decides and holds neither a volume nor an engine. Orders go in and reports come out, and all of them are
-/// values, so that a host can be a process on another machine. Only `engine(of:)` is for clients of this process.
+/// values, so that a host can be a process on another machine. Only `engine(of:)` and `openedVolume` are for this
+/// process alone.
 ///
 /// Contract:
 /// 1. A call that is not `async` never waits. A report is what the host knows at that moment.
@@ -47,6 +49,8 @@ package protocol InstanceHost: Sendable {
 
   /// The volume as the last writer has it; nil before the first one.
   var volume: VolumeReport? { get }
+  /// The volume that was taken last, for the replication between Regions, which runs beside the writer.
+  var openedVolume: Volume? { get }
   /// How the backup is; nil before the first writer.
   var backup: BackupStatus? { get }
   /// What an engine has done.

@@ -249,6 +249,7 @@ package final class LocalInstanceHost: InstanceHost {
     }
   }
 
+  package var openedVolume: Volume? { state.withLock { $0.writer } }
   package var backup: BackupStatus? { state.withLock { $0.archiver }?.status }
 
   package func report(of run: InstanceRun) -> InstanceReport {

@@ -96,6 +96,9 @@ public actor ManagementDesk {
     case .archive: return .archived(try await cluster.archive())
     case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
     case .fault(let fault, let target): return .done(try await play(fault, target))
+    case .global:
+      throw ManagementError(
+        .refused, "the cluster is no Region of a global database; `borealis up --region NAME --listen ADDRESS` makes it one")
     case .stop:
       surroundings.onStop()
       return .done("")

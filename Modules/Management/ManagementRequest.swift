@@ -30,6 +30,8 @@ public enum ManagementRequest: Hashable, Sendable, Codable {
   case backtrack(to: PointInTime)
   /// Break a part, for a drill; answered with the name of what was hit.
   case fault(Fault, target: String?)
+  /// Something of the global database that the cluster is a Region of.
+  case global(GlobalRequest)
   /// Have the cluster stop; answered before it has.
   case stop
 
@@ -77,6 +79,10 @@ public enum ManagementReply: Hashable, Sendable, Codable {
   case archived(BackupEnd)
   /// The backtrack has ended.
   case backtrack(BacktrackReport)
+  /// The state of the global database.
+  case global(GlobalStatus)
+  /// The switchover, or the failover to another Region, has ended.
+  case regionChange(RegionChange)
   /// The request was carried out, on what is named.
   case done(String)
 }
@@ -101,7 +107,7 @@ public struct ManagementError: Error, Hashable, Sendable, Codable, CustomStringC
 
   /// Makes an error.
   public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
-  init(_ error: any Error) {
+  package init(_ error: any Error) {
     if let known = error as? ManagementError {
       self = known
       return

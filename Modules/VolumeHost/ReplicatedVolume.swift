@@ -23,6 +23,8 @@ package final class ReplicatedVolume: RegionVolume {
 
   package var pageSize: Int { volume.pageSize }
   package var vdl: LSN { volume.vdl }
+  /// Whether it shows pages of a backup, which are in no log; nothing can be sent until they are copied.
+  package var inherits: Bool { volume.heir != nil }
   package func extent(of page: PageID) -> Range<UInt64> { volume.extent(of: page) }
   package func holdLog(after lsns: [LSN]) { volume.holdLogForRegions(after: lsns) }
   package func stopReaders() { onStopReaders() }
@@ -71,8 +73,7 @@ package final class ReplicatedVolume: RegionVolume {
   }
 
   package func log(after lsn: LSN) -> (any RegionLog)? {
-    // The log of a volume that inherits pages does not say what it shows.
-    guard lsn <= vdl, !volume.truncation.isVoid(lsn), volume.heir == nil else { return nil }
+    guard lsn <= vdl, !volume.truncation.isVoid(lsn), !inherits else { return nil }
     let log = Log(volume, after: lsn)
     logs.append { [weak log] in log }
     tick()

@@ -31,7 +31,7 @@ extension VolumeWriterHost {
     transaction.write(Inheritance.headerPage, at: 0, inheritance.header)
     heirs.set(nil)
     let lsn = try commit(transaction)
-    try waitUntilDurable(lsn)
+    try waitUntilStored(lsn)
     heirs.set(Heir(inheritance, pages: pages, since: lsn))
   }
 
@@ -94,7 +94,7 @@ extension VolumeWriterHost {
   package func endInheriting(_ heir: Heir) throws(VolumeError) {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
-    try waitUntilDurable(lsn)
+    try waitUntilStored(lsn)
     for object in objects where object > Inheritance.firstReserved && object < RegionState.spool { _ = try discardRaw(object) }
   }
 }

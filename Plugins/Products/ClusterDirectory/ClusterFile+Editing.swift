@@ -43,6 +43,7 @@ extension ClusterFile {
     take(\.bundle)
     take(\.insecure)
     take(\.host)
+    take(\.region)
     take(\.spares)
     take(\.zones)
     take(\.parameters)

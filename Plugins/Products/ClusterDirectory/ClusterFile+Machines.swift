@@ -47,8 +47,17 @@ extension ClusterFile {
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     return options
   }
-  /// The address on which the endpoints and servers of a host listen; nil for the loopback of a single process.
-  package var listeningHost: String? { host.flatMap { try? TCPAddress($0.listen).host } }
+  /// What the Region in `directory` is started with; nil where the cluster is none.
+  package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
+    guard let region else { return nil }
+    guard host == nil else { throw ControlError("the instances of a Region run in one process: it cannot be one of several hosts") }
+    var options = RegionHost.Options(region.name, listening: region.listen, security: security(in: directory))
+    (options.following, options.directory) = (region.follow.map { [$0] } ?? [], directory)
+    return options
+  }
+  /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process
+  /// that has no others.
+  package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
 }
 
 /// Describes the way to etcd; nothing is connected to yet.

@@ -8,9 +8,10 @@ extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
-    "insecure", "host",
+    "insecure", "host", "region",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
+  private static let settingsOfRegion = ["name", "listen", "follow"]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
   /// The settings whose value is one of some words.
@@ -57,6 +58,7 @@ extension ClusterFile {
     }
     try check(root, settings, "")
     if let host = root["host"] { try check(host, settingsOfHost, " of the host") }
+    if let region = root["region"] { try check(region, settingsOfRegion, " of the Region") }
     try check(root, "backupDays", isIn: 1...35)
     try check(root, "spares", isIn: 0...100)
     if case .array(let instances)? = root["instances"]?.value {
@@ -136,6 +138,7 @@ extension ClusterFile {
       switch members[i].value.value {
       case .string(let text): members[i].value.value = .string(spelling(of: text, among: choices[name] ?? []))
       case .object where name == "host": members[i].value = respelled(members[i].value, settingsOfHost)
+      case .object where name == "region": members[i].value = respelled(members[i].value, settingsOfRegion)
       case .array(let parts) where name == "instances" || name == "endpoints":
         let inner = name == "instances" ? settingsOfInstance : settingsOfEndpoint
         members[i].value.value = .array(parts.map { respelled($0, inner) })

@@ -44,6 +44,18 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       (self.name, self.listen, self.etcd) = (name, listen, etcd)
     }
   }
+  /// What makes the cluster a Region of a global database.
+  public struct Region: Codable, Sendable, Hashable {
+    /// Its name.
+    public var name: String
+    /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
+    public var listen: String
+    /// The Region that it has joined by; nil where it has begun the database. Its volume says who the primary is.
+    public var follow: String?
+
+    /// Describes a Region.
+    public init(name: String, listen: String, follow: String?) { (self.name, self.listen, self.follow) = (name, listen, follow) }
+  }
   /// The version of this file's format.
   public var format = 1
   /// The cluster's name.
@@ -56,12 +68,14 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var storage: String?
   /// The machines that run the storage nodes, `host:port`; nil where those run in the cluster's process.
   public var nodes: [String]?
-  /// With `nodes`: the file of this process's key and certificates; nil on the loopback, or where it is `insecure`.
+  /// With `nodes` or `region`: the file of this process's key and certificates; nil on the loopback, or where it is `insecure`.
   public var bundle: String?
-  /// With `nodes`: whether other machines are talked to without encryption and certificates; nil for no.
+  /// With `nodes` or `region`: whether other machines are talked to without encryption and certificates; nil for no.
   public var insecure: Bool?
   /// With `nodes`: which host this is; nil where one process runs all instances.
   public var host: Host?
+  /// Which Region of a global database this is; nil where it is none.
+  public var region: Region?
   /// Storage nodes that stand by.
   public var spares = 0
   /// The zones.

@@ -23,7 +23,7 @@ struct BorealisTool: AsyncParsableCommand {
     CapacityCommand.self, CostCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [
-    NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self,
+    NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, GlobalCommand.self,
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,

@@ -52,11 +52,11 @@ final class Desk: MessageReceiver {
 
   /// Drawn anew by each process, so that nobody takes one that was started again for the one before.
   let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
-  let transport: TCPTransport
+  let transport: any DeskLine
   private let state = Guarded(State())
 
   /// Takes the transport over, which ends with `close`.
-  init(_ transport: TCPTransport) {
+  init(_ transport: any DeskLine) {
     self.transport = transport
     transport.register(peer, self)
     _ = WorkerThread("desk") { [self] in
@@ -95,6 +95,15 @@ final class Desk: MessageReceiver {
   func tell(_ topic: DeskMessage.Topic, _ notice: some Encodable) {
     let message = DeskMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
     for other in others() { send(message, to: other) }
+  }
+
+  /// The same for notices that are bytes.
+  func listen(to topic: DeskMessage.Topic, bytes listener: @escaping Listener) {
+    state.withLock { $0.listeners[topic] = listener }
+  }
+  /// Tells one process.
+  func tell(_ other: PeerID, _ topic: DeskMessage.Topic, bytes: [UInt8]) {
+    send(DeskMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: bytes), to: other)
   }
 
   // MARK: Calls
@@ -180,8 +189,8 @@ final class Desk: MessageReceiver {
 
   @discardableResult
   private func send(_ message: DeskMessage, to other: PeerID) -> Bool {
-    // Rows must not stand before signs of life; all messages of one call share a lane, and so stay in order.
-    transport.send(message.encoded, to: other, isBulk: message.topic == .sql)
+    // Rows and pages must not stand before signs of life; all messages of one call share a lane, and so stay in order.
+    transport.send(message.encoded, to: other, isBulk: message.topic == .sql || message.topic == .replication)
   }
   func receive(_ bytes: [UInt8]) {
     guard let message = DeskMessage(bytes) else { return }

@@ -18,6 +18,8 @@ struct DeskMessage: Hashable, Sendable {
     case hostReport, hostAddress, controlReport
     /// Calls: a `MachineRequest`, a `HostRequest`, a `SQLCall`.
     case machine, host, sql
+    /// Between Regions: the notices `RegionReport` and `RegionMessage`, and the call `RegionRequest`.
+    case regionReport, replication, region
   }
   static let version: UInt8 = 1
   private static let headerBytes = 19

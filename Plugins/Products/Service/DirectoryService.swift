@@ -105,7 +105,7 @@ package struct DirectoryService: Sendable {
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
-    do { try await serve(cluster, launcher.host, &file, keeper, engine, server, report, stopping) } catch {
+    do { try await serve(cluster, launcher, &file, keeper, engine, server, report, stopping) } catch {
       await cluster.stop()
       await report.finish()
       throw error
@@ -114,12 +114,13 @@ package struct DirectoryService: Sendable {
 
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
-    _ cluster: Cluster, _ host: ClusterHost?, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
+    _ cluster: Cluster, _ launcher: ClusterLauncher, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
     _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
+    let host = launcher.host
     #if Router
       let listening = try await ListeningEndpoints.start(
-        cluster, &file, engine, host == nil ? forwarding : .relay, in: directory)
+        cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, in: directory)
     #else
       let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
     #endif
@@ -144,12 +145,15 @@ package struct DirectoryService: Sendable {
       }
     #endif
     if let host { surroundings.forward = { request async throws(ManagementError) in try await host.forward(request) } }
+    if let region = launcher.region {
+      surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
+    }
     let desk = ManagementDesk(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
     let events = cluster.events
     let status = if let host { await host.status() } else { await cluster.status() }
-    await report.begun(status.picture + "\n" + advice(file) + greeting(listening))
+    await report.begun(status.picture + "\n" + advice(file) + greeting(listening, isRegion: file.region != nil))
     let saving = Task {
       for await event in events {
         switch event.kind {
@@ -196,13 +200,13 @@ package struct DirectoryService: Sendable {
     return "  All \(copies) copies are on one disk, which takes each write \(copies) times; "
       + "`--replication single` fits a single disk.\n"
   }
-  private func greeting(_ listening: ListeningEndpoints?) -> String {
+  private func greeting(_ listening: ListeningEndpoints?, isRegion: Bool) -> String {
     let word = ShellWord.quoted(directory)
     let lines = [
       ("sql --cluster \(word)", "SQL on the writer"),
       ("sql --cluster \(word) --endpoint reader", "SQL on a reader"),
       ("status \(word)", "how it is"), ("add-reader \(word)", "one reader more"),
-      ("chaos \(word) kill-writer", "see a failover"),
+      isRegion ? ("global status \(word)", "how the Regions are") : ("chaos \(word) kill-writer", "see a failover"),
     ]
     let width = lines.map(\.0.count).max() ?? 0
     let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }

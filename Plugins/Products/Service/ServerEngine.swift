@@ -26,7 +26,7 @@ package struct ServerEngine {
     case "sqlite": return nil
     case "postgresql":
       var options = PostgreSQLOptions()
-      options.hasAddressForEach = file.host == nil
+      options.hasAddressForEach = file.listeningHost == nil
       if let host = file.listeningHost { (options.host, options.encryptsLocally) = (host, true) }
       options.parameters = file.parameters ?? [:]
       options.onLog = { instance, line in
@@ -40,7 +40,7 @@ package struct ServerEngine {
       options.room = sharedRoom
       if file.storage == nil, file.nodes == nil { options.room = { MountCapacity(ofDiskWith: path, copies: copies) } }
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
-      (cluster, isOfHost) = (file.identifier, file.host != nil)
+      (cluster, isOfHost) = (file.identifier, file.listeningHost != nil)
     default:
       throw ControlError("engine '\(file.engine)' is not known here; there are: sqlite, postgresql")
     }

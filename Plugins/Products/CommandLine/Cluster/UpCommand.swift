@@ -5,6 +5,7 @@ import BorealisControl
 import BorealisPostgreSQL
 import BorealisRouter
 import BorealisService
+import BorealisSystem
 import Foundation
 
 /// `borealis up`: runs a cluster until it is stopped.
@@ -22,12 +23,23 @@ struct UpCommand: AsyncParsableCommand {
       new directory, takes the cluster over where this one is dead or silent, and is refused while it runs.
 
       With --nodes the storage nodes are those of `borealis node` on other machines, and go on when this ends.
+
+      With --region it is the primary of a global database, and with --follow a secondary; see `borealis global`.
       """)
 
   @Argument(help: "The cluster's directory.") var directory: String
   @OptionGroup var options: ServiceOptions
+  @OptionGroup var regions: RegionOptions
 
-  func run() async throws { try await options.run(in: directory) }
+  func run() async throws {
+    var options = options
+    options.first = try await onThread(throwing: { [first = options.first] in
+      var first = first
+      try regions.ask(for: &first, in: directory)
+      return first
+    })
+    try await options.run(in: directory, regions: regions)
+  }
 }
 
 /// What `borealis up` and `borealis host` have in common.
@@ -49,7 +61,7 @@ struct ServiceOptions: ParsableArguments {
   /// Runs the cluster until it is stopped.
   ///
   /// - Parameter asHost: makes the file that of one of several hosts.
-  func run(in directory: String, asHost: ((inout ClusterFile) throws -> Void)? = nil) async throws {
+  func run(in directory: String, regions: RegionOptions? = nil, asHost: ((inout ClusterFile) throws -> Void)? = nil) async throws {
     var service = DirectoryService(directory, showsServerLog: verbose)
     service.tracePath = recordLoad
     service.storage = try first.address()
@@ -62,6 +74,7 @@ struct ServiceOptions: ParsableArguments {
       try await service.run {
         let known = try first.cluster(in: directory, defaultReaders: asHost == nil ? 1 : 0)
         var file = try capacity.applied(to: backup.applied(to: known, in: directory))
+        try regions?.apply(to: &file, in: directory)
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }

@@ -42,7 +42,7 @@ struct NodesOptions: ParsableArguments {
       file.nodes = try listed(nodes).map { try TCPAddress($0).description }
     }
     guard security.bundle != nil || security.insecure else { return }
-    guard file.nodes != nil else { throw ValidationError("--bundle and --insecure go with --nodes") }
+    guard file.nodes != nil || file.region != nil else { throw ValidationError("--bundle and --insecure go with --nodes, --region or --follow") }
     file.bundle = security.bundle.map { URL(fileURLWithPath: $0).standardizedFileURL.path }
     file.insecure = security.insecure ? true : nil
   }

@@ -166,13 +166,7 @@ actor HostDuty {
       if isMine, standing.writer != nil, !isChanging, !isDismissed { .writes } else if hasFailed {
         .failed
       } else if served != nil { .changes } else { .follows }
-    let instances = cluster.offered.map {
-      HostReport.Instance(
-        name: $0.member.instance.name, role: $0.member.role, zone: $0.member.zone.value,
-        isAvailable: $0.member.isAvailable,
-        isDraining: $0.isDraining, run: $0.run, address: $0.engine.address.map(HostReport.Address.init),
-        connections: $0.member.connections)
-    }
+    let instances = cluster.offered.map(HostReport.Instance.init)
     let writer = standing.writer.map {
       HostReport.Writer(epoch: $0.epoch.value, vdl: $0.vdl.value, address: $0.address.map(HostReport.Address.init))
     }

@@ -39,6 +39,16 @@ struct HostReport: Hashable, Sendable, Codable {
   var sessions: [UInt64] = []
 }
 
+extension HostReport.Instance {
+  init(_ offered: OfferedInstance) {
+    let member = offered.member
+    self.init(
+      name: member.instance.name, role: member.role, zone: member.zone.value, isAvailable: member.isAvailable,
+      isDraining: offered.isDraining, run: offered.run, address: offered.engine.address.map(HostReport.Address.init),
+      connections: member.connections)
+  }
+}
+
 /// What a control tells all hosts, twice a second and with each appointment.
 struct ControlReport: Sendable, Codable {
   var appointment: Appointment?

@@ -17,9 +17,12 @@ final class RemoteInstance: EngineInstance {
   let desk: Desk
   /// The desk of its host.
   let host: PeerID
+  /// Set where it is in another Region: its positions mean nothing on the volume here, and are told to this instead.
+  private let onPosition: (@Sendable (LSN) -> Void)?
   private let state = Guarded(State())
 
-  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: Desk) {
+  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: Desk, onPosition: (@Sendable (LSN) -> Void)? = nil) {
+    self.onPosition = onPosition
     (name, role, address, run) = (
       InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run
     )
@@ -34,6 +37,7 @@ final class RemoteInstance: EngineInstance {
   var hasEnded: Bool { state.withLock { $0.hasEnded } }
   func note(connections: Int) { state.withLock { $0.statistics.connections = connections } }
   func note(_ position: LSN) {
+    if let onPosition { return onPosition(position) }
     if position > .zero { state.withLock { $0.position = max($0.position ?? .zero, position) } }
   }
   func forget(session: UInt64) { _ = state.withLock { $0.sessions.remove(session) } }

@@ -1,0 +1,69 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisCore
+import BorealisEndpointResolver
+import BorealisInstanceHost
+import BorealisVolumeHost
+
+/// Waits until a Region's volume has what its clients have committed in another one, for so many milliseconds at most.
+///
+/// It gives an LSN of the Region's own volume that has those commits, and nil where the time was over first.
+package typealias ForwardedCommits = @Sendable (_ milliseconds: UInt64) async -> LSN?
+
+// A cluster as a Region of a global database: a host whose volume is written by replication while it has no writer.
+extension Cluster {
+  /// The volume as it was opened last, for a writer or for following.
+  package nonisolated var openedVolume: Volume? { host.openedVolume }
+
+  /// Opens the volume, or creates it, for no engine.
+  package func openForFollowing() async throws(ClusterError) {
+    try await alone("the volume is opened") { () async throws(ClusterError) in
+      hosts?.whyNotAppointed = { nil }
+      guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
+      _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
+    }
+  }
+  /// Has the readers follow what `writer` gives; that is asked in turn with `stopReaders`, and so is never out of date.
+  package func follow(_ writer: @Sendable () -> FollowedWriter?) { follow(writer()) }
+  /// Ends the readers, which start anew when there is something to follow; none of them runs on return.
+  package func stopReaders() async {
+    hosts?.writer = nil
+    hosts?.followed = nil
+    let names = members.filter { $0.role == .reader }.map(\.identifier)
+    for name in names { directory.setAvailable(name, false) }
+    cancelJoins()
+    for name in names { await endJoin(name) }
+    for member in members where member.role == .reader {
+      terminate(member)
+      change(member.identifier) { member in
+        member.become(.changing)
+        member.needsStart = true
+      }
+      publish(member.identifier)
+    }
+  }
+  /// Has readers wait for commits that were forwarded, too.
+  package nonisolated func setForwarded(_ commits: ForwardedCommits?) { directory.forwarded = commits }
+}
+
+/// A writer endpoint that belongs to no cluster, and leads to whom it is told.
+package struct FloatingEndpoint: Sendable {
+  package let endpoint: ClusterEndpoint
+
+  package init(_ identifier: String) {
+    endpoint = ClusterEndpoint(.cluster, EndpointDirectory(ClusterConfiguration(identifier)))
+  }
+  package func lead(to instances: [OfferedInstance]) {
+    _ = endpoint.directory.setElsewhere(instances.map(EndpointDirectory.Entry.init))
+  }
+  package func close() { endpoint.directory.close() }
+}
+
+extension EndpointDirectory.Entry {
+  init(_ offered: OfferedInstance) {
+    let member = offered.member
+    self.init(
+      instance: member.instance, role: member.role, zone: member.zone, isAvailable: member.isAvailable,
+      engine: offered.engine, isDraining: offered.isDraining)
+  }
+}

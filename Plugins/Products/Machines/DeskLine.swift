@@ -1,0 +1,25 @@
+import Borealis
+import BorealisTCP
+
+/// What carries a desk's messages: TCP, or the lines between Regions of one process.
+protocol DeskLine: Transport {
+  /// Where it listens; nil where it does not.
+  var address: TCPAddress? { get }
+  /// Keeps a connection to an address from now on.
+  func dial(_ other: TCPAddress)
+  /// Why there is no connection to an address that it dials.
+  func trouble(with address: TCPAddress) -> TCPError?
+  /// The peers of all processes that it is connected to, or of the one at an address.
+  func peers(at address: TCPAddress?) -> [PeerID]
+  /// Sends in order with the other messages of its lane; false where it is certain not to arrive.
+  @discardableResult
+  func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool
+  /// Belongs to a cluster from now on.
+  func adopt(cluster: String)
+  /// Has the thread that receives records flush them.
+  func flush(through nodes: any Transport)
+  /// Ends all connections.
+  func stop()
+}
+
+extension TCPTransport: DeskLine {}

@@ -1,0 +1,107 @@
+import Borealis
+import BorealisSystem
+import BorealisTCP
+
+/// The lines between Regions of one process, with the delay and the losses of a `Link`.
+///
+/// It behaves as TCP does: each lane keeps its order, and what is lost comes later.
+final class MemoryLines: Sendable {
+  private struct Lane: Hashable {
+    let from: String
+    let to: PeerID
+    let isBulk: Bool
+  }
+  private struct State: Sendable {
+    var ends: [PeerID: (region: String, receiver: any MessageReceiver)] = [:]
+    var isolated: Set<String> = []
+    /// What is on its way, with when it arrives.
+    var lanes: [Lane: [(at: Instant, bytes: [UInt8])]] = [:]
+    var isStopped = false
+
+    func connects(_ region: String, _ peer: PeerID) -> Bool {
+      ends[peer].map { $0.region != region && isolated.isDisjoint(with: [region, $0.region]) } ?? false
+    }
+  }
+  /// What TCP waits besides a round trip before it sends again, in nanoseconds.
+  private static let resending: UInt64 = 200_000_000
+
+  private let link: Link
+  private let state = Guarded(State())
+  private let changed = ThreadSignal()
+
+  init(_ link: Link) {
+    self.link = link
+    _ = WorkerThread("lines") { [self] in while let next = deliver() { changed.wait(until: next) } }
+  }
+  func stop() {
+    state.withLock { $0 = State(isStopped: true) }
+    changed.raise()
+  }
+  /// Cuts a Region off from all others, which loses what is on its way, or connects it again.
+  func setIsolated(_ region: String, _ isIsolated: Bool) {
+    state.withLock { state in
+      if isIsolated { state.isolated.insert(region) } else { state.isolated.remove(region) }
+      state.lanes = state.lanes.filter { [state] in state.connects($0.key.from, $0.key.to) }
+    }
+  }
+  /// A Region's end of them.
+  func end(of region: String) -> any DeskLine { End(lines: self, region: region) }
+
+  /// Hands over what has arrived; when the next message does, or nil after the end.
+  private func deliver() -> Instant? {
+    let now = SystemClock.now
+    var next = now.advanced(byMilliseconds: 1000)
+    var arrived: [(any MessageReceiver, [UInt8])] = []
+    let isStopped = state.withLock { state in
+      for lane in Array(state.lanes.keys) {
+        let due = state.lanes[lane]?.prefix { $0.at <= now }.map(\.bytes) ?? []
+        if let receiver = state.ends[lane.to]?.receiver { arrived += due.map { (receiver, $0) } }
+        state.lanes[lane]?.removeFirst(due.count)
+        if let first = state.lanes[lane]?.first { next = min(next, first.at) } else { state.lanes[lane] = nil }
+      }
+      return state.isStopped
+    }
+    for (receiver, bytes) in arrived { receiver.receive(bytes) }
+    return isStopped ? nil : next
+  }
+  private func send(_ bytes: [UInt8], on lane: Lane) -> Bool {
+    var delay = link.delay.nanoseconds
+    while Double.random(in: 0..<1) < link.loss { delay += 2 * link.delay.nanoseconds + Self.resending }
+    let at = SystemClock.now.advanced(byNanoseconds: delay)
+    let waiting: Int = state.withLock { state in
+      guard state.connects(lane.from, lane.to) else { return 0 }
+      state.lanes[lane, default: []].append((at, bytes))
+      return state.lanes[lane]?.count ?? 0
+    }
+    if waiting == 1 { changed.raise() }
+    return waiting > 0
+  }
+
+  private struct End: DeskLine {
+    let lines: MemoryLines
+    let region: String
+
+    var address: TCPAddress? { TCPAddress(host: region, port: TCPAddress.standardPort) }
+    var statistics: TransportStatistics { TransportStatistics() }
+    func register(_ peer: PeerID, _ receiver: any MessageReceiver) {
+      lines.state.withLock { $0.ends[peer] = (region, receiver) }
+    }
+    func unregister(_ peer: PeerID) { _ = lines.state.withLock { $0.ends.removeValue(forKey: peer) } }
+    func isListening(_ peer: PeerID) -> Bool { lines.state.withLock { $0.connects(region, peer) } }
+    func peers(at address: TCPAddress?) -> [PeerID] {
+      lines.state.withLock { state in
+        state.ends.filter { state.connects(region, $0.key) && $0.value.region == address?.host ?? $0.value.region }.map(\.key)
+      }
+    }
+    func send(_ bytes: [UInt8], to peer: PeerID) { _ = send(bytes, to: peer, isBulk: false) }
+    func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool {
+      lines.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
+    }
+    // All ends are connected from the start, and carry no records.
+    func dial(_ other: TCPAddress) {}
+    func trouble(with address: TCPAddress) -> TCPError? { nil }
+    func adopt(cluster: String) {}
+    func flush(through nodes: any Transport) {}
+    func stop() {}
+  }
+}

@@ -1,0 +1,94 @@
+import Borealis
+import BorealisGlobal
+import BorealisSystem
+
+/// What a Region tells all others, ten times a second and whenever its role changes.
+struct RegionReport: Sendable, Codable {
+  /// A secondary, as its primary sees it.
+  struct Secondary: Sendable, Codable {
+    var isConnected: Bool
+    var isComparing: Bool
+    var lagMilliseconds: Double?
+    var bytesSent: UInt64
+  }
+  let name: String
+  let address: String
+  /// These are alike in all Regions.
+  let cluster: String
+  let engine: String
+  let pageSize: Int
+  /// Counted up, since reports may overtake each other.
+  var number: UInt64 = 0
+  /// What its volume says; nil until it has joined.
+  var record: GlobalRecord?
+  var position: GlobalPosition?
+  /// The identity of the global database that it asks to be taken into.
+  var joining: UInt64?
+  /// The epoch of the opening on which it replicates, and how far that is durable; 0 while there is none.
+  var epoch: UInt32 = 0
+  var vdl: UInt64 = 0
+  /// The primary's writer, while transactions may run there.
+  var writer: HostReport.Instance?
+  var secondaries: [String: Secondary] = [:]
+  var areCommitsWaiting = false
+  /// Its connections to the primary's writer, which that closes when nobody names them any more.
+  var sessions: [UInt64] = []
+  var trouble: String?
+
+  var isPrimary: Bool { record?.primary == name && position?.term == record?.term }
+}
+
+/// What a Region asks of another one; it is answered with a `HostReply`.
+enum RegionRequest: Sendable, Codable {
+  /// The secrets of its servers.
+  case secrets
+  /// What it has to carry out itself.
+  case carryOut(GlobalRequest)
+}
+
+/// What other Regions have told last.
+final class RegionWatch: Sendable {
+  struct Heard: Sendable {
+    let peer: PeerID
+    let report: RegionReport
+    let at: Instant
+  }
+  /// After so many nanoseconds without a report a Region counts as silent.
+  static let silence: UInt64 = 3_000_000_000
+  /// Processes that are remembered.
+  private static let peersMax = 256
+
+  private let desk: Desk
+  private let heard = Guarded<[PeerID: Heard]>([:])
+
+  /// - Parameter onReport: called with each report, on a connection's thread; it must not block.
+  init(_ desk: Desk, onReport: @escaping @Sendable (PeerID, RegionReport) -> Void = { _, _ in }) {
+    self.desk = desk
+    desk.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
+      heard.withLock { heard in
+        guard heard[sender].map({ $0.report.number < report.number }) ?? true else { return }
+        heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
+        if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) { heard[oldest.peer] = nil }
+      }
+      onReport(sender, report)
+    }
+  }
+
+  /// The last reports of the processes that are not silent, by name.
+  var present: [Heard] {
+    let now = SystemClock.now
+    return heard.withLock { Array($0.values) }
+      .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && desk.transport.isListening($0.peer) }
+      .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
+  }
+  /// A member of a global database, where it is not silent.
+  func member(_ name: String, of record: GlobalRecord) -> Heard? {
+    present.first { $0.report.name == name && $0.report.record?.identity == record.identity }
+  }
+  /// What a member has said last, however long ago.
+  func last(_ name: String, of record: GlobalRecord) -> Heard? {
+    heard.withLock { $0.values.filter { $0.report.name == name && $0.report.record?.identity == record.identity } }
+      .max { $0.at < $1.at }
+  }
+  func report(of peer: PeerID) -> RegionReport? { heard.withLock { $0[peer]?.report } }
+}

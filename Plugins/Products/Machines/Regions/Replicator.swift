@@ -1,0 +1,177 @@
+import Borealis
+import BorealisGlobal
+import BorealisSystem
+
+/// Runs a Region's state machine on a thread of its own, on whatever opening of the volume the cluster has.
+final class Replicator: Sendable {
+  typealias Machine = RegionMachine<ReplicatedVolume>
+  /// What the machine has said last.
+  struct View: Sendable {
+    /// The opening that it runs on; nil while there is none.
+    var epoch: VolumeEpoch?
+    var state: RegionState?
+    var vdl = LSN.zero
+    /// Whether a secondary's pages are a state of the present term, and so may be read.
+    var isReadable = false
+    /// Whether the volume has no pages of a database.
+    var isEmpty = false
+    var secondaries: [String: Machine.Secondary] = [:]
+    /// When each of them was last seen to have all that was durable, in nanoseconds since 1970.
+    var caughtUpAt: [String: UInt64] = [:]
+    var trouble: String?
+  }
+  /// A change of the machine; it is given nil where there is none, and returns what it has failed with.
+  private typealias Job = @Sendable (inout Machine?) -> VolumeError?
+  private struct Mail: Sendable {
+    var messages: [(sender: PeerID, bytes: [UInt8])] = []
+    var jobs: [Job] = []
+    var isOver = false
+  }
+  /// Milliseconds between two steps of a primary that sends, between two of anybody else, and after a failure.
+  private static let (sending, idling, resting): (UInt64, UInt64, UInt64) = (5, 20, 500)
+  /// Messages that wait for the thread, at most; the windows of sessions keep them far below.
+  private static let messagesMax = 1 << 16
+
+  private let name: String
+  private let cluster: Cluster
+  private let gate: CommitGate
+  private let desk: Desk
+  private let watch: RegionWatch
+  private let mail = Guarded(Mail())
+  private let published = Guarded(View())
+  private let changed = ThreadSignal()
+
+  init(_ name: String, _ cluster: Cluster, _ gate: CommitGate, _ desk: Desk, _ watch: RegionWatch) {
+    (self.name, self.cluster, self.gate, self.desk, self.watch) = (name, cluster, gate, desk, watch)
+    desk.listen(to: .replication) { [mail, changed] sender, bytes in
+      mail.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }
+      changed.raise()
+    }
+    _ = WorkerThread("replication") { [self] in run() }
+  }
+  var view: View { published.withLock { $0 } }
+
+  /// Has the thread call the machine between two steps; the view shows the change on return.
+  func perform(_ body: @escaping @Sendable (inout Machine) throws(VolumeError) -> Void) async throws(VolumeError) {
+    let failure: VolumeError? = await withCheckedContinuation { end in
+      let job: Job = { [self] machine in
+        var failure: VolumeError?
+        if machine != nil {
+          do throws(VolumeError) { try body(&machine!) } catch { failure = error }
+          if let machine { publish(machine) }
+        } else {
+          failure = VolumeError(.unavailable, operation: "change", detail: "the volume of \(name) is not open")
+        }
+        end.resume(returning: failure)
+        return failure
+      }
+      let isTaken = mail.withLock { mail in
+        if !mail.isOver { mail.jobs.append(job) }
+        return !mail.isOver
+      }
+      var none: Machine?
+      if isTaken { changed.raise() } else { _ = job(&none) }
+    }
+    if let failure { throw failure }
+  }
+
+  // MARK: The thread
+
+  private func run() {
+    var (opened, replicated, machine): (Volume?, ReplicatedVolume?, Machine?)
+    var (pause, retryAt) = (Self.idling, Instant.zero)
+    while !desk.isClosed {
+      if pause > 0 { changed.wait(milliseconds: pause) }
+      pause = Self.idling
+      let current = cluster.openedVolume.flatMap { $0.hasEnded ? nil : $0 }
+      do throws(VolumeError) {
+        if current !== opened || machine == nil && SystemClock.now >= retryAt {
+          (opened, replicated, machine) = (current, nil, nil)
+          published.withLock { ($0.epoch, $0.isReadable) = (nil, false) }
+          if let current { (replicated, machine) = try begin(on: current) }
+        }
+        try runJobs(&machine)
+        guard let replicated, machine != nil else {
+          mail.withLock { $0.messages = [] }
+          continue
+        }
+        pause = try step(&machine!, replicated)
+      } catch {
+        (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.resting))
+        let trouble = opened?.hasEnded == false ? "replication has failed, and begins again: \(error)" : nil
+        published.withLock { ($0.epoch, $0.trouble) = (nil, trouble) }
+      }
+    }
+    machine = nil
+    mail.withLock { $0.isOver = true }
+    try? runJobs(&machine)
+  }
+  private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
+    let replicated = ReplicatedVolume(volume) { [self] in
+      published.withLock { $0.isReadable = false }
+      blocking { [cluster] in await cluster.stopReaders() }
+    }
+    let machine = try Machine(name, on: replicated, seed: .random(in: 0...UInt64.max))
+    gate.hidesCommits = machine.state?.isWhole == false
+    let isEmpty = machine.state == nil && replicated.span(from: PageID(object: ObjectID(1), index: 0)) == nil
+    published.withLock { ($0.isEmpty, $0.vdl, $0.trouble) = (isEmpty && !replicated.inherits, volume.vdl, nil) }
+    publish(machine, volume.epoch)
+    return (replicated, machine)
+  }
+  /// A job that has failed at anything but its arguments may have left the volume ahead of the machine.
+  private func runJobs(_ machine: inout Machine?) throws(VolumeError) {
+    while let job = mail.withLock({ $0.jobs.isEmpty ? nil : $0.jobs.removeFirst() }) {
+      if let failure = job(&machine), machine != nil, failure.code != .invalidArgument { throw failure }
+    }
+  }
+
+  /// Gives the machine what has come, and sends what it says; how long the thread may wait then, in milliseconds.
+  private func step(_ machine: inout Machine, _ volume: ReplicatedVolume) throws(VolumeError) -> UInt64 {
+    var out: [Machine.Outgoing] = []
+    var messages = mail.withLock { mail in
+      defer { mail.messages = [] }
+      return mail.messages[...]
+    }
+    while !machine.isFull, let (peer, bytes) = messages.popFirst() {
+      guard let report = watch.report(of: peer), report.record?.identity == machine.state?.record.identity,
+        let message = RegionMessage(bytes)
+      else { continue }
+      machine.receive(message, from: report.name, now: SystemClock.now, into: &out)
+    }
+    if !messages.isEmpty { mail.withLock { $0.messages.insert(contentsOf: messages, at: 0) } }
+    volume.tick()
+    let isBusy = try machine.step(now: SystemClock.now, into: &out)
+    let trouble = volume.inherits ? "it sends nothing while it reads pages from a backup, as a clone does" : nil
+    published.withLock { ($0.vdl, $0.trouble) = (volume.vdl, trouble) }
+    publish(machine)
+    for (other, message) in out {
+      guard let record = machine.state?.record, let peer = watch.member(other, of: record)?.peer else { continue }
+      desk.tell(peer, .replication, bytes: message.encoded)
+    }
+    if isBusy || !messages.isEmpty { return 0 }
+    return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sending : Self.idling
+  }
+
+  private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
+    var next = view
+    let (state, before) = (machine.state, next.state)
+    gate.update { gate in
+      // What was acknowledged before this process began is not known; in a new term nothing has been.
+      if before == nil, machine.isPrimary, epoch != nil {
+        gate = RecoveryGate(after: next.vdl)
+      } else if state?.record.term != before?.record.term {
+        gate = RecoveryGate()
+      }
+      gate.bound = machine.bound
+      gate.noteReplicated(machine.replicated)
+    }
+    (next.epoch, next.state, next.secondaries) = (epoch ?? next.epoch, state, [:])
+    next.isReadable = state.map { $0.isWhole && !$0.isPrimary && $0.position?.term == $0.record.term } ?? false
+    for member in state?.record.members ?? [] where machine.isPrimary && member.name != name {
+      let secondary = machine.secondary(member.name)
+      next.secondaries[member.name] = secondary
+      if secondary.position?.lsn ?? 0 >= next.vdl.value { next.caughtUpAt[member.name] = SystemClock.wallClock }
+    }
+    published.withLock { [next] in $0 = next }
+  }
+}
