@@ -87,9 +87,7 @@ extension Cluster {
         instance: $0.member.instance, role: $0.member.role, zone: $0.member.zone, isAvailable: $0.member.isAvailable,
         engine: $0.engine, isDraining: $0.isDraining)
     }
-    guard directory.setElsewhere(entries) else { return }
-    let names = entries.filter(\.isAvailable).map { "\($0.role) \($0.instance)" }
-    tell("other hosts offer \(names.isEmpty ? "no instance" : names.joined(separator: ", "))", .info)
+    if directory.setElsewhere(entries) { Task { await directory.awaitFollowers() } }
   }
   package nonisolated func tell(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
 

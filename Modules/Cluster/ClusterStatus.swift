@@ -224,8 +224,20 @@ extension Cluster {
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
         usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
-        trouble: trouble(of: place.node, statistics), address: report.machine?.address)
+        trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address)
     }
+  }
+  /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.
+  private func copying(of report: NodeReport, _ groups: [GroupConfiguration]) -> String? {
+    guard report.machine != nil, report.statistics != nil else { return nil }
+    let (place, present) = (report.place, Set(fleet.topology.map(\.node)))
+    let lacking = groups.count { group in
+      let counted = group.members.indices.filter { group.rule.members.contains(MemberSet(member: $0)) }
+        .map { group.members[$0] }.filter { $0.zone == place.zone }.map(\.node)
+      return !counted.contains(place.node)
+        && (group.index(of: place.node) != nil || counted.isEmpty || !present.isSuperset(of: counted))
+    }
+    return lacking == 0 ? nil : "it is no copy yet: \(lacking) of \(groups.count) segments are still to be copied"
   }
   private func describeEndpoints() -> [ClusterStatus.Endpoint] {
     let all = [Endpoint.cluster, .reader] + directory.customEndpoints.map { Endpoint.custom($0) }

@@ -184,6 +184,18 @@
       }
     }
 
+    @Test func aBusyMemberGetsMoreTimeAfterACallHasFailed() async throws {
+      try await offThePool {
+        let server = try ScriptedServer { _ in
+          usleep(900_000)
+          return ScriptedServer.answer(200, #"{"header":{"revision":"1"}}"#)
+        }
+        defer { server.stop() }
+        let store = try EtcdStore(endpoints: [server.endpoint])
+        #expect((0..<5).contains { _ in failure { try store.value(of: "key") } == nil })
+      }
+    }
+
     @Test func answersThatAreNotEtcdsCountForNothing() async throws {
       try await offThePool {
         let target = try ScriptedServer { _ in nil }

@@ -10,7 +10,10 @@
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
-    private static let isReady = borealis_etcd_begin() == CURLE_OK
+    /// Whether tries get three times as long.
+    var isPatient = false
+    /// Sets libcurl up. OpenSSL only heeds the wish for no cleaning at exit where it comes from its first user.
+    static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {
       guard Self.isReady else { return nil }
@@ -23,7 +26,7 @@
 
     /// Begins a try at a member that has none under way.
     func send(_ request: EtcdRequest, to member: Int) {
-      transfers[member].prepare(request)
+      transfers[member].prepare(request, patience: isPatient ? 3 : 1)
       curl_multi_add_handle(multi, transfers[member].easy)
     }
 
@@ -83,8 +86,6 @@
         borealis_etcd_number(easy, CURLOPT_QUICK_EXIT, 1),
         borealis_etcd_number(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1)),
         borealis_etcd_number(easy, CURLOPT_TCP_KEEPALIVE, 1),
-        borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, Self.connectMilliseconds),
-        borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, Self.tryMilliseconds),
         borealis_etcd_number(easy, CURLOPT_FOLLOWLOCATION, 0),
         // An empty proxy overrules the variables of the environment.
         borealis_etcd_text(easy, CURLOPT_PROXY, ""),
@@ -120,8 +121,10 @@
       return bytes.count
     }
 
-    func prepare(_ request: EtcdRequest) {
+    func prepare(_ request: EtcdRequest, patience: Int) {
       (body, message[0]) = (Data(), 0)
+      borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, patience * Self.connectMilliseconds)
+      borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, patience * Self.tryMilliseconds)
       borealis_etcd_text(easy, CURLOPT_URL, address + request.path)
       borealis_etcd_text(easy, CURLOPT_COPYPOSTFIELDS, request.body)
     }

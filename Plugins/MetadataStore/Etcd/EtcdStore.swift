@@ -7,7 +7,8 @@
   ///
   /// A call goes to the member that has answered last, which has 0.3 s to connect and 0.7 s to answer. Where it fails,
   /// the store asks all members at once for a read, and repeats the call at the first that serves one. After 4 s the
-  /// call is `.unavailable`. Calls block, and any number of threads may make them.
+  /// call is `.unavailable`, and members get three times as long until one is served. Calls block, and any number of
+  /// threads may make them.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// How long a member that has failed is left alone, so that one which refuses at once is not flooded.
@@ -16,6 +17,8 @@
 
     private let access: EtcdAccess
     private let lastMember = Atomic(0)
+    /// Whether the last call has failed: members that are busy never recover from handshakes that are all given up.
+    private let hasFailed = Atomic(false)
     private let idle = Mutex<[EtcdConnections]>([])
 
     /// Makes a store and connects to nothing.
@@ -29,6 +32,7 @@
     /// - Throws: `.unavailable` where there is no endpoint, or an endpoint or the bundle is malformed.
     public init(endpoints: [String], bundle: String? = nil) throws(MetadataStoreError) {
       access = try EtcdAccess(endpoints: endpoints, bundle: bundle)
+      _ = EtcdConnections.isReady
     }
 
     /// The text under a key; nil where there is none.
@@ -59,6 +63,7 @@
         connections.abandon()
         idle.withLock { if $0.count < Self.idleMax { $0.append(connections) } }
       }
+      connections.isPatient = hasFailed.load(ordering: .relaxed)
       let end = ContinuousClock.now + Self.callLimit
       var reasons = access.addresses.map { _ in "no answer" }
       var next: Int? = lastMember.load(ordering: .relaxed)
@@ -67,6 +72,7 @@
         switch connections.nextOutcome(before: end)?.result {
         case .success(let answer):
           lastMember.store(member, ordering: .relaxed)
+          hasFailed.store(false, ordering: .relaxed)
           return answer
         case .failure(let failure) where failure.isFinal:
           throw MetadataStoreError(
@@ -77,6 +83,7 @@
         case nil: next = nil
         }
       }
+      hasFailed.store(true, ordering: .relaxed)
       let tried = zip(access.addresses, reasons).map { "\($0): \($1)" }.joined(separator: "; ")
       throw MetadataStoreError(
         .unavailable, "no member of etcd has served the call in \(Self.callLimit.components.seconds) s (\(tried))",

@@ -28,6 +28,9 @@ package struct BackupSource: Sendable {
     }
     let place = try file.backup(in: written).place ?? .beside(written)
     var (end, running): (BackupEnd?, String?) = (nil, nil)
+    if file.host != nil, file.backupTo == nil {
+      try Self.checkHost(file, in: written, isRefused: name == nil && isCompleted)
+    }
     if name == nil, ControlClient.isRunning(written) {
       try ControlClient(directory: written).ask(ControlRequest(isCompleted ? .archive : .status)) { reply in
         switch reply {
@@ -43,6 +46,20 @@ package struct BackupSource: Sendable {
     }
     let wanted = name ?? running ?? file.identifier
     (history, self.end) = (try wait { try await BackupHistory.find(wanted, in: place) }, end)
+  }
+  /// A host's own backup ends where the writer has left it, which must not pass for the cluster's latest state.
+  private static func checkHost(_ file: ClusterFile, in directory: String, isRefused: Bool) throws {
+    var writer: String?
+    if ControlClient.isRunning(directory) {
+      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+        if case .status(let status) = reply { writer = status.instances.first { $0.role == "writer" }?.host }
+      }
+    }
+    guard writer != file.host?.name else { return }
+    let limit = "the backup in \(directory) has only the times at which this host had the writer"
+    guard let writer, isRefused else { return tell("note: \(limit); another host's may have later commits") }
+    throw ControlError(
+      "\(limit): run this on host \(writer), which has it now, or name this backup with --backup \(file.identifier)")
   }
 
   /// The last commit at or before a moment; blocks.

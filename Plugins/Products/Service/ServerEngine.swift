@@ -3,6 +3,7 @@ import BorealisClusterDirectory
 import BorealisControl
 import BorealisMount
 import BorealisPostgreSQL
+import BorealisSystem
 import Foundation
 
 /// The engine of a cluster whose instances are servers.
@@ -29,9 +30,16 @@ package struct ServerEngine {
       options.hasAddressForEach = file.host == nil
       if let host = file.listeningHost { (options.host, options.encryptsLocally) = (host, true) }
       options.parameters = file.parameters ?? [:]
+      let lastTries = Guarded<[String: Substring]>([:])
       options.onLog = { instance, line in
         let isShown = ["FATAL:", "PANIC:", "borealis WARNING:"].contains { line.contains($0) }
         guard showsLog || isShown else { return }
+        // A reader tries ten times a second to reach a writer that is gone.
+        if !showsLog, let text = line.range(of: "could not connect to the primary").map({ line[$0.lowerBound...] }),
+          lastTries.withLock({ $0.updateValue(text, forKey: "\(instance)") }) == text
+        {
+          return
+        }
         // On the thread that empties the server's pipe.
         LineWriter.errors.add("\(instance)  \(line)")
       }

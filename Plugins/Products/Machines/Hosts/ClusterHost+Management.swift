@@ -38,6 +38,13 @@ extension ClusterHost {
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
       )
       (status.dataBytes, status.freeDataBytes) = (theirs.dataBytes, theirs.freeDataBytes)
+      // Only the writer knows which copies count.
+      for i in status.nodes.indices {
+        guard let node = theirs.nodes.first(where: { $0.identifier == status.nodes[i].identifier }) else { continue }
+        status.nodes[i].segments = node.segments
+        status.nodes[i].trouble =
+          status.nodes[i].trouble ?? node.trouble.map { node.isRunning ? $0 : "for host \(host), \($0)" }
+      }
     }
     status.instances.sort {
       ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier)

@@ -183,7 +183,8 @@ public final class ClusterHost: Sendable {
     let isNews = state.withLock { state in
       state.controlHeardAt = SystemClock.now
       state.roll.learn(report.appointment, now: SystemClock.now)
-      guard report.reason != nil, state.toldReason != report.appointment else { return false }
+      guard report.reason != nil, state.toldReason != report.appointment, report.appointment == state.roll.appointment
+      else { return false }
       state.toldReason = report.appointment
       return true
     }

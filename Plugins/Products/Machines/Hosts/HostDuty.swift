@@ -8,6 +8,8 @@ actor HostDuty {
   private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (25, 500, 10_000)
   /// Nobody is led to the readers of a host that has been silent for so many nanoseconds, and their clients are cut.
   private static let readerSilence = 2 * HostRoll.silence
+  /// For so many milliseconds a host without secrets waits for one that has them, before it writes.
+  private static let seeking: UInt64 = 10_000
 
   private let host: ClusterHost
   private var cluster: Cluster { host.cluster }
@@ -21,6 +23,10 @@ actor HostDuty {
   private var failure: (appointment: Appointment, reason: String, retryAt: Instant)?
   /// The epoch of the writer whose secrets were copied last, and when they are copied again.
   private var copied: (epoch: UInt32, until: Instant)?
+  /// Whether it has waited for those of other hosts in vain.
+  private var hasSoughtSecrets = false
+  /// What people were told last: the writer of another host, and the hosts that are not heard.
+  private var told: (writer: InstanceIdentifier?, silent: Set<String>) = (nil, [])
 
   init(_ host: ClusterHost) { self.host = host }
 
@@ -61,6 +67,7 @@ actor HostDuty {
     let (host, detectedAt) = (host, SystemClock.wallClock)
     let last = host.state.withLock { $0.lastWriter.take() }
     let hasEnded = last.map { !host.link.desk.transport.isListening($0.peer) } ?? true
+    await findSecrets()
     do throws(ClusterError) {
       let (writer, fencedAt) = try await cluster.takeOver(appointment.instance.map { InstanceIdentifier($0) }) {
         if let keys = host.keys, let trouble = await onThread({ host.readAppointment(keys) }) { return trouble }
@@ -86,6 +93,24 @@ actor HostDuty {
       served = nil
     }
     isChanging = false
+  }
+  /// A host that has lost its directory would make a new password for the superuser, and lock all clients out.
+  private func findSecrets() async {
+    guard let secrets = host.secrets, host.link.roster?.metadata != nil, !hasSoughtSecrets,
+      await onThread({ secrets.read().isEmpty })
+    else { return }
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.seeking)
+    repeat {
+      for other in host.watch.hosts where other.report.state.name != host.name {
+        if await fetchSecrets(of: other) { return }
+      }
+    } while await pause(until: deadline)
+    hasSoughtSecrets = true
+    cluster.tell("no other host has the secrets of the servers: the superuser gets a new password", .warning)
+  }
+  private func pause(until deadline: Instant) async -> Bool {
+    guard SystemClock.now < deadline, !host.link.desk.isClosed else { return false }
+    return (try? await Task.sleep(for: .milliseconds(Self.retrying))) != nil
   }
   private func giveUp(isOrderly: Bool) async {
     isDismissed = true
@@ -132,6 +157,19 @@ actor HostDuty {
     host.state.withLock { $0.remotes = remotes }
     cluster.setElsewhere(offered)
     for old in known where !remotes.contains(where: { $0 === old }) { old.terminate() }
+    tellChanges(offered.first { $0.member.role == .writer && $0.member.isAvailable }?.member.instance, hosts, now)
+  }
+  private func tellChanges(_ writer: InstanceIdentifier?, _ hosts: [HostWatch.Heard], _ now: Instant) {
+    if let writer, writer != told.writer { cluster.tell("the endpoints lead to writer \(writer)", .info) }
+    told.writer = writer
+    for other in hosts where other.report.state.isCandidate {
+      let name = other.report.state.name
+      if now.nanoseconds(since: other.at) >= Self.readerSilence {
+        if told.silent.insert(name).inserted { cluster.tell("host \(name) is not heard", .warning) }
+      } else if told.silent.remove(name) != nil {
+        cluster.tell("host \(name) is heard again", .info)
+      }
+    }
   }
 
   private func follow(_ other: HostWatch.Heard?, _ now: Instant) async {
@@ -147,13 +185,18 @@ actor HostDuty {
   }
   /// Gets the passwords and the authority of the writer's servers; whether this host has them.
   private func copySecrets(of other: HostWatch.Heard, _ epoch: UInt32, _ now: Instant) async -> Bool {
-    guard let secrets = host.secrets, copied.map({ $0.epoch != epoch || now >= $0.until }) ?? true else { return true }
+    guard host.secrets != nil, copied.map({ $0.epoch != epoch || now >= $0.until }) ?? true else { return true }
+    guard await fetchSecrets(of: other) else { return copied?.epoch == epoch }
+    copied = (epoch, now.advanced(byMilliseconds: Self.copying))
+    return true
+  }
+  /// Makes the secrets here those of another host; false where that does not answer, or has none.
+  private func fetchSecrets(of other: HostWatch.Heard) async -> Bool {
     let reply: HostReply? = await host.link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
-    guard case .secrets(let texts)? = reply else { return copied?.epoch == epoch }
+    guard let secrets = host.secrets, case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
     do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
       cluster.tell("the secrets of the servers cannot be kept here: \(error)", .error)
     }
-    copied = (epoch, now.advanced(byMilliseconds: Self.copying))
     return true
   }
 

@@ -55,7 +55,11 @@ extension NodeLink {
       } else if silent.isEmpty, mayCreate {
         return try prepare(storage, store, heard)
       } else if silent.isEmpty, waited >= Self.lateness {
-        throw MachinesError(.invalidArgument, "the storage nodes hold no volume", advice: "start the cluster first")
+        throw MachinesError(
+          .invalidArgument, "the storage nodes hold no volume",
+          advice:
+            "where the cluster is new, start a host first; else mount their disks, or where those are lost, `borealis restore --nodes` fills them from the backup"
+        )
       }
       let isRefused = waited >= Self.lateness && troubles.contains { $0.code == .refused }
       guard waited < Self.patience, !isRefused, !desk.isClosed else {
