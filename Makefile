@@ -18,7 +18,7 @@ SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
+.PHONY: fleet-test package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -135,17 +135,26 @@ setup-package:
 
 # Installs the package with the toolchain hidden, runs the first hour with it, and takes it away again. For root, after `make test`,
 # whose build it takes.
-test-package: setup-package
+test-package: setup-package setup-etcd
+	@command -v systemd-analyze >/dev/null || apt-get install -y -q --no-install-recommends systemd
 	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build-tests/debug .build-tests/package/borealis
 	$(PACKAGE)/make.sh .build-tests/package/borealis .build-tests/package
 	Tests/Package/first-hour.sh .build-tests/package/borealis_*.deb
 
+# Partitions three machines, which are network namespaces, under load; for root, and a quarter of an hour at most.
+fleet-test: setup-etcd setup-rados
+	@[ "$$(id -u)" = 0 ] || { echo "network namespaces need root: run 'sudo make fleet-test'" >&2; exit 1; }
+	@command -v nft >/dev/null || { apt-get update -q && apt-get install -y -q --no-install-recommends nftables; }
+	BOREALIS_TEST_BUILD=1 $(SWIFT_BUILD) $(TEST_BUILD) --product borealis
+	timeout 900 Tests/Machines/run.py .build-tests/debug/borealis partitions
+
 # The figures of Documentation/Performance.md.
-bench: setup-server
+bench: setup-server setup-etcd
 	$(SWIFT_BUILD) $(BUILD) --product borealis
 	.build/release/borealis bench volume
 	.build/release/borealis bench sqlite
 	.build/release/borealis bench capacity
+	.build/release/borealis bench fleet
 
 # The figures of Documentation/Ceph.md, on a small Ceph that is started for them.
 bench-ceph: setup-ceph

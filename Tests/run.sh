@@ -24,7 +24,7 @@ part() { # part NAME COMMAND...
 tests=("$build/borealisPackageTests.xctest" --testing-library swift-testing)
 examples() { for one in Examples/*; do echo "== $one"; "$build/${one#*/}" || return; done; }
 rounds() { Tests/Time/rounds.py "$build/borealis" sqlite 15 && Tests/Time/rounds.py "$build/borealis" postgresql 5; }
-benchmarks() { for kind in volume sqlite postgresql time capacity; do "$build/borealis" bench $kind --trial || return; done; }
+benchmarks() { for kind in volume sqlite postgresql time capacity fleet; do "$build/borealis" bench $kind --trial || return; done; }
 
 # Swift has one thread for each processor, and clusters are tasks. Tests of machines never suspend, and clients of mounts and
 # of the router block; sinks have time limits. So each of these groups has a process of its own.
@@ -33,7 +33,7 @@ mounts='^MountTests\.'
 router='^RouterTests\.'
 sinks='^BackupSinkTests\.'
 ceph='^RADOSTests\.'
-clusters='^(Cluster|ClusterSeam|Control|Observability|PostgreSQL|Backup)Tests\.'
+clusters='^(Cluster|ClusterSeam|Control|Machines|Observability|PostgreSQL|Backup)Tests\.'
 
 campaign() { if [ -n "${SIM_MINUTES:-}" ]; then echo "--minutes $SIM_MINUTES"; else echo "--seeds $1"; fi; }
 computing() {
@@ -55,6 +55,7 @@ waiting() {
   part rounds rounds
   part capacity Tests/Capacity/use.py "$build/borealis"
   part kills Tests/Large/kills.py "$build/borealis" 96 4
+  part fleet Tests/Machines/run.py "$build/borealis"
   part ceph Tests/Ceph/cluster.sh run Tests/Ceph/run.sh "$build"
   part examples examples
   part benchmarks benchmarks

@@ -1,5 +1,5 @@
 """Scenarios for three machines with all four services. Each gets a cluster that is whole and under load, and leaves it so."""
-import glob, os, random, re, signal, time
+import concurrent.futures, datetime, os, random, re, signal, time
 from clients import Refusal, session, sql
 from fleet import SERVICES, expect, family, send
 
@@ -174,6 +174,25 @@ def machine_replaced(fleet, ledger):
     fail_over(fleet, old)
 
 
+def directory_lost(fleet, ledger):
+    """The appointed host loses its directory while no host runs, and starts first: passwords and the authority stay."""
+
+    def secrets():
+        paths = [f"{machine.directory}/postgresql/orders/secrets/{name}" for machine in fleet.machines for name in ("superuser-password", "ca.crt")]
+        return [open(path).read() for path in paths if os.path.exists(path)]
+
+    before, writer = secrets(), fleet.writer()
+    for machine in fleet.others(writer) + [writer]:
+        machine.stop("host")
+    writer.wipe("host")
+    writer.start("host")
+    fleet.until("the host runs", writer.status)
+    for machine in fleet.others(writer):
+        machine.start("host")
+    fleet.whole()
+    expect(secrets() == before, "the clients' password or authority has changed")
+
+
 def restart(fleet, ledger):
     """All twelve services are stopped, and started again, in any order."""
     services = [(machine, service) for machine in fleet.machines for service in SERVICES]
@@ -250,13 +269,66 @@ def shared_backup(fleet, ledger):
 def own_backups(fleet, ledger):
     """Each host backs up to its own directory while it writes: there and back, a restore has all."""
     first = fleet.writer()
+    moments = []
     for target in (fleet.others(first)[0], first):
         fail_over(fleet, target)
         ledger.goes_on()
         restored(fleet, ledger, target.directory, set(ledger.acknowledged), "--replication", "single")
+        ledger.pause()
+        moments.append((datetime.datetime.now(datetime.timezone.utc).isoformat(" ", "milliseconds"), ledger.numbers_on(target)))
+        ledger.resume()
+    # Of a time at which another host wrote, a backup has the truth or a gap.
+    moment, wanted = moments[0]
+    if "gap" not in fleet.tool("clone", first.directory, fleet.work + "/trial", "--at", moment, fails=None):
+        expect(restored(fleet, ledger, first.directory, wanted, "--to", moment, "--replication", "single") == wanted, "the moment is another one")
     reader = fleet.others(first)[0]
     expect(f"host {first.name}" in fleet.tool("restore", reader.directory, fleet.work + "/stale", fails=True), "no host is named")
     expect("one place" in first.ask("backtrack", "--to", "latest", "--yes", fails=True), "a backtrack is not refused")
+
+
+def large(fleet, ledger):
+    """With much data: a failover, the loss of the writer's machine and a replaced disk, each under open transactions."""
+    rows = fleet.mebibytes * 1024
+    ledger.pause()
+    sql(fleet.writer(), "CREATE TABLE big (id BIGINT PRIMARY KEY, v TEXT)")
+    for first in range(0, rows, 32768):
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {first + 1} UNION ALL SELECT i + 1 FROM n WHERE i < {min(rows, first + 32768)})"
+        sql(fleet.writer(), f"{numbers} INSERT INTO big SELECT i, '{'x' * 990}' FROM n WHERE true ON CONFLICT DO NOTHING")
+    total, wanted = "SELECT count(*), sum(id), sum(length(v)) FROM big", [[str(rows), str(rows * (rows + 1) // 2), str(rows * 990)]]
+
+    def lose_machine(writer, rest):
+        writer.kill()
+        ledger.goes_on(rest)
+        writer.start()
+
+    def lose_disk(writer, rest):
+        rest[0].kill("node")
+        rest[0].wipe("node")
+        replace_disk(fleet, rest[0], writer)
+
+    for name, trouble in [("failover", lambda writer, rest: fail_over(fleet)), ("disk", lose_disk), ("machine", lose_machine)]:
+        writer = fleet.whole()
+        rest = fleet.others(writer)
+        ledger.pause()
+        # SQLite lets one transaction write at a time.
+        places = [writer, rest[0]] if fleet.engine == "postgresql" else [rest[0] if name != "failover" else writer]
+        opened = [(place, *open_transaction(ledger, place)) for place in places]
+        reading = session(rest[1], "reader")
+        reading.run("BEGIN")
+        reading.run("SELECT count(*) FROM ledger")
+        ledger.resume()
+        with concurrent.futures.ThreadPoolExecutor() as threads:
+            read, begin = threads.submit(reading.run, total), time.monotonic()
+            trouble(writer, rest)
+            took = time.monotonic() - begin
+            for place, line, number in opened:
+                commit_fails_or_stays(ledger, line, place, number)
+            expect(read.exception() or read.result() == wanted, "a long read has given wrong rows")
+        reading.close()
+        ledger.check()
+        kept = sum(number in ledger.acknowledged for _, _, number in opened)
+        print(f"{fleet.engine}, {name}: {took:.1f} s, {kept} of {len(opened)} transactions go on, the read: {read.exception() or 'right'}", flush=True)
+    expect(sql(fleet.whole(), total) == wanted, "the table has changed")
 
 
 # Partitions, which need network namespaces.

@@ -4,19 +4,19 @@
 A set is `ci` (the default), `all` (every scenario that needs no root) or `partitions` (network namespaces; for root). The
 engines run side by side. With KEEP=1 in the environment the folders and their logs stay after a success, too.
 """
-import argparse, glob, os, random, shutil, signal, subprocess, sys, tempfile, time
+import argparse, os, signal, subprocess, sys, time
 
 sys.dont_write_bytecode = True
 import hosts, nodes
 from clients import Ledger, sql
-from fleet import UNITS, Failure, Fleet, Loopback, Namespaces, expect
+from fleet import Fleet, Loopback, Namespaces, expect
 from proxy import Proxy
 
 # Kinds of clusters, and their scenarios.
 KINDS = {
-    "hosts": "planned kills servers machine_lost frozen without_etcd etcd_forgets disk_lost machine_replaced restart power_cut "
-    "instances shared_backup",
-    "own backups": "own_backups",
+    "hosts": "planned kills servers machine_lost frozen without_etcd etcd_forgets disk_lost machine_replaced "
+    "directory_lost restart power_cut instances shared_backup",
+    "own backups": "own_backups large",
     "nodes": "proxies operations old_metadata second_up node_replaced time_travel restore_to_nodes",
     "partitions": "isolated mute deaf one_link reader_isolated all_apart lossy",
 }
@@ -52,7 +52,7 @@ def set_up(fleet, kind):
 def run(engine, kind, names):
     network = Namespaces if kind == "partitions" else Loopback
     with Fleet(binary, engine, network, backup="backup" if kind == "hosts" else None) as fleet:
-        fleet.seconds_without_etcd = options.seconds_without_etcd
+        fleet.seconds_without_etcd, fleet.mebibytes = options.seconds_without_etcd, options.mebibytes
         places, whole = set_up(fleet, kind)
         whole()
         ledger = Ledger(fleet, places)
@@ -98,6 +98,7 @@ parser.add_argument("scenarios", nargs="*", default=["ci"], help="sets, or some 
 parser.add_argument("--engine", choices=["sqlite", "postgresql"])
 parser.add_argument("--rounds", type=int, default=1)
 parser.add_argument("--seconds-without-etcd", type=int, default=3)
+parser.add_argument("--mebibytes", type=int, default=32, help="of the table of the scenario `large`")
 options = parser.parse_args()
 binary = os.path.abspath(options.borealis)
 # A time limit from outside must leave nothing behind either.

@@ -51,6 +51,9 @@ for script in bash-completion/completions/borealis zsh/vendor-completions/_borea
   grep -qs add-reader "/usr/share/$script" || fail "/usr/share/$script does not complete the commands"
 done
 grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
+# It ends with 0 after a misspelt setting, so any word of it counts.
+units=(borealis@orders.service borealis-{etcd,node,host,control}@orders.service borealis-machine@orders.target)
+said=$(systemd-analyze verify "${units[@]}" 2>&1) && ! grep -q borealis <<<"$said" || fail "systemd does not accept the units: $said"
 
 start orders --readers 1
 lite() { borealis sql --cluster "$dir" --mode list "$1"; }
