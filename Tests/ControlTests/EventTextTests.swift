@@ -68,9 +68,10 @@ struct EventTextTests {
     case .readerNotAdded: 23
     case .paused: 24
     case .resumed: 25
+    case .hosts: 26
     }
   }
-  private static let clusterPlaces = 26
+  private static let clusterPlaces = 27
 
   @Test("no event of a volume or a cluster shows people a Swift value")
   func sentences() throws {
@@ -95,7 +96,8 @@ struct EventTextTests {
         """.utf8))
     let cluster: [ClusterEvent.Kind] =
       [
-        .readersScaled(from: 1, to: 3), .readerNotAdded(reason: "no room"), .paused, .resumed(milliseconds: 300),
+        .readersScaled(from: 1, to: 3), .readerNotAdded(reason: "no room"), .paused,
+        .hosts("host db2 is to write", .warning), .resumed(milliseconds: 300),
         .clusterStarted, .clusterStopped, .instanceStarted("a", .writer), .instanceAdded("a", bytesCopied: 5),
         .instanceRemovalBegan("a"), .instanceRemoved("a"), .instanceFailed("a", .reader, reason: "it was killed"),
         .instanceRestartFailed("a", reason: "no port"), .readerFollows("a"),
