@@ -1,4 +1,4 @@
-import BorealisCore
+import Borealis
 import Foundation
 import Testing
 
@@ -54,6 +54,19 @@ import Testing
       _ = try? Hello(Frame(kind: .hello, body: Array(bytes[min(place, bytes.count)...].prefix(random.index(20)))))
     }
     #expect(failures > 10_000)
+  }
+
+  @Test func kindsAreThoseOfTheMessages() {
+    let (page, batch) = (PageID(object: ObjectID(1), index: 0), RecordBatch([]))
+    let header = MessageHeader(volume: VolumeID(1), sender: .instance(1), volumeEpoch: .zero)
+    for (message, kind, lane): (Message, EnvelopeKind?, Lane) in [
+      (.append(vdl: .zero, minReadPoint: .zero, batch), .append, .express), (.appendAck(scl: .zero), nil, .express),
+      (.readPage(request: 1, page: page, readPoint: .zero, requiredSCL: .zero), .readPage, .bulk),
+      (.readPages(request: 1, page: page, count: 2, readPoint: .zero, requiredSCL: .zero), .readPages, .bulk),
+      (.pageImage(request: 1, lsn: .zero, image: []), .pageImage, .bulk),
+      (.records(vdl: .zero, batch), .records, .bulk),
+      (.baseline(baseline: .zero, after: nil, pages: [], next: nil), .baseline, .bulk),
+    ] { #expect(EnvelopeKind(of: message.encoded(header)) == kind && Lane(of: message.encoded(header)) == lane) }
   }
 
   @Test func aStrangersLongFrameIsRefusedByItsHeader() {

@@ -136,6 +136,51 @@ private final class Tally: MessageReceiver {
     }
   }
 
+  @Test func addressesAreReadAsPeopleWriteThem() throws {
+    for (written, host, port): (String, String, UInt16) in [
+      ("db1:7401", "db1", 7401), (" DB1.example ", "db1.example", 7400), ("10.0.0.1:0", "10.0.0.1", 0),
+      ("[::1]:65535", "::1", 65535), ("[fe80::1%eth0]", "fe80::1%eth0", 7400),
+    ] {
+      let address = try TCPAddress(written)
+      #expect(try address == TCPAddress(host: host, port: port) && TCPAddress(address.description) == address)
+    }
+    for written in [
+      "", " ", ":7400", "db1:", "db1:65536", "db1:-1", "db1:x", "::1", "[::1", "[]", "[::1]7400", "db 1", "a,b", "dü",
+      "http://db1:7400", String(repeating: "a", count: 254),
+    ] { #expect(#expect(throws: TCPError.self, "\(written)") { try TCPAddress(written) }?.code == .invalidAddress) }
+  }
+
+  @Test func anAddressIsDialledLater() throws {
+    try TestNetwork.with(encrypted: false) { network in
+      let (far, near, tally) = (try TCPTransport(network.options()), try network.host(dialling: nil), Tally())
+      far.register(node, tally)
+      let address = try #require(far.address)
+      #expect(!near.isListening(node) && !near.send([1], to: node, isBulk: false))
+      far.dial(address)
+      for _ in 0..<3 { near.dial(address) }
+      try arrives(from: near, at: tally)
+      #expect(near.peers(at: address) == [node] && far.peers().isEmpty && near.trouble(with: address) == nil)
+    }
+  }
+
+  @Test("A process without a cluster talks to those of any, until it adopts one")
+  func adoption() throws {
+    try TestNetwork.with(encrypted: false) { network in
+      var options = try network.options()
+      options.cluster = ""
+      let (far, tally) = (try TCPTransport(options), Tally())
+      far.register(node, tally)
+      let address = try #require(far.address)
+      let hosts = try ["orders", "", "shop"].map { name in try network.host(dialling: address) { $0.cluster = name } }
+      for host in hosts { try eventually("it is connected") { host.peers() == [node] } }
+      far.adopt(cluster: "orders")
+      try eventually("the other cluster is sent away") {
+        hosts[2].trouble(with: address)?.detail.contains("cluster 'orders'") == true && hosts[2].peers().isEmpty
+      }
+      for host in hosts[..<2] { try arrives(from: host, at: tally) }
+    }
+  }
+
   @Test("A peer that has ended is known not to listen, and is found again")
   func restart() throws {
     try TestNetwork.with(encrypted: true) { network in

@@ -99,7 +99,7 @@ struct Connection {
     }
     var messages: [Outgoing] = []
     // All that has come is one burst: a node flushes once for it.
-    defer { if !messages.isEmpty { exchange.local.send(messages) } }
+    defer { if !messages.isEmpty { exchange.deliver(messages) } }
     while let frame = try reader.next() {
       if frame.kind == .refuse {
         throw FrameError(reason: "it refuses this process: \(Self.printable(frame.body))", isTheirs: true)

@@ -1,6 +1,7 @@
 import BorealisCore
 import BorealisSystem
 import BorealisTransport
+import BorealisWire
 
 /// What the threads of one transport share: who is here, and by which connections the others are reached.
 final class Exchange: Sendable {
@@ -35,6 +36,8 @@ final class Exchange: Sendable {
   let tls: TLSContext?
   /// Delivers to the peers of this process.
   let local = InProcessTransport()
+  /// Flushes the logs of this process's storage nodes on the thread that asks; nil where there are none.
+  let flusher = Guarded<(any Transport)?>(nil)
   private let state = Guarded(State())
 
   init(_ options: TCPOptions) throws(TCPError) {
@@ -124,6 +127,13 @@ final class Exchange: Sendable {
   }
 
   // MARK: Peers
+
+  /// Delivers what has come together; the thread that brings records flushes them itself, and so wakes no other.
+  func deliver(_ messages: [Outgoing]) {
+    guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })
+    else { return local.send(messages) }
+    flusher.flushingOnThisThread { local.send(messages) }
+  }
 
   /// Tells all others that a peer is here, or no longer; within the lock, so that they hear of changes in order.
   func announce(_ peer: PeerID, isHere: Bool) {

@@ -87,8 +87,32 @@ struct FrameReader: Sendable {
 enum Lane: UInt8, CaseIterable, Sendable {
   case express, bulk
 
-  /// By the kind of an envelope: images and runs of pages, and what nodes copy from each other, are bulk.
-  init(of message: [UInt8]) { self = message.count > 5 && [6, 22, 24, 34].contains(message[5]) ? .bulk : .express }
+  /// Pages, the questions for them, and what nodes copy from each other, are bulk.
+  ///
+  /// A question for pages would otherwise wait for the flush that the thread of the express lane performs.
+  init(of message: [UInt8]) {
+    switch EnvelopeKind(of: message) {
+    case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline: self = .bulk
+    case .append, nil: self = .express
+    }
+  }
+}
+
+/// The kinds of the volume's messages that a connection treats apart, by the values of `Message.kind`.
+enum EnvelopeKind: UInt8 {
+  case append = 1
+  case readPage = 5
+  case pageImage = 6
+  case records = 22
+  case baseline = 24
+  case readPages = 33
+  case pageRun = 34
+
+  /// Reads the kind of an envelope; nil for all others, and for what is none.
+  init?(of message: [UInt8]) {
+    guard message.count > 5, message[0] == UInt8(ascii: "B") else { return nil }
+    self.init(rawValue: message[5])
+  }
 }
 
 /// What each end says first.

@@ -65,6 +65,8 @@ public final class TCPTransport: Transport {
   }
   /// Belongs to a cluster from now on, and ends the connections of others.
   package func adopt(cluster: String) { exchange.adopt(cluster) }
+  /// Has the thread that receives records flush them, where `nodes`, the transport of this process's nodes, can.
+  package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
   /// Sends what is no envelope to another process; false where it is certain not to arrive.

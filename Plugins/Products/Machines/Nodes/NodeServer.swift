@@ -127,6 +127,7 @@ public final class NodeServer: Sendable {
       }
       desk.transport.adopt(cluster: new.roster.cluster)
       let fleet = try directory.start(new, on: desk.transport)
+      desk.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       for (i, other) in new.roster.machines.enumerated() where i != new.machine {
