@@ -312,7 +312,10 @@ let package = Package(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
-      dependencies: ["Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
+      dependencies: [
+        "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell",
+        "BorealisSystem",
+      ],
       path: "Plugins/Products/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -322,7 +325,8 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines", "BorealisMount",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
+        "BorealisMount",
         "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Plugins/Products/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
@@ -330,7 +334,8 @@ let package = Package(
     .target(
       name: "BorealisLaboratory",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMount", "BorealisPostgreSQL",
+        "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMachines", "BorealisMount",
+        "BorealisPostgreSQL",
         "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem",
         "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
@@ -340,7 +345,8 @@ let package = Package(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory",
-        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
+        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "BorealisService",
         "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),
@@ -409,6 +415,9 @@ let package = Package(
         "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisGRDB", "BorealisSQLite", "BorealisSystem",
         "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/GRDBTests"),
+    .testTarget(
+      name: "MachinesTests", dependencies: ["BorealisLeadership", "BorealisMachines", "BorealisSystem"],
+      path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
       dependencies: ["Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMount", "BorealisService"],

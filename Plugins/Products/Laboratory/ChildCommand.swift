@@ -6,7 +6,7 @@ import Foundation
 struct ChildCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "child", shouldDisplay: false,
-    subcommands: [Fill.self, Resident.self, CrashChild.self, SQLCrashChild.self, AccidentChild.self])
+    subcommands: [Fill.self, Resident.self, CrashChild.self, SQLCrashChild.self, AccidentChild.self, FleetPeer.self])
 
   /// Nodes that do not coalesce: every record stays in the log.
   static var idleNodes: StorageNodeConfiguration {

@@ -28,6 +28,8 @@ final class Desk: MessageReceiver {
     var unconnected = 0
     var isCancelled = false
     var isSent = false
+    /// The request while it waits for room in the outbox, which a large message of somebody else has filled.
+    var unsent: DeskMessage?
   }
   private struct Key: Hashable {
     let caller: PeerID
@@ -35,7 +37,8 @@ final class Desk: MessageReceiver {
   }
   private enum Work: Sendable {
     case running(Task<Void, Never>)
-    case done(DeskMessage, until: Instant)
+    /// The reply, until when it is kept, and from when on it may be sent again.
+    case done(DeskMessage, until: Instant, again: Instant)
   }
   private struct State: Sendable {
     var listeners: [DeskMessage.Topic: Listener] = [:]
@@ -47,6 +50,8 @@ final class Desk: MessageReceiver {
   }
   /// The length of a round, and how long an answer is kept that its caller has not taken, in milliseconds.
   private static let (round, kept): (UInt64, UInt64) = (100, 30_000)
+  /// A reply counts as on its way for so many milliseconds: a large one must not be sent again for each probe.
+  private static let underWay: UInt64 = 1000
   /// A connection that was cut is back within so many rounds, unless its process is gone.
   private static let reconnection = 3
 
@@ -139,8 +144,7 @@ final class Desk: MessageReceiver {
           return !state.isClosed
         }
         guard isOpen else { return end.resume(returning: .failure(.notSent)) }
-        guard send(request, to: other) else { return finish(number, .failure(.notSent)) }
-        state.withLock { $0.calls[number]?.isSent = true }
+        offer(request, to: other)
       }
     } onCancel: {
       state.withLock { $0.calls[number]?.isCancelled = true }
@@ -155,6 +159,15 @@ final class Desk: MessageReceiver {
     (try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted)).flatMap(Reply.init(json:))
   }
 
+  /// Sends a request, or keeps it for the next round where there is a connection without room.
+  private func offer(_ request: DeskMessage, to other: PeerID) {
+    let isSent = send(request, to: other)
+    guard isSent || transport.isListening(other) else { return finish(request.number, .failure(.notSent)) }
+    state.withLock { state in
+      state.calls[request.number]?.isSent = isSent
+      state.calls[request.number]?.unsent = isSent ? nil : request
+    }
+  }
   private func finish(_ number: UInt64, _ result: Result<[UInt8], Failure>) {
     state.withLock { $0.calls.removeValue(forKey: number) }?.end.resume(returning: result)
   }
@@ -162,9 +175,17 @@ final class Desk: MessageReceiver {
   private func askAfterCalls() {
     let now = SystemClock.now
     let calls = state.withLock { state in
-      state.work = state.work.filter { if case .done(_, let until) = $0.value { now < until } else { true } }
+      state.work = state.work.filter { if case .done(_, let until, _) = $0.value { now < until } else { true } }
       for number in state.calls.keys { state.calls[number]?.rounds -= 1 }
       return state.calls
+    }
+    for (number, call) in calls {
+      guard let request = call.unsent else { continue }
+      if call.rounds < 0 || !call.isWanted() {
+        finish(number, .failure(.notSent))
+      } else {
+        offer(request, to: call.peer)
+      }
     }
     // A probe must not overtake its request.
     for (number, call) in calls where call.isSent {
@@ -187,11 +208,19 @@ final class Desk: MessageReceiver {
     guard let message = DeskMessage(bytes) else { return }
     let key = Key(caller: message.sender, number: message.number)
     switch message.kind {
-    case .notice: state.withLock { $0.listeners[message.topic] }?(message.sender, message.body)
+    case .notice:
+      state.withLock { state in
+        // Probes of SQL stand behind large messages, and notices do not.
+        for (number, call) in state.calls where call.peer == message.sender && call.head.topic == .sql {
+          state.calls[number]?.rounds = call.patience
+        }
+        return state.listeners[message.topic]
+      }?(message.sender, message.body)
     case .request: begin(message, key)
     case .probe, .cancel:
       switch state.withLock({ $0.work[key] }) {
-      case .done(let reply, _): send(reply, to: key.caller)
+      case .done(let reply, _, let again) where SystemClock.now >= again: deliver(reply, key)
+      case .done: send(message.answer(.working, from: peer), to: key.caller)
       case .running(let task):
         if message.kind == .cancel { task.cancel() }
         send(message.answer(.working, from: peer), to: key.caller)
@@ -222,10 +251,18 @@ final class Desk: MessageReceiver {
         Task { [self] in
           var reply = request.answer(.reply, from: peer)
           reply.body = await server(key.caller, request.body)
-          let until = SystemClock.now.advanced(byMilliseconds: Self.kept)
-          self.state.withLock { [reply] in if !$0.isClosed { $0.work[key] = .done(reply, until: until) } }
-          send(reply, to: key.caller)
+          deliver(reply, key)
         })
     }
+  }
+  /// Sends a reply, and keeps it until its caller has taken it.
+  private func deliver(_ reply: DeskMessage, _ key: Key) {
+    let isSent = send(reply, to: key.caller)
+    let now = SystemClock.now
+    let done = Work.done(
+      reply, until: now.advanced(byMilliseconds: Self.kept),
+      again: now.advanced(byMilliseconds: isSent ? Self.underWay : 0))
+    // It may have been taken already.
+    state.withLock { if $0.work[key] != nil { $0.work[key] = done } }
   }
 }

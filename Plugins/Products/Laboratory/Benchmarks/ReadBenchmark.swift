@@ -13,15 +13,7 @@ enum ReadBenchmark {
     let volume = try Volume.create(on: fleet, options: options)
     defer { volume.close() }
     let pages = UInt64(effort(16_384, least: 1024))
-    var generator = DeterministicGenerator(seed: 3)
-    var image = [UInt8](repeating: 0, count: volume.metadata.pageSize)
-    var last = LSN.zero
-    for index in 0..<pages {
-      for k in stride(from: 0, to: image.count, by: 8) { image.storeInteger(generator.next(), at: k) }
-      last = try volume.write { $0.write(PageID(object: ObjectID(1), index: index), at: 0, image) }
-      if index % 256 == 255 { try volume.waitUntilDurable(last) }
-    }
-    try volume.waitUntilDurable(last)
+    try fill(volume, pages: pages)
     let cold = try sample(volume, count: effort(20_000)) { PageID(object: ObjectID(1), index: $0.below(pages)) }
     let warm = try sample(volume, count: effort(200_000)) {
       PageID(object: ObjectID(1), index: pages - 1 - $0.below(64))
@@ -34,6 +26,19 @@ enum ReadBenchmark {
         name: "read-cache", value: warm.microseconds(0.5), unit: "us", target: "< 1",
         note: note("p99 %.2f us, clock included", warm.microseconds(0.99))),
     ]
+  }
+
+  /// Writes so many pages of object 1, whole and at random; they are durable on return.
+  static func fill(_ volume: Volume, pages: UInt64) throws {
+    var generator = DeterministicGenerator(seed: 3)
+    var image = [UInt8](repeating: 0, count: volume.metadata.pageSize)
+    var last = LSN.zero
+    for index in 0..<pages {
+      for k in stride(from: 0, to: image.count, by: 8) { image.storeInteger(generator.next(), at: k) }
+      last = try volume.write { $0.write(PageID(object: ObjectID(1), index: index), at: 0, image) }
+      if index % 256 == 255 { try volume.waitUntilDurable(last) }
+    }
+    try volume.waitUntilDurable(last)
   }
 
   static func sample(

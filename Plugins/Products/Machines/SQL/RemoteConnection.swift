@@ -8,7 +8,8 @@ final class RemoteConnection: SQLBatchConnection {
   private struct State: Sendable {
     var isClosed = false
     var isInTransaction = false
-    var lastSource: UInt64 = 0
+    /// The last number that it has given to a source or a transaction.
+    var lastNumber: UInt64 = 0
     /// Whether a task has the turn, and those who wait for it.
     var isBusy = false
     var queue: [CheckedContinuation<Void, Never>] = []
@@ -60,25 +61,33 @@ final class RemoteConnection: SQLBatchConnection {
   private func allRows(_ sql: String, _ parameters: [SQLValue], isWithinBody: Bool = false) async throws(SQLError)
     -> [SQLRow]
   {
-    let (number, mayCommit) = (nextSource(), !isWithinBody && mayCommit([sql]))
+    let (number, mayCommit) = (nextNumber(), !isWithinBody && mayCommit([sql]))
     var reply = try await call(.rows, number: number, [sql], parameters, mayCommit: mayCommit)
     var rows = reply.rows
     while reply.hasMore {
-      reply = try await call(.more, number: number, mayCommit: mayCommit)
+      reply = try await more(number, mayCommit: mayCommit)
       rows += reply.rows
     }
     return rows
   }
-  func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
-    try await inTurn { () async throws(SQLError) in
-      let (number, mayCommit) = (nextSource(), mayCommit([sql]))
-      return Source(self, number, mayCommit, try await call(.source, number: number, [sql], parameters))
+  /// The statement has run by now, so a connection that is lost says nothing against its commit.
+  private func more(_ number: UInt64, mayCommit: Bool) async throws(SQLError) -> SQLReply {
+    do { return try await call(.more, number: number, mayCommit: mayCommit) } catch {
+      guard mayCommit, error.code == .connectionLost, error.engineCode.isEmpty else { throw error }
+      throw SQLError(.connectionLost, error.message, instance: instance.name, isOutcomeUnknown: true)
     }
   }
-  private func nextSource() -> UInt64 {
+  func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
+    try await inTurn { () async throws(SQLError) in
+      let (number, mayCommit) = (nextNumber(), mayCommit([sql]))
+      _ = try await call(.source, number: number, [sql], parameters)
+      return Source(self, number, mayCommit)
+    }
+  }
+  private func nextNumber() -> UInt64 {
     state.withLock { state in
-      state.lastSource += 1
-      return state.lastSource
+      state.lastNumber += 1
+      return state.lastNumber
     }
   }
 
@@ -86,19 +95,21 @@ final class RemoteConnection: SQLBatchConnection {
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
     let outcome: Result<T, any Error> = try await inTurn { () async throws(SQLError) in
-      try await withTaskCancellationHandler {
-        await Result<Result<T, any Error>, SQLError>(awaiting: { () async throws(SQLError) in try await run(kind, body)
-        })
+      let number = nextNumber()
+      return try await withTaskCancellationHandler {
+        await Result(awaiting: { () async throws(SQLError) in try await run(kind, number, body) })
       } onCancel: {
-        post(.interrupt)
+        post(.interrupt, number: number)
       }.get()
     }
     return try outcome.get()
   }
-  private func run<T: Sendable>(_ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T)
+  private func run<T: Sendable>(
+    _ kind: TransactionKind, _ number: UInt64, _ body: @escaping @Sendable (any SQLSession) throws -> T
+  )
     async throws(SQLError) -> Result<T, any Error>
   {
-    _ = try await call(.begin, number: kind == .write ? 1 : 0)
+    _ = try await call(kind == .write ? .beginWriting : .beginReading, number: number)
     var outcome = await onThread { [self] in Result { try body(Session(connection: self)) } }
     if Task.isCancelled, case .success = outcome {
       outcome = .failure(SQLError(.engine, "the task was cancelled", instance: instance.name, isFinal: true))
@@ -200,25 +211,22 @@ final class RemoteConnection: SQLBatchConnection {
     private let connection: RemoteConnection
     private let number: UInt64
     private let mayCommit: Bool
-    private let rest: Guarded<(rows: [SQLRow], hasMore: Bool)>
+    private let hasMore = Guarded(true)
 
-    init(_ connection: RemoteConnection, _ number: UInt64, _ mayCommit: Bool, _ first: SQLReply) {
+    init(_ connection: RemoteConnection, _ number: UInt64, _ mayCommit: Bool) {
       (self.connection, self.number, self.mayCommit) = (connection, number, mayCommit)
-      rest = Guarded((first.rows, first.hasMore))
     }
     /// The statement must not keep its view of the database for rows that nobody wants.
-    deinit { if rest.withLock({ $0.hasMore }) { connection.post(.drop, number: number) } }
+    deinit { if hasMore.withLock({ $0 }) { connection.post(.drop, number: number) } }
 
     func next() async throws(SQLError) -> [SQLRow] {
-      let (rows, hasMore) = rest.withLock { rest in
-        defer { rest.rows = [] }
-        return rest
-      }
-      guard rows.isEmpty, hasMore else { return rows }
+      guard hasMore.withLock({ $0 }) else { return [] }
+      // An error is the end of the rows, too.
+      hasMore.withLock { $0 = false }
       let reply = try await connection.inTurn { () async throws(SQLError) in
-        try await connection.call(.more, number: number, mayCommit: mayCommit)
+        try await connection.more(number, mayCommit: mayCommit)
       }
-      rest.withLock { $0.hasMore = reply.hasMore }
+      hasMore.withLock { $0 = reply.hasMore }
       return reply.rows
     }
   }

@@ -7,15 +7,15 @@ struct SQLCall: Hashable, Sendable {
   enum Step: UInt8, Sendable {
     /// Connects to the run `number` of the instance `texts[0]`.
     case open = 1
-    /// Run `texts[0]`; the rows that do not fit the reply are those of the source `number`.
+    /// Run `texts[0]`; rows that are not in the reply are those of the source `number`.
     case execute, rows, source
     /// Gives more rows of the source `number`, or drops it.
     case more, drop
     /// Runs `texts`, one after the other.
     case batch
-    /// Begins a transaction, which may write where `number` is 1; `execute` and `rows` are part of it until it ends.
-    case begin, commit, rollback
-    /// Cancels the transaction under way.
+    /// Begin the transaction `number`, and end it; `execute` and `rows` are part of it meanwhile.
+    case beginReading, beginWriting, commit, rollback
+    /// Cancels the transaction `number`.
     case interrupt
     case close
     /// Waits until the instance `texts[0]` shows the LSN `number`, for `values[0]` milliseconds; needs no connection.
@@ -87,7 +87,8 @@ extension SQLReply {
         isInTransaction: flags & 1 != 0, hasMore: flags & 2 != 0, count: Int(clamping: try reader.u64()),
         position: try reader.lsn())
       let (failure, columns) = (try reader.texts(), try reader.texts())
-      if failure.count == 3 {
+      if !failure.isEmpty {
+        guard failure.count >= 3 else { return nil }
         reply.failure = SQLError(
           SQLError.Code(rawValue: failure[0]) ?? .engine, failure[1], engineCode: failure[2], sql: sql,
           instance: instance.name, isOutcomeUnknown: flags & 4 != 0, isFinal: flags & 8 != 0)

@@ -78,12 +78,16 @@ final class SQLService: Sendable {
 
 /// A connection to an instance of this host that a client of another one uses, one step after the other.
 private final class ServedSession: Sendable {
+  /// What is left of a statement's rows: those at hand, and where more come from.
+  private typealias Rest = (rows: ArraySlice<SQLRow>, source: (any SQLRowSource)?)
   private struct State: Sendable {
-    /// The statement whose rows are being fetched: its number, the rows at hand, and where more come from.
-    var number: UInt64 = 0
-    var rows: ArraySlice<SQLRow> = []
-    var source: (any SQLRowSource)?
+    /// By the caller's numbers; there are several where a loop over rows runs other statements.
+    var rests: [UInt64: Rest] = [:]
     var transaction: ServedTransaction?
+    /// The caller's numbers of the last transaction, and of the last one that it has interrupted.
+    var begun: UInt64 = 0
+    var interrupted: UInt64 = 0
+    var isClosed = false
   }
   /// A reply ends with the row that goes beyond so many bytes.
   private static let replyBytes = 1 << 20
@@ -98,7 +102,7 @@ private final class ServedSession: Sendable {
 
   func close() {
     let last = state.withLock { state in
-      defer { state = State() }
+      defer { state = State(isClosed: true) }
       return state
     }
     last.transaction?.abort()
@@ -115,36 +119,48 @@ private final class ServedSession: Sendable {
     let (sql, transaction) = (call.texts.first ?? "", state.withLock { $0.transaction })
     switch call.step {
     case .interrupt:
-      transaction?.cancel()
+      // It may come before its transaction has begun, or when the next one has.
+      state.withLock { state in
+        state.interrupted = max(state.interrupted, call.number)
+        return state.begun == call.number ? state.transaction : nil
+      }?.cancel()
       return SQLReply()
     case .drop:
-      fetch(nil, instead: call.number)
+      _ = take(call.number)
       return SQLReply()
-    case .more: return try await more(call.number)
-    default: fetch(nil, instead: nil)
-    }
-    if call.step == .begin {
-      let new = ServedTransaction()
-      state.withLock { $0.transaction = new }
-      let reply = await new.begin(call.number == 1 ? .write : .read, on: connection)
-      if reply.failure != nil { state.withLock { $0.transaction = nil } }
-      return reply
+    case .more:
+      guard let rest = take(call.number) else { throw SQLError(.connectionLost, "the connection was closed") }
+      return try await more(of: rest, call.number)
+    case .beginReading, .beginWriting: return await begin(call.step == .beginWriting ? .write : .read, call.number)
+    default: break
     }
     if let transaction {
       let reply = await transaction.perform(call)
       if call.step == .commit || call.step == .rollback { state.withLock { $0.transaction = nil } }
       guard call.step == .rows, reply.failure == nil else { return reply }
-      fetch((call.number, reply.rows, nil), instead: nil)
-      return try await more(call.number)
+      return try await more(of: (reply.rows[...], nil), call.number)
     }
     switch call.step {
     case .execute: return SQLReply(count: try await connection.execute(sql, parameters: call.values))
     case .batch: return await run(batch: call.texts)
-    case .rows: fetch((call.number, try await connection.rows(sql, parameters: call.values), nil), instead: nil)
-    case .source: fetch((call.number, [], try await connection.source(of: sql, parameters: call.values)), instead: nil)
+    case .rows: return try await more(of: (connection.rows(sql, parameters: call.values)[...], nil), call.number)
+    case .source:
+      // It waits for no row: the caller's time limit is on each `more`.
+      keep(([], try await connection.source(of: sql, parameters: call.values)), call.number)
+      return SQLReply(hasMore: true)
     default: throw SQLError(.connectionLost, "the transaction has ended")
     }
-    return try await more(call.number)
+  }
+  private func begin(_ kind: TransactionKind, _ number: UInt64) async -> SQLReply {
+    let new = ServedTransaction()
+    let isUnwanted = state.withLock { state in
+      (state.transaction, state.begun) = (new, number)
+      return state.isClosed || state.interrupted == number
+    }
+    if isUnwanted { new.cancel() }
+    let reply = await new.begin(kind, on: connection)
+    if reply.failure != nil { state.withLock { $0.transaction = nil } }
+    return reply
   }
   private func run(batch: [String]) async -> SQLReply {
     if let batched = connection as? any SQLBatchConnection {
@@ -157,22 +173,11 @@ private final class ServedSession: Sendable {
     return SQLReply(count: batch.count)
   }
 
-  /// Goes on with the rows of another statement, or of none; only where that of now has `number`, if that is given.
-  private func fetch(_ new: (number: UInt64, rows: [SQLRow], source: (any SQLRowSource)?)?, instead number: UInt64?) {
-    // The source ends with its last reference, and that must not be within the lock.
-    _ = state.withLock { state -> (any SQLRowSource)? in
-      guard number == nil || number == state.number else { return nil }
-      defer { (state.number, state.rows, state.source) = (new?.number ?? 0, (new?.rows ?? [])[...], new?.source) }
-      return state.source
-    }
-  }
-  private func more(_ number: UInt64) async throws(SQLError) -> SQLReply {
-    var (rows, source) = try state.withLock { state throws(SQLError) in
-      guard state.number == number else {
-        throw SQLError(.invalidArgument, "another statement was run on the connection before these rows were read")
-      }
-      return (state.rows, state.source)
-    }
+  /// A source ends with its last reference, and that must not be within the lock.
+  private func take(_ number: UInt64) -> Rest? { state.withLock { $0.rests.removeValue(forKey: number) } }
+  private func keep(_ rest: Rest, _ number: UInt64) { state.withLock { if !$0.isClosed { $0.rests[number] = rest } } }
+  private func more(of rest: Rest, _ number: UInt64) async throws(SQLError) -> SQLReply {
+    var (rows, source) = rest
     if rows.isEmpty {
       rows = try await source?.next()[...] ?? []
       if rows.isEmpty { source = nil }
@@ -183,12 +188,11 @@ private final class ServedSession: Sendable {
       reply.rows.append(row)
     }
     guard bytes < DeskMessage.bodyMax - Self.replyBytes else {
-      fetch(nil, instead: number)
       throw SQLError(
         .full, "a row of \(bytes >> 20) MiB is too large for another host: read it where its instance runs")
     }
     reply.hasMore = !rows.isEmpty || source != nil
-    state.withLock { [rows, source] in if $0.number == number { ($0.rows, $0.source) = (rows, source) } }
+    if reply.hasMore { keep((rows, source), number) }
     return reply
   }
 }

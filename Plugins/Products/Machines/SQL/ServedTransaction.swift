@@ -9,6 +9,7 @@ final class ServedTransaction: Sendable {
     var task: Task<Void, Never>?
     var next: SQLCall?
     var waiting: CheckedContinuation<SQLReply, Never>?
+    var isCancelled = false
     var isAborted = false
     var isOver = false
   }
@@ -26,12 +27,18 @@ final class ServedTransaction: Sendable {
         } catch { reply.failure = error as? SQLError ?? SQLError(.engine, "\(error)") }
         answer(reply, isLast: true)
       }
+      if state.isCancelled { state.task?.cancel() }
     }
   }
   /// Runs a statement within it, or ends it.
   func perform(_ call: SQLCall) async -> SQLReply { await awaitingReply { $0.next = call } }
   /// Ends the statement under way soon, and with it the transaction.
-  func cancel() { state.withLock { $0.task }?.cancel() }
+  func cancel() {
+    state.withLock { state in
+      state.isCancelled = true
+      return state.task
+    }?.cancel()
+  }
   /// Rolls it back, since nobody will say more.
   func abort() {
     state.withLock { $0.isAborted = true }

@@ -1,0 +1,80 @@
+import ArgumentParser
+import BorealisPostgreSQL
+import BorealisService
+import CBorealisBench
+import Foundation
+
+/// `borealis bench fleet`.
+struct BenchFleetCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "fleet", abstract: "Measure a cluster of several processes on this machine's loopback.",
+    discussion: """
+      Commits and reads go to processes of `borealis node`, in turn with as many processes that only receive, write, \
+      flush and answer. host-lost runs three machines, each with a node, a host, a control and the installed etcd, and \
+      freezes the writer's under load.
+      """)
+
+  @Flag(help: "Print one JSON object a line.") var json = false
+  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
+  @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
+    String?
+  @Option(help: "Machines that host-lost-sqlite and host-lost-postgresql lose, one after the other.") var runs = 30
+  @Option(
+    help: "The longest load before a loss. Default: 4 with SQLite, and 39 with PostgreSQL, which replays its log.")
+  var seconds: Int?
+  @OptionGroup var trial: TrialOption
+
+  func validate() throws {
+    guard (1...10_000).contains(runs), (1...3600).contains(seconds ?? 1) else {
+      throw ValidationError("--runs takes 1 to 10000, and --seconds 1 to 3600")
+    }
+  }
+  func run() throws {
+    let interruption = Interruption()
+    let (runs, isAsked) = (trial.effort(runs), only != nil)
+    let commits = [6, 3].map { processes in
+      Benchmark(names: FleetBenchmarks.commitNames(processes: processes)) { directory, effort in
+        try FleetBenchmarks.commit(processes: processes, in: directory + "/commit", effort, interruption)
+      }
+    }
+    let read = Benchmark(names: ["fleet-read", "fleet-read-tls"]) {
+      try FleetBenchmarks.read(in: $0 + "/read", $1, interruption)
+    }
+    let losses = [("sqlite", 3, seconds ?? 4), ("postgresql", 8, seconds ?? 39)].map { engine, target, seconds in
+      Benchmark(names: ["host-lost-" + engine]) { directory, effort in
+        if let lack = Self.lack(for: engine) {
+          if isAsked { throw BenchError("host-lost-\(engine) cannot run: \(lack)") }
+          tell("note: \(lack), and host-lost-\(engine) is left out")
+          return []
+        }
+        let benchmark = HostLossBenchmark(
+          engine: engine, targetSeconds: target, runs: runs, loadMilliseconds: UInt64(effort(seconds * 1000)),
+          interruption: interruption)
+        return [try benchmark.run(in: directory + "/" + engine)]
+      }
+    }
+    let directory = URL(fileURLWithPath: directory).standardizedFileURL.path
+    try Benchmark.run(commits + [read] + losses, only: only, leavingOut: [], in: directory, json: json, trial.effort)
+  }
+
+  /// What is missing for machines with hosts of an engine; nil where nothing is.
+  private static func lack(for engine: String) -> String? {
+    #if Etcd
+      if FleetProcess.installed("etcd") == nil { return "etcd is not installed" }
+      return engine == "sqlite" || (try? PostgreSQLInstallation.find()) != nil ? nil : "PostgreSQL is not installed"
+    #else
+      return "this program was built without the trait Etcd"
+    #endif
+  }
+}
+
+/// The peer of `borealis node`: it only receives, writes, flushes and answers, until it is killed.
+struct FleetPeer: ParsableCommand {
+  @Argument var file: String
+  @Option var copies: Int32
+
+  func run() throws {
+    borealis_network_serve(file, copies)
+    throw BenchError("the peer cannot serve with \(file): \(String(cString: strerror(errno)))")
+  }
+}

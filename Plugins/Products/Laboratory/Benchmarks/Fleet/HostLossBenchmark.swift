@@ -1,0 +1,255 @@
+import Borealis
+import BorealisControl
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// The writer's machine is lost without a word, again and again: how long the clients of the others are without a
+/// commit.
+struct HostLossBenchmark {
+  let engine: String
+  let targetSeconds: Int
+  let runs: Int
+  /// The longest load before a loss.
+  let loadMilliseconds: UInt64
+  let interruption: Interruption
+
+  func run(in directory: String) throws -> Measurement {
+    let machines = try ThreeMachines(engine: engine, in: directory, interruption)
+    defer { machines.end() }
+    for i in 0..<3 { try machines.start(i) }
+    var writer = try machines.waitUntilWhole()
+    try Ledger.create(through: machines.host(writer))
+    let ledger = Ledger(hosts: (0..<3).map(machines.host))
+    defer { ledger.stop() }
+    var outages: [UInt64] = []
+    for run in 0..<runs {
+      if run > 0 {
+        try machines.start(writer)
+        _ = try machines.waitUntilWhole()
+      }
+      _ = try machines.wait(for: "every client commits") { [now = ledger.mark()] in ledger.back(since: now) }
+      let length = PostgreSQLBenchmarks.loadMilliseconds(before: run, of: runs, longest: loadMilliseconds)
+      let end = SystemClock.now.advanced(byMilliseconds: length)
+      while SystemClock.now < end, !interruption.isRaised { usleep(10_000) }
+      writer = try machines.waitUntilWhole()
+      let lostAt = SystemClock.now
+      machines.freeze(writer)
+      // An answer that was on its way already does not count.
+      let back = try machines.wait(for: "the clients of the other hosts commit") { [now = ledger.mark()] in
+        ledger.back(since: now, without: writer)
+      }
+      outages.append(back.nanoseconds(since: lostAt))
+      tell("loss \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
+      machines.kill(writer)
+    }
+    ledger.stop()
+    let (acknowledged, times) = (try ledger.audit(through: machines.host((writer + 1) % 3)), Latencies(outages))
+    return Measurement(
+      name: "host-lost-" + engine, value: times.microseconds(0.95) / 1000, unit: "ms",
+      target: "< \(targetSeconds * 1000) ms (p95)",
+      note: note(
+        "p50 %.0f ms, slowest %.0f ms; %d times, each after up to %.0f s of load, until all clients of the other "
+          + "hosts have committed; %d rows acknowledged, 0 lost", times.microseconds(0.5) / 1000,
+        times.microseconds(1) / 1000, runs, Double(loadMilliseconds) / 1000, acknowledged))
+  }
+}
+
+/// Three machines on the loopback, each with a node, a host, a control and a member of etcd.
+private final class ThreeMachines {
+  private enum Port: Int, CaseIterable { case node, host, etcd, etcdPeer }
+
+  private let engine: String
+  private let directory: String
+  private let interruption: Interruption
+  private var ports: [UInt16] = []
+  /// The processes of each machine, its host first.
+  private var processes: [[FleetProcess]] = [[], [], []]
+
+  init(engine: String, in directory: String, _ interruption: Interruption) throws {
+    (self.engine, self.directory, self.interruption) = (engine, directory, interruption)
+    // Servers of another user have to get through.
+    try Files.makeDirectory(directory, mode: 0o711)
+    // The system gives higher ports to whoever dials, also while their machine is down.
+    let free = (20_000..<UInt16(30_000)).shuffled().lazy.filter { ListeningAddress.isFree("127.0.0.1", $0) }
+    for port in free {
+      ports.append(port)
+      if ports.count == 3 * Port.allCases.count { return }
+    }
+    throw BenchError("too few ports of the loopback are free")
+  }
+  /// The directory of a machine's host.
+  func host(_ machine: Int) -> String { "\(directory)/host-\(machine + 1)" }
+  private func address(_ port: Port, _ machine: Int) -> String { "127.0.0.1:\(ports[3 * port.rawValue + machine])" }
+  private func all(_ port: Port) -> String { (0..<3).map { address(port, $0) }.joined(separator: ",") }
+
+  func start(_ i: Int) throws {
+    let (name, client, peer) = ("m\(i + 1)", "http://" + address(.etcd, i), "http://" + address(.etcdPeer, i))
+    let members = (0..<3).map { "m\($0 + 1)=http://" + address(.etcdPeer, $0) }.joined(separator: ",")
+    // etcd 3.4 starts on such processors only where it is told to.
+    #if arch(arm64)
+      let environment = ["ETCD_UNSUPPORTED_ARCH=arm64"]
+    #else
+      let environment: [String] = []
+    #endif
+    let etcd = [
+      "--name", name, "--data-dir", "\(directory)/etcd-\(i + 1)", "--initial-cluster", members, "--listen-peer-urls",
+      peer, "--initial-advertise-peer-urls", peer, "--listen-client-urls", client, "--advertise-client-urls", client,
+      "--heartbeat-interval", "50", "--election-timeout", "500",
+    ]
+    let cluster = ["--nodes", all(.node), "--etcd", all(.etcd)]
+    processes[i] = [try FleetProcess(etcd, program: FleetProcess.installed("etcd") ?? "etcd", environment: environment)]
+    for arguments in [
+      ["node", "\(directory)/node-\(i + 1)", "--listen", address(.node, i), "--zone", name], ["control"] + cluster,
+      ["host", host(i), "--host-name", name, "--listen", address(.host, i), "--engine", engine] + cluster,
+    ] { processes[i].insert(try FleetProcess(arguments), at: 0) }
+  }
+  func freeze(_ machine: Int) {
+    for process in processes[machine] { process.freeze() }
+    processes[machine].first?.freezeDescendants()
+  }
+  /// Ends a machine as a loss of power does, after which it has no mounts.
+  func kill(_ machine: Int) {
+    for process in processes[machine] { process.kill() }
+    processes[machine] = []
+    let points = (Files.text(of: "/proc/self/mounts") ?? "").split(separator: "\n").compactMap { line in
+      line.split(separator: " ").dropFirst().first?.replacingOccurrences(of: "\\040", with: " ")
+    }
+    for point in points where point.hasPrefix(host(machine) + "/") {
+      let program = Program(path: FleetProcess.installed("fusermount3") ?? "", arguments: ["-u", "-z", point])
+      _ = try? ChildProcess.run(program, milliseconds: 10_000, failing: SystemError.self)
+    }
+  }
+  func end() {
+    // Servers that are killed leave shared memory behind.
+    let hosts = processes.compactMap(\.first)
+    for host in hosts { host.terminate() }
+    for host in hosts { host.kill(after: 10_000) }
+    for i in 0..<3 { kill(i) }
+    Files.removeAll(directory)
+  }
+
+  /// Blocks until `find` gives something; it fails with what the hosts have said.
+  func wait<T>(for what: String, everyMilliseconds pause: UInt32 = 10, _ find: () -> T?) throws -> T {
+    do {
+      return try interruption.wait(for: what, everyMilliseconds: pause) {
+        for process in processes.joined() { try process.check() }
+        return find()
+      }
+    } catch let error as BenchError where !interruption.isRaised {
+      throw BenchError(([error.description] + processes.compactMap(\.first?.lastWords)).joined(separator: "\n"))
+    }
+  }
+  /// Blocks until all nodes are up and each host has an instance that takes connections; the writer's machine.
+  func waitUntilWhole() throws -> Int {
+    try wait(for: "all hosts and nodes are up", everyMilliseconds: 100) {
+      var found: ClusterStatus?
+      _ = try? ControlClient(directory: host(0)).ask(ControlRequest("status"), within: 10) {
+        if case .status(let status) = $0 { found = status }
+      }
+      guard let status = found, status.hostTroubles == nil, status.nodes.allSatisfy(\.isRunning),
+        status.instances.count(where: { $0.state == "available" }) == 3
+      else { return nil }
+      let writers = status.instances.filter { $0.role == "writer" }.map(\.identifier)
+      return (0..<3).first { writers == ["demo-m\($0 + 1)-1"] }
+    }
+  }
+}
+
+/// Clients of each host that insert rows one by one through its writer endpoint, and note what they were told.
+private final class Ledger: Sendable {
+  private struct Book: Sendable {
+    /// The last mark that a statement began after and was acknowledged, and when that happened first.
+    var back: (mark: Int, at: Instant)?
+    var acknowledged: [Int64] = []
+    /// Rows of which the client was told that they were not committed.
+    var refused: [Int64] = []
+  }
+  private struct State: Sendable {
+    var books = [Book](repeating: Book(), count: 3 * Ledger.clientsOfHost)
+    var mark = 0
+    var lastRow: Int64 = 0
+    var threads: [WorkerThread] = []
+    var isStopped = false
+  }
+  private static let clientsOfHost = 2
+  private let state = Guarded(State())
+
+  static func create(through host: String) throws {
+    let sql = "CREATE TABLE ledger (id BIGINT PRIMARY KEY, entry TEXT)"
+    try ControlClient(directory: host).ask(ControlRequest("sql", ["sql": sql]))
+  }
+  init(hosts: [String]) {
+    let threads = (0..<3 * Self.clientsOfHost).map { i in
+      WorkerThread("ledger") { [self] in write(as: i, through: hosts[i / Self.clientsOfHost]) }
+    }
+    state.withLock { $0.threads = threads }
+  }
+  func stop() {
+    let threads = state.withLock { state in
+      defer { (state.isStopped, state.threads) = (true, []) }
+      return state.threads
+    }
+    for thread in threads { thread.join() }
+  }
+
+  /// Names this moment, for `back`.
+  func mark() -> Int {
+    state.withLock { state in
+      state.mark += 1
+      return state.mark
+    }
+  }
+  /// When the last client had a statement acknowledged that it began after the mark; nil where one still waits.
+  func back(since mark: Int, without host: Int? = nil) -> Instant? {
+    let times = state.withLock { $0.books.map(\.back) }.enumerated().filter { $0.offset / Self.clientsOfHost != host }
+    return times.allSatisfy { $0.element?.mark == mark } ? times.compactMap { $0.element?.at }.max() : nil
+  }
+
+  private func write(as number: Int, through host: String) {
+    var client: ControlClient?
+    while !state.withLock({ $0.isStopped }) {
+      client = client ?? (try? ControlClient(directory: host))
+      let (row, mark) = state.withLock { state in
+        state.lastRow += 1
+        return (state.lastRow, state.mark)
+      }
+      let request = ControlRequest(
+        "sql", ["sql": "INSERT INTO ledger VALUES ($1, $2)"],
+        parameters: [.integer(row), .text(String(repeating: "\(row % 10)", count: 100))])
+      var isRefused = false
+      let answer = try? client?.ask(request, within: 60) {
+        if case .error(_, _, let isOutcomeUnknown, _) = $0 { isRefused = !isOutcomeUnknown }
+      }
+      state.withLock { [isRefused] state in
+        if isRefused { state.books[number].refused.append(row) }
+        guard answer != nil else { return }
+        state.books[number].acknowledged.append(row)
+        if state.books[number].back?.mark != mark { state.books[number].back = (mark, SystemClock.now) }
+      }
+      guard answer == nil else { continue }
+      client = nil
+      usleep(20_000)
+    }
+  }
+
+  /// How many rows were acknowledged; throws where one of them is missing, or one is there that was refused.
+  func audit(through host: String) throws -> Int {
+    var found: Set<Int64> = []
+    try ControlClient(directory: host).ask(ControlRequest("sql", ["sql": "SELECT id FROM ledger"])) { reply in
+      guard case .rows(let rows) = reply else { return }
+      for case .integer(let id) in rows.joined() { found.insert(id) }
+    }
+    let books = state.withLock { $0.books }
+    let acknowledged = books.flatMap(\.acknowledged)
+    let (lost, unwanted) = (
+      acknowledged.filter { !found.contains($0) }, books.flatMap(\.refused).filter(found.contains)
+    )
+    guard lost.isEmpty, unwanted.isEmpty else {
+      throw BenchError(
+        "\(lost.count) acknowledged rows are missing (\(lost.prefix(5))), and \(unwanted.count) are there that were "
+          + "refused (\(unwanted.prefix(5)))")
+    }
+    return acknowledged.count
+  }
+}

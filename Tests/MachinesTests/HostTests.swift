@@ -1,0 +1,81 @@
+import BorealisLeadership
+import Testing
+
+@testable import BorealisMachines
+
+@Suite("Hosts and controls") struct HostTests {
+  @Test("One host is appointed; it hands the writer over, and gets it back when the other one is lost")
+  func failovers() async throws {
+    try await TestMachines.with { machines in
+      let hosts = [try await machines.host("one"), try await machines.host("two")]
+      for _ in 0..<2 { try machines.startControl() }
+      try await hosts[0].cluster.makeTable()
+      try await hosts[1].cluster.insert(1)
+      let appointed = try #require(machines.appointment)
+      let (first, second) = appointed.host == "one" ? (hosts[0], hosts[1]) : (hosts[1], hosts[0])
+      #expect(appointed.term == 1 && !second.isWriting)
+      try await eventually("each host shows both instances") {
+        await second.status().instances.map { $0.role + " " + $0.state } == ["writer available", "reader available"]
+      }
+
+      let report = try await second.failover()
+      #expect(report.cause == .planned && report.newEpoch > report.oldEpoch)
+      #expect(machines.appointment == Appointment(term: 2, host: second.name, predecessor: first.name))
+      try await first.cluster.insert(2)
+      #expect(second.isWriting && !first.isWriting)
+
+      second.vanish()
+      try await first.cluster.insert(3)
+      #expect(machines.appointment == Appointment(term: 3, host: first.name))
+      #expect(try await first.cluster.ids() == [1, 2, 3])
+    }
+  }
+
+  @Test func aNameThatIsInUseIsRefused() async throws {
+    try await TestMachines.with { machines in
+      let first = try await machines.writingHost("one")
+      #expect(await refusal { _ = try await machines.host("one") }.contains("is called 'one'"))
+      #expect(await refusal { _ = try await machines.host("no name") }.contains("no name for a host"))
+      try await first.cluster.insert(1)
+      #expect(await first.cluster.failoverReports.isEmpty)
+    }
+  }
+
+  @Test("A store that has forgotten is filled again, moves no writer, and serves the next failover")
+  func forgottenStore() async throws {
+    try await TestMachines.with { machines in
+      let (first, second) = (try await machines.writingHost("two"), try await machines.host("one"))
+      try machines.startControl()
+      try await second.cluster.insert(1)
+      let epoch = await first.status().epoch
+      machines.store.forget()
+      try await second.cluster.insert(2)
+      try await eventually("the store has an appointment again") { machines.appointment != nil }
+      #expect(machines.appointment?.host == "two")
+      #expect(await first.status().epoch == epoch)
+      first.vanish()
+      try await second.cluster.insert(3)
+      #expect(try await second.cluster.ids() == [1, 2, 3])
+      #expect(await second.status().epoch > epoch)
+    }
+  }
+
+  @Test("An application that joins writes on the writer's host, and reads its commits in its own process")
+  func joining() async throws {
+    try await TestMachines.with { machines in
+      let host = try await machines.writingHost()
+      let application = try await Cluster.join("orders", nodes: machines.addresses)
+      machines.atEnd { await application.stop() }
+      for id in 1...20 {
+        try await application.patientWriter.execute("INSERT INTO t (id) VALUES (?)", id)
+        #expect(try await application.reader.rows("SELECT max(id) FROM t")[0][0] == .integer(Int64(id)))
+      }
+      #expect(application.writer.currentEngine is RemoteInstance)
+      let own = await application.status().instances
+      #expect(own.map(\.role) == ["reader"] && own[0].queries >= 20)
+      #expect(try await host.cluster.ids() == Array(1...20))
+      await application.stop()
+      try await host.cluster.insert(21)
+    }
+  }
+}
