@@ -85,9 +85,7 @@ extension Cluster {
   /// Has the endpoints lead to these instances of other hosts, too.
   package nonisolated func setElsewhere(_ instances: [OfferedInstance]) {
     let entries = instances.map(EndpointDirectory.Entry.init)
-    guard directory.setElsewhere(entries) else { return }
-    let names = entries.filter(\.isAvailable).map { "\($0.role) \($0.instance)" }
-    tell("other hosts offer \(names.isEmpty ? "no instance" : names.joined(separator: ", "))", .info)
+    if directory.setElsewhere(entries) { Task { await directory.awaitFollowers() } }
   }
   package nonisolated func tell(_ text: String, _ level: LogLevel) { log.add(.hosts(text, level)) }
 

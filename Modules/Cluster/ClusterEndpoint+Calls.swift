@@ -68,7 +68,7 @@ extension ClusterEndpoint {
 
 extension Duration {
   /// Its milliseconds, rounded down: 0 where it is negative, and `Int64.max` at most.
-  var wholeMilliseconds: UInt64 {
+  package var wholeMilliseconds: UInt64 {
     let (seconds, attoseconds) = max(.zero, min(self, .milliseconds(Int64.max))).components
     return UInt64(seconds) * 1000 + UInt64(attoseconds / 1_000_000_000_000_000)
   }

@@ -127,6 +127,7 @@ public final class NodeServer: Sendable {
       }
       desk.transport.adopt(cluster: new.roster.cluster)
       let fleet = try directory.start(new, on: desk.transport)
+      desk.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       for (i, other) in new.roster.machines.enumerated() where i != new.machine {
@@ -201,7 +202,7 @@ public final class NodeServer: Sendable {
   private var report: MachineState {
     let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
     // A writer's number is its epoch; those of readers and desks have higher bits.
-    let hasWriter = desk.transport.peers().contains { $0.value >> 32 == 1 << 31 }
+    let hasWriter = desk.transport.peers(at: nil).contains { $0.value >> 32 == 1 << 31 }
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
     guard let fleet else { return report }
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)

@@ -143,9 +143,9 @@ public final class GlobalDatabase: Sendable {
     floating.lead(to: hosts.first { $0.name == name }?.cluster.offered.filter { $0.member.role == .writer } ?? [])
     return running.withLock { !$0.isStopped }
   }
-  private func asked() throws(ManagementError) -> RegionHost {
-    guard let leading else { throw ManagementError(.refused, "no Region runs") }
-    return leading
+  private func asked(_ region: String? = nil) throws(ManagementError) -> RegionHost {
+    guard let host = hosts.first(where: { $0.name == region }) ?? leading else { throw ManagementError(.refused, "no Region runs") }
+    return host
   }
 
   /// How the Regions are.
@@ -160,12 +160,12 @@ public final class GlobalDatabase: Sendable {
   @discardableResult
   public func failover(to region: String? = nil, allowingLoss: Bool) async throws(ManagementError) -> RegionChange {
     defer { _ = lead() }
-    return try await (hosts.first { $0.name == region } ?? asked()).failover(to: region, allowingLoss: allowingLoss)
+    return try await asked(region).failover(to: region, allowingLoss: allowingLoss)
   }
   /// Makes a secondary a database of its own; `region` goes on giving its cluster, and the global endpoint ignores it.
   public func detach(_ region: String) async throws(ManagementError) {
     detached.withLock { _ = $0.insert(region) }
-    try await (hosts.first { $0.name == region } ?? asked()).detach(region)
+    try await asked(region).detach(region)
   }
 
   // MARK: Faults, for tests and drills

@@ -54,10 +54,10 @@ extension RegionHost {
     let record = try joined().record
     switch request {
     case .switchover(let wanted):
-      let target = try wanted ?? (record.primary == name ? mostAdvanced(record) : name)
+      let target = try successor(wanted ?? (record.primary == name ? nil : name), record)
       return try await ask(record.primary, .switchover(to: target), record)
     case .failover(let wanted, let allowsLoss):
-      let target = try wanted ?? mostAdvanced(record)
+      let target = try successor(wanted, record)
       return try await ask(target, .failover(to: target, allowsLoss: allowsLoss), record)
     case .detach(let wanted):
       let target = wanted ?? name

@@ -47,7 +47,9 @@ extension RegionHost {
       ($0.position.term, $0.position.lsn, $0.name == name ? 1 : 0) > ($1.position.term, $1.position.lsn, $1.name == name ? 1 : 0)
     }
   }
-  func mostAdvanced(_ record: GlobalRecord) throws(ManagementError) -> String {
+  /// The Region that is wanted, or else the most advanced one.
+  func successor(_ wanted: String?, _ record: GlobalRecord) throws(ManagementError) -> String {
+    if let wanted { return wanted }
     guard let best = candidates(record).first else {
       throw ManagementError(.refused, "no secondary is heard that has all pages; `global status` shows how they are")
     }
