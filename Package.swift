@@ -359,7 +359,7 @@ let package = Package(
 
     .executableTarget(name: "BranchPerTest", dependencies: ["Borealis"], path: "Examples/BranchPerTest"),
     .executableTarget(
-      name: "ClusterBuilder", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL"],
+      name: "ClusterBuilder", dependencies: ["Borealis", "BorealisMachines", "BorealisMount", "BorealisPostgreSQL"],
       path: "Examples/ClusterBuilder"),
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
     .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
@@ -371,6 +371,7 @@ let package = Package(
     .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
     .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),
     .executableTarget(name: "TestYourApp", dependencies: ["Borealis"], path: "Examples/TestYourApp"),
+    .executableTarget(name: "TwoRegions", dependencies: ["BorealisMachines"], path: "Examples/TwoRegions"),
     .executableTarget(name: "VolumeQuickstart", dependencies: ["Borealis"], path: "Examples/VolumeQuickstart"),
 
     // MARK: Tests
@@ -420,7 +421,7 @@ let package = Package(
         "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/GRDBTests"),
     .testTarget(
-      name: "MachinesTests", dependencies: ["BorealisLeadership", "BorealisMachines", "BorealisSystem"],
+      name: "MachinesTests", dependencies: ["BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisSystem"],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",

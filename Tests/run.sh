@@ -24,7 +24,7 @@ part() { # part NAME COMMAND...
 tests=("$build/borealisPackageTests.xctest" --testing-library swift-testing)
 examples() { for one in Examples/*; do echo "== $one"; "$build/${one#*/}" || return; done; }
 rounds() { Tests/Time/rounds.py "$build/borealis" sqlite 15 && Tests/Time/rounds.py "$build/borealis" postgresql 5; }
-benchmarks() { for kind in volume sqlite postgresql time capacity fleet; do "$build/borealis" bench $kind --trial || return; done; }
+benchmarks() { for kind in volume sqlite postgresql time capacity fleet global; do "$build/borealis" bench $kind --trial || return; done; }
 
 # Swift has one thread for each processor, and clusters are tasks. Tests of machines never suspend, and clients of mounts and
 # of the router block; sinks have time limits. So each of these groups has a process of its own.
@@ -56,6 +56,7 @@ waiting() {
   part capacity Tests/Capacity/use.py "$build/borealis"
   part kills Tests/Large/kills.py "$build/borealis" 96 4
   part fleet Tests/Machines/run.py "$build/borealis"
+  part regions Tests/Machines/regions.py "$build/borealis"
   part ceph Tests/Ceph/cluster.sh run Tests/Ceph/run.sh "$build"
   part examples examples
   part benchmarks benchmarks

@@ -33,7 +33,7 @@ extension ControlRequest {
     case .removeEndpoint(let name): self = endpoint("remove", name, .init(), nil)
     case .fault(let fault, let target): self = line("chaos", ["fault": fault.rawValue, "target": target])
     case .stop: self.init("stop")
-    case .saveUsage, .archive, .backtrack:
+    case .saveUsage, .archive, .backtrack, .global:
       // What no earlier version knows travels as it is.
       self.init("request", ["json": String(decoding: (try? JSONEncoder().encode(request)) ?? Data(), as: UTF8.self)])
     }

@@ -9,7 +9,7 @@ struct BenchCommand: ParsableCommand {
     commandName: "bench", abstract: "Measure on this machine, beside a peer in the same run.",
     subcommands: [
       BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchTimeCommand.self,
-      BenchCapacityCommand.self, BenchFleetCommand.self,
+      BenchCapacityCommand.self, BenchFleetCommand.self, BenchGlobalCommand.self,
     ])
 }
 

@@ -164,8 +164,11 @@ public final class GlobalDatabase: Sendable {
   }
   /// Makes a secondary a database of its own; `region` goes on giving its cluster, and the global endpoint ignores it.
   public func detach(_ region: String) async throws(ManagementError) {
-    detached.withLock { _ = $0.insert(region) }
-    try await asked(region).detach(region)
+    let isNew = detached.withLock { $0.insert(region).inserted }
+    do { try await asked(region).detach(region) } catch {
+      if isNew { detached.withLock { _ = $0.remove(region) } }
+      throw error
+    }
   }
 
   // MARK: Faults, for tests and drills
