@@ -256,7 +256,10 @@ final class DatabaseHandle: @unchecked Sendable {
         .tooLarge, operation: "write", isFull: true,
         detail: "a transaction may change \(vfs.options.transactionBytesMax >> 20) MiB of pages at most: split it")
     }
-    if staging.isAtEndOfSlab { try scope.makeRoom(within: vfs.options.memoryBytesMax) }
+    if staging.isAtEndOfSlab {
+      // A large transaction goes on with one slab: to take and free many, over and over, would scatter the heap.
+      if staging.isLarge { try staging.spill() } else { try scope.makeRoom(within: vfs.options.memoryBytesMax) }
+    }
     return try staging.add(page) { target throws(VolumeError) in
       if !isWhole { try readPart(page, 0, target) }
     }

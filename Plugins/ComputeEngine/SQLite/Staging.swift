@@ -46,7 +46,7 @@ final class Staging {
   var isEmpty: Bool { count == 0 && size == nil }
   /// Whether it has outgrown memory, and so one mini-transaction.
   var isLarge: Bool { file != nil }
-  /// Whether the next page takes more memory.
+  /// Whether the next page needs another slab, or a `spill`.
   var isAtEndOfSlab: Bool { pages.count % pagesPerSlab == 0 }
   /// Bytes of pages in memory.
   var bytes: Int { pages.count * pageSize }
@@ -62,7 +62,7 @@ final class Staging {
     try file.read(at: page * UInt64(pageSize), into: buffer)
     return true
   }
-  /// Moves all pages from memory to the temporary file; where that fails, they stay.
+  /// Moves all pages from memory to the temporary file, and keeps one slab; where that fails, they stay.
   func spill() throws(VolumeError) {
     if file == nil { file = try TemporaryFile() }
     var place = 0
@@ -102,7 +102,8 @@ final class Staging {
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
     let place = pages.count
     if place == slabs.count * pagesPerSlab {
-      slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 4096))
+      // With a greater alignment than malloc's own, glibc looks for more than a slab, and so passes over freed ones.
+      slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 16))
     }
     let target = pointer(place)
     try fill(target)
