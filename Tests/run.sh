@@ -55,6 +55,7 @@ waiting() {
   part rounds rounds
   part capacity Tests/Capacity/use.py "$build/borealis"
   part kills Tests/Large/kills.py "$build/borealis" 96 4
+  part memory Tests/Large/memory.py "$build/borealis" 256
   part fleet Tests/Machines/run.py "$build/borealis"
   part ceph Tests/Ceph/cluster.sh run Tests/Ceph/run.sh "$build"
   part examples examples
