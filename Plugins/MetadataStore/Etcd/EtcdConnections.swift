@@ -10,9 +10,9 @@
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
-    /// Whether tries get three times as long.
+    /// Whether a try may take as long as the whole call.
     var isPatient = false
-    /// Sets libcurl up. OpenSSL only heeds the wish for no cleaning at exit where it comes from its first user.
+    /// Sets libcurl up, which has to come first: OpenSSL cleans up at exit unless its first user forbids that.
     static let isReady = borealis_etcd_begin() == CURLE_OK
 
     init?(_ access: EtcdAccess) {
@@ -26,7 +26,7 @@
 
     /// Begins a try at a member that has none under way.
     func send(_ request: EtcdRequest, to member: Int) {
-      transfers[member].prepare(request, patience: isPatient ? 3 : 1)
+      transfers[member].prepare(request, isPatient: isPatient)
       curl_multi_add_handle(multi, transfers[member].easy)
     }
 
@@ -121,10 +121,10 @@
       return bytes.count
     }
 
-    func prepare(_ request: EtcdRequest, patience: Int) {
+    func prepare(_ request: EtcdRequest, isPatient: Bool) {
       (body, message[0]) = (Data(), 0)
-      borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, patience * Self.connectMilliseconds)
-      borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, patience * Self.tryMilliseconds)
+      borealis_etcd_number(easy, CURLOPT_CONNECTTIMEOUT_MS, isPatient ? 0 : Self.connectMilliseconds)
+      borealis_etcd_number(easy, CURLOPT_TIMEOUT_MS, isPatient ? 0 : Self.tryMilliseconds)
       borealis_etcd_text(easy, CURLOPT_URL, address + request.path)
       borealis_etcd_text(easy, CURLOPT_COPYPOSTFIELDS, request.body)
     }

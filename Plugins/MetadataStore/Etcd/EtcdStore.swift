@@ -7,8 +7,8 @@
   ///
   /// A call goes to the member that has answered last, which has 0.3 s to connect and 0.7 s to answer. Where it fails,
   /// the store asks all members at once for a read, and repeats the call at the first that serves one. After 4 s the
-  /// call is `.unavailable`, and members get three times as long until one is served. Calls block, and any number of
-  /// threads may make them.
+  /// call is `.unavailable`, and the next one asks all members at once, with its whole time for each. Calls block, and
+  /// any number of threads may make them.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// How long a member that has failed is left alone, so that one which refuses at once is not flooded.
@@ -67,6 +67,9 @@
       let end = ContinuousClock.now + Self.callLimit
       var reasons = access.addresses.map { _ in "no answer" }
       var next: Int? = lastMember.load(ordering: .relaxed)
+      if connections.isPatient, let failed = next {
+        next = firstToServe(.probe(key), on: connections, after: failed, before: end, &reasons)
+      }
       while let member = next {
         connections.send(request, to: member)
         switch connections.nextOutcome(before: end)?.result {

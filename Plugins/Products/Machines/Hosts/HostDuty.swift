@@ -21,6 +21,8 @@ actor HostDuty {
   private var isDismissed = false
   /// The appointment for which its last takeover has failed, why, and when it tries again.
   private var failure: (appointment: Appointment, reason: String, retryAt: Instant)?
+  /// Whether the store did not answer before its last try to open the volume.
+  private var lackedStore = false
   /// The epoch of the writer whose secrets were copied last, and when they are copied again.
   private var copied: (epoch: UInt32, until: Instant)?
   /// Whether it has waited for those of other hosts in vain.
@@ -70,7 +72,11 @@ actor HostDuty {
     await findSecrets()
     do throws(ClusterError) {
       let (writer, fencedAt) = try await cluster.takeOver(appointment.instance.map { InstanceIdentifier($0) }) {
-        if let keys = host.keys, let trouble = await onThread({ host.readAppointment(keys) }) { return trouble }
+        if let keys = host.keys {
+          let trouble = await onThread { host.readAppointment(keys) }
+          await self.noteStore(isAway: trouble != nil)
+          if let trouble { return trouble }
+        }
         return host.state.withLock { $0.roll.appointment?.host } == host.name ? nil : "another host is to write"
       }
       failure = nil
@@ -93,6 +99,11 @@ actor HostDuty {
       served = nil
     }
     isChanging = false
+  }
+  /// A try that only lacked the store says nothing of the next one, whose recovery the controls must not cut short.
+  private func noteStore(isAway: Bool) {
+    if lackedStore, !isAway { failure = nil }
+    lackedStore = isAway
   }
   /// A host that has lost its directory would make a new password for the superuser, and lock all clients out.
   private func findSecrets() async {
