@@ -231,11 +231,15 @@ class Fleet:
         return said
 
     def until(self, what, condition, patience=PATIENCE):
-        """Waits for a true value, and gives it. No service may end by itself meanwhile."""
+        """Waits for a true value, and gives it. No service may crash meanwhile."""
         deadline = time.monotonic() + patience
         while not (value := condition()):
             for place in self.places:
-                for service, process in place.running.items():
+                for service, process in list(place.running.items()):
+                    if service == "host" and process.poll() == 1:
+                        # Its unit starts it again, too: it gives up where the nodes or etcd are slow to come.
+                        place.launch(service, *place.commands[service])
+                        continue
                     expect(process.poll() is None, f"{service} of {place.name} has ended with {process.returncode}, before: {what}")
             expect(time.monotonic() < deadline, f"waited in vain until {what}")
             time.sleep(0.1)

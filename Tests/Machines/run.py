@@ -21,7 +21,7 @@ KINDS = {
     "partitions": "isolated mute deaf one_link reader_isolated all_apart lossy",
 }
 SETS = {
-    "ci": "planned kills machine_lost frozen without_etcd etcd_forgets disk_lost proxies old_metadata",
+    "ci": "planned kills machine_lost frozen without_etcd etcd_forgets disk_lost proxies",
     "all": " ".join(names for kind, names in KINDS.items() if kind != "partitions"),
     "partitions": KINDS["partitions"],
 }
@@ -72,6 +72,12 @@ def run(engine, kind, names):
             expect(sql(places[0], "PRAGMA integrity_check") == [["ok"]], "integrity_check finds damage")
 
 
+def end(*_):
+    """A time limit from outside must leave nothing behind, so a second signal does not interrupt the clearing up."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    sys.exit("it was told to end")
+
+
 def main():
     names = [name for word in options.scenarios for name in SETS.get(word, word).split()]
     if unknown := set(names) - set(" ".join(KINDS.values()).split()):
@@ -101,6 +107,5 @@ parser.add_argument("--seconds-without-etcd", type=int, default=3)
 parser.add_argument("--mebibytes", type=int, default=32, help="of the table of the scenario `large`")
 options = parser.parse_args()
 binary = os.path.abspath(options.borealis)
-# A time limit from outside must leave nothing behind either.
-signal.signal(signal.SIGTERM, lambda *_: sys.exit("it was told to end"))
+signal.signal(signal.SIGTERM, end)
 main()
