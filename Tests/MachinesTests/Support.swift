@@ -61,10 +61,14 @@ final class TestMachines: Sendable {
   func stopNode(_ machine: Int) async { await onThread { [self] in server(machine)?.stop() } }
 
   /// Starts a cluster that has the machines to itself.
-  func cluster(_ name: String = "orders", metadata: (any MetadataStore)? = nil) async throws -> Cluster {
+  func cluster(_ name: String = "orders") async throws -> Cluster {
+    var volume = VolumeOptions()
+    volume.repair?.downAfter = 3_000_000_000
+    volume.repair?.backAfter = 500_000_000
+    volume.repair?.checkEvery = 200_000_000
     let cluster = try await Cluster.start(
       ClusterConfiguration(name) {
-        Storage(.nodes(addresses, metadataStore: metadata))
+        Storage(.nodes(addresses), volume: volume)
         Writer()
       })
     atEnd { await cluster.stop() }
