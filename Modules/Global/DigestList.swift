@@ -11,7 +11,9 @@ package struct DigestList: Hashable, Sendable {
     var end: PageID { PageID(object: first.object, index: first.index + UInt64(digests.count)) }
   }
   /// The first page that Regions share, and the page after the last one.
-  static let (firstPage, endOfPages) = (PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0))
+  static let (firstPage, endOfPages) = (
+    PageID(object: ObjectID(1), index: 0), PageID(object: Inheritance.firstReserved, index: 0)
+  )
 
   /// The page after its range.
   var end: PageID

@@ -6,8 +6,8 @@ import BorealisWire
 ///
 /// Each one sets bytes, and none depends on what the page held. So applying a run of them again, from any earlier
 /// place, ends in the same pages.
-enum PageChanges {
-  enum Entry {
+package enum PageChanges {
+  package enum Entry {
     /// A record of the primary's log without its links, or the image of a page that differs.
     case change(PageID, RecordKind, payload: UnsafeRawBufferPointer)
     /// These pages are zeros, and the primary has given their room back.
@@ -21,7 +21,7 @@ enum PageChanges {
   /// What a record takes of a node's log besides its bytes.
   private static let recordBytes = 160
 
-  static func append(_ entry: Entry, to b: inout [UInt8]) {
+  package static func append(_ entry: Entry, to b: inout [UInt8]) {
     switch entry {
     case .change(let page, let kind, let payload):
       b.append(kind.rawValue)
@@ -43,7 +43,9 @@ enum PageChanges {
 
   /// Calls `body` with each entry that is whole, and the offset of its end; gives that of the last one.
   @discardableResult
-  static func forEach(in bytes: [UInt8], pageSize: Int, _ body: (Entry, _ end: Int) -> Void) throws(DecodeError) -> Int {
+  package static func forEach(in bytes: [UInt8], pageSize: Int, _ body: (Entry, _ end: Int) -> Void) throws(DecodeError)
+    -> Int
+  {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
       var (r, end) = (ByteReader(raw, structure: "changes"), 0)
       while r.remaining >= headBytes {
@@ -71,7 +73,7 @@ enum PageChanges {
   }
 
   /// The most bytes of log that applying an entry makes.
-  static func weight(of entry: Entry, pageSize: Int) -> Int {
+  package static func weight(of entry: Entry, pageSize: Int) -> Int {
     guard case .change(_, let kind, let payload) = entry else { return headBytes }
     guard kind == .delta else { return recordBytes + (kind == .image ? pageSize : 0) }
     var ranges = 0
@@ -79,7 +81,8 @@ enum PageChanges {
     return payload.count + ranges * recordBytes
   }
   /// Adds a change, which `forEach` has checked, to a mini-transaction; `scratch` is a page's room.
-  static func add(_ entry: Entry, to transaction: inout MiniTransaction, scratch: UnsafeMutableRawBufferPointer) {
+  package static func add(_ entry: Entry, to transaction: inout MiniTransaction, scratch: UnsafeMutableRawBufferPointer)
+  {
     guard case .change(let page, let kind, let payload) = entry else { return }
     switch kind {
     case .discard: transaction.discard(page)
@@ -91,6 +94,8 @@ enum PageChanges {
   }
   private static func forEachRange(_ delta: UnsafeRawBufferPointer, _ body: (Int, UnsafeRawBufferPointer) -> Void) {
     var r = ByteReader(delta, structure: "changes")
-    while let offset = try? r.u32(), let count = try? r.u32(), let bytes = try? r.raw(Int(count)) { body(Int(offset), bytes) }
+    while let offset = try? r.u32(), let count = try? r.u32(), let bytes = try? r.raw(Int(count)) {
+      body(Int(offset), bytes)
+    }
   }
 }

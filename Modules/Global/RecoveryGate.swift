@@ -9,6 +9,7 @@ package struct RecoveryGate: Sendable {
 
   /// In nanoseconds; nil lets everything pass.
   package var bound: UInt64?
+  package var plantedBug: GlobalBug?
   /// The highest LSN that a secondary has.
   private var replicated = LSN.zero
   /// The highest LSN that was acknowledged.
@@ -25,7 +26,8 @@ package struct RecoveryGate: Sendable {
   package mutating func admit(_ lsn: LSN, now: Instant) -> Bool {
     guard lsn > admitted, lsn > replicated else { return true }
     if let bound {
-      let age = marks.first.map { first in first.at.map { now.nanoseconds(since: $0) } ?? .max } ?? 0
+      let earliest = plantedBug == .gateForgetsEarliest ? marks.last : marks.first
+      let age = earliest.map { first in first.at.map { now.nanoseconds(since: $0) } ?? .max } ?? 0
       guard age < bound else { return false }
     }
     admitted = lsn

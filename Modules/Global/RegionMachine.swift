@@ -13,6 +13,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     package var position: GlobalPosition?
     package var isConnected = false
     package var isComparing = false
+    /// Whether nothing more is sent until it has taken in what is on its way.
+    package var isWindowFull = false
     /// Bytes of changes that it was sent on this opening.
     package var bytesSent: UInt64 = 0
   }
@@ -31,7 +33,9 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// Reads what the volume says of its Region.
   ///
   /// - Parameter seed: drawn anew for each opening.
-  package init(_ name: String, on volume: Volume, limits: ReplicationLimits = ReplicationLimits(), seed: UInt64) throws(VolumeError) {
+  package init(_ name: String, on volume: Volume, limits: ReplicationLimits = ReplicationLimits(), seed: UInt64)
+    throws(VolumeError)
+  {
     (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
     state = try RegionState.load { page throws(VolumeError) in
       var bytes: [UInt8] = []
@@ -51,14 +55,16 @@ package struct RegionMachine<Volume: RegionVolume> {
   package var replicated: LSN { LSN(secondaries.compactMap(\.known.position?.lsn).max() ?? 0) }
   /// The recovery point, while there is a secondary that commits can wait for.
   package var bound: UInt64? {
-    guard let record = state?.record, isPrimary, record.members.contains(where: { $0.isCounted && $0.name != name }) else { return nil }
+    guard let record = state?.record, isPrimary, record.members.contains(where: { $0.isCounted && $0.name != name })
+    else { return nil }
     return record.recoveryPoint
   }
 
   // MARK: Replication
 
   /// Takes a message of another Region of the same global database.
-  package mutating func receive(_ message: RegionMessage, from sender: String, now: Instant, into out: inout [Outgoing]) {
+  package mutating func receive(_ message: RegionMessage, from sender: String, now: Instant, into out: inout [Outgoing])
+  {
     guard let state else { return }
     guard state.isPrimary else {
       if sender == state.record.primary, message.session == follower?.session {
@@ -73,10 +79,12 @@ package struct RegionMachine<Volume: RegionVolume> {
     switch message.body {
     case .hello(let term, let position) where term == state.record.term && !isKnown:
       let lsn = position.flatMap { ownLSN(of: $0, state) }
-      let source = ReplicationSource(session: message.session, after: lsn, volume, limits, now: now)
+      let source = ReplicationSource(
+        session: message.session, identity: generator.next(), after: lsn, volume, limits, now: now)
       secondaries[i].source = source
       // It may have come back with another volume, or an empty one.
-      secondaries[i].known.position = source?.isComparing == false ? lsn.map { GlobalPosition(term, lsn: $0, time: position?.time ?? 0) } : nil
+      secondaries[i].known.position =
+        source?.isComparing == false ? lsn.map { GlobalPosition(term, lsn: $0, time: position?.time ?? 0) } : nil
     case .progress(_, _, let position) where isKnown:
       if let position, position.term == state.record.term, secondaries[i].source?.isComparing == false,
         position.lsn <= secondaries[i].source?.sent.value ?? 0, position.lsn >= secondaries[i].known.position?.lsn ?? 0
@@ -92,7 +100,9 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// The LSN at which this primary has had the pages of a position; nil where that is not known.
   private func ownLSN(of position: GlobalPosition, _ state: RegionState) -> LSN? {
     if position.term == state.record.term { return LSN(position.lsn) }
-    guard state.record.fork?.holds(position) == true || limits.plantedBug == .rejoinWithoutComparison else { return nil }
+    guard state.record.fork?.holds(position) == true || limits.plantedBug == .rejoinWithoutComparison else {
+      return nil
+    }
     return state.position.map { LSN($0.lsn) }
   }
   /// Has a secondary begin another session at once: the primary has opened its volume anew, and knows none.
@@ -109,7 +119,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     guard current.record.primary != name else { return false }
     if follower == nil || follower?.end != nil {
       let wantsComparison = follower?.end == true
-      follower = VolumeFollower(session: generator.next(), term: current.record.term, wantsComparison: wantsComparison, limits, now: now)
+      follower = VolumeFollower(
+        session: generator.next(), term: current.record.term, wantsComparison: wantsComparison, limits, now: now)
     }
     var messages: [RegionMessage] = []
     let isBusy = try follower?.step(&current, volume, now: now, into: &messages)
@@ -122,15 +133,24 @@ package struct RegionMachine<Volume: RegionVolume> {
       guard var source = secondaries[i].source.take() else { continue }
       let before = source.bytesSent
       let step = try source.step(volume, now: now)
+      if source.awaitsEndOfComparison, let state {
+        // It has left out the pages of extents that were given back. A commit makes sure that this is durable.
+        if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
+        source.endComparison(at: volume.vdl)
+      }
       if let message = source.end ?? step.parcel { out.append((secondaries[i].name, message)) }
       isBusy = isBusy || step.isBusy
       secondaries[i].known.bytesSent += source.bytesSent - before
       (secondaries[i].known.isConnected, secondaries[i].known.isComparing) = (source.end == nil, source.isComparing)
+      secondaries[i].known.isWindowFull = source.end == nil && source.isWindowFull
       if source.end == nil { secondaries[i].source = source }
     }
-    volume.holdLog(after: secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent].compactMap(\.self) })
+    volume.holdLog(
+      after: secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent].compactMap(\.self) })
     for secondary in secondaries where secondary.known.position != nil {
-      guard let i = state?.record.members.firstIndex(where: { $0.name == secondary.name && !$0.isCounted }) else { continue }
+      guard let i = state?.record.members.firstIndex(where: { $0.name == secondary.name && !$0.isCounted }) else {
+        continue
+      }
       try change { $0.members[i].isCounted = true }
     }
     return isBusy
@@ -161,11 +181,16 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// Becomes the primary of a global database of its own, with the pages that it has: at the start, or by detaching.
   package mutating func found(at address: String) throws(VolumeError) {
     if var known = state {
+      guard known.position != nil else {
+        throw VolumeError(.invalidArgument, operation: "detach", detail: "\(name) does not have all pages yet")
+      }
       try VolumeFollower.applySpool(&known, volume, limits)
+      try volume.release(RegionState.spool, within: 0..<UInt64.max)
       state = known
     }
     let term = Term(generation: 1, nonce: generator.next())
-    let record = GlobalRecord(identity: generator.next(), term: term, primary: name, members: [.init(name: name, address: address)])
+    let record = GlobalRecord(
+      identity: generator.next(), term: term, primary: name, members: [.init(name: name, address: address)])
     try save(RegionState(name: name, record: record, position: GlobalPosition(term, lsn: volume.vdl, time: 0)))
   }
 
@@ -175,15 +200,15 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// over becomes the primary.
   package mutating func hear(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
     guard var new = state else { return try save(RegionState(name: name, record: record)) }
-    if record.supersedes(new.record), !new.isPrimary || record.term != new.record.term {
-      if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
-      new.record = record
-      try save(new)
+    guard record.supersedes(new.record), !new.isPrimary || record.term != new.record.term else { return }
+    if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
+    // The successor keeps the record only as it begins: after a crash between the two it would be no news any more.
+    if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
+    {
+      return try begin(record)
     }
-    guard !new.isPrimary, new.record.primary == name, let position = new.position, let fork = new.record.fork,
-      fork.isOrderly, fork.holds(position)
-    else { return }
-    try begin(new.record)
+    new.record = record
+    try save(new)
   }
 
   /// Makes a secondary the primary, which has all pages up to `lsn`; after that LSN no engine has written here.
@@ -196,14 +221,17 @@ package struct RegionMachine<Volume: RegionVolume> {
     new.position = position
     new.record.fork = GlobalRecord.Fork(term: position.term, lsns: lsn.value...UInt64.max, isOrderly: true)
     (new.record.term, new.record.revision, new.record.primary) = (nextTerm(after: position.term), 0, successor)
-    for i in new.record.members.indices where new.record.members[i].name == name { new.record.members[i].isCounted = true }
+    for i in new.record.members.indices where new.record.members[i].name == name {
+      new.record.members[i].isCounted = true
+    }
     try save(new)
   }
 
   /// Becomes the primary with the pages that it has, whatever the one before has committed since.
   package mutating func promote() throws(VolumeError) {
     guard let position = state?.position, var record = state?.record, !isPrimary else {
-      throw VolumeError(.invalidArgument, operation: "failover", detail: "\(name) does not have all pages yet, or is the primary")
+      throw VolumeError(
+        .invalidArgument, operation: "failover", detail: "\(name) does not have all pages yet, or is the primary")
     }
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }
@@ -224,5 +252,7 @@ package struct RegionMachine<Volume: RegionVolume> {
     try save(new)
     follower = nil
   }
-  private mutating func nextTerm(after term: Term) -> Term { Term(generation: term.generation &+ 1, nonce: generator.next()) }
+  private mutating func nextTerm(after term: Term) -> Term {
+    Term(generation: term.generation &+ 1, nonce: generator.next())
+  }
 }

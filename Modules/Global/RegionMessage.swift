@@ -3,7 +3,7 @@ import BorealisCore
 /// What a secondary and its primary say to each other, in a session that the secondary begins.
 ///
 /// Nothing is sent twice: where a message is lost, the secondary begins another session from what it has durably.
-/// `Documentation/Network.md` has the bytes.
+/// `Documentation/Formats-Archive.md` has the bytes.
 package struct RegionMessage: Hashable, Sendable {
   package enum Body: Hashable, Sendable {
     /// The secondary begins: it takes this term, and its pages show a position. Without one they are to be compared.
@@ -13,8 +13,11 @@ package struct RegionMessage: Hashable, Sendable {
     /// It has taken in so many parcels and has sent so many lists, and its pages show a position durably.
     case progress(parcels: UInt64, lists: UInt32, GlobalPosition?)
     /// The primary sends changes (`PageChanges`), and says how many lists it has compared, where it wants any.
-    case parcel(number: UInt64, compared: UInt32?, changes: [UInt8])
-    /// The primary does not know the session, or cannot go on with it; where its log is gone, pages have to be compared.
+    ///
+    /// `source` is drawn for each answer to a hello: one that came twice may have been answered twice.
+    case parcel(source: UInt64, number: UInt64, compared: UInt32?, changes: [UInt8])
+    /// The primary does not know the session, or cannot go on with it; where its log is gone, pages have to be
+    /// compared.
     case reset(needsComparison: Bool)
   }
   private static let version: UInt8 = 1
@@ -48,8 +51,9 @@ package struct RegionMessage: Hashable, Sendable {
       b.appendInteger(parcels)
       b.appendInteger(lists)
       b.append(position)
-    case .parcel(let number, let compared, let changes):
+    case .parcel(let source, let number, let compared, let changes):
       b[1] = 4
+      b.appendInteger(source)
       b.appendInteger(number)
       b.appendInteger(compared ?? .max)
       b += changes
@@ -84,8 +88,9 @@ package struct RegionMessage: Hashable, Sendable {
       return .digests(number: number, list)
     case 3: return .progress(parcels: try r.u64(), lists: try r.u32(), try r.position())
     case 4:
-      let (number, compared) = (try r.u64(), try r.u32())
-      return .parcel(number: number, compared: compared == .max ? nil : compared, changes: try r.array(r.remaining))
+      let (source, number, compared) = (try r.u64(), try r.u64(), try r.u32())
+      return .parcel(
+        source: source, number: number, compared: compared == .max ? nil : compared, changes: try r.array(r.remaining))
     case 5: return .reset(needsComparison: try r.u8() != 0)
     default: return nil
     }
@@ -120,7 +125,9 @@ extension [UInt8] {
 }
 
 extension ByteReader {
-  mutating func text() throws(DecodeError) -> String { String(decoding: try raw(try count(itemSize: 1)), as: UTF8.self) }
+  mutating func text() throws(DecodeError) -> String {
+    String(decoding: try raw(try count(itemSize: 1)), as: UTF8.self)
+  }
   mutating func page() throws(DecodeError) -> PageID { PageID(object: ObjectID(try u64()), index: try u64()) }
   mutating func term() throws(DecodeError) -> Term { Term(generation: try u32(), nonce: try u64()) }
   mutating func position() throws(DecodeError) -> GlobalPosition? {

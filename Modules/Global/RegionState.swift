@@ -65,7 +65,9 @@ package struct RegionState: Hashable, Sendable {
   package static func load(_ read: (PageID) throws(VolumeError) -> [UInt8]) throws(VolumeError) -> RegionState? {
     var bytes = try read(PageID(object: object, index: 0))
     let size = bytes.count
-    let head = bytes.decoded { r throws(DecodeError) in (magic: try r.u64(), version: try r.u32(), count: Int(try r.u32())) }
+    let head = bytes.decoded { r throws(DecodeError) in
+      (magic: try r.u64(), version: try r.u32(), count: Int(try r.u32()))
+    }
     guard let head, head.magic == magic else { return nil }
     while bytes.count < 16 + min(head.count, bytesMax) {
       bytes += try read(PageID(object: object, index: UInt64(bytes.count / size)))
@@ -81,9 +83,12 @@ package struct RegionState: Hashable, Sendable {
 extension RegionState {
   private init(from r: inout ByteReader) throws(DecodeError) {
     (position, unapplied, name) = (try r.position(), try r.u64(), try r.text())
-    record = GlobalRecord(identity: try r.u64(), term: try r.term(), revision: try r.u64(), primary: try r.text(), members: [])
+    record = GlobalRecord(
+      identity: try r.u64(), term: try r.term(), revision: try r.u64(), primary: try r.text(), members: [])
     let (kind, term, from, through) = (try r.u8(), try r.term(), try r.u64(), try r.u64())
-    if kind != 0, from <= through { record.fork = GlobalRecord.Fork(term: term, lsns: from...through, isOrderly: kind == 2) }
+    if kind != 0, from <= through {
+      record.fork = GlobalRecord.Fork(term: term, lsns: from...through, isOrderly: kind == 2)
+    }
     let bound = try r.u64()
     record.recoveryPoint = bound == .max ? nil : bound
     for _ in 0..<(try r.count(itemSize: 9)) {

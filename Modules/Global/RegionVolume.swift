@@ -11,6 +11,8 @@ package protocol RegionVolume: AnyObject {
   /// Everything at or below is durable.
   var vdl: LSN { get }
   /// The first pages from `page` on that may hold something, 256 at most; only those of shared objects.
+  ///
+  /// It may go by mini-transactions that are not durable yet.
   func span(from page: PageID) -> PageSpan?
   /// Calls `body` with each whole page of a span, as it was at some durable LSN that is not below `lsn`.
   func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError)
@@ -21,7 +23,7 @@ package protocol RegionVolume: AnyObject {
   /// Has the log above the lowest of these LSNs kept, as far as it is still there and commits do not suffer.
   func holdLog(after lsns: [LSN])
 
-  /// Applies a mini-transaction; durable on return.
+  /// Applies a mini-transaction; it is durable on return, and so are all before it.
   ///
   /// - Parameter isWhole: whether the shared pages are a state of the database afterwards, which a backup may restore.
   func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError)
@@ -68,4 +70,10 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case promoteWithoutTerm
   /// A Region becomes the primary while changes wait in its spool.
   case promoteWithSpool
+  /// A secondary takes the parcels of two answers to the same hello for those of one.
+  case mixSources
+  /// A comparison counts as done before the releases are durable for which it has left pages out.
+  case commitBeforeReleaseIsDurable
+  /// The gate goes by the latest commit that no secondary has, and not by the earliest.
+  case gateForgetsEarliest
 }

@@ -15,6 +15,8 @@ struct ReplicationSource {
     var (received, done): (UInt32, UInt32) = (0, 0)
   }
   let session: UInt64
+  /// Tells its parcels from those of another source for the same session.
+  private let identity: UInt64
   private let limits: ReplicationLimits
   private let log: any RegionLog
   private var comparison: Comparison?
@@ -36,8 +38,11 @@ struct ReplicationSource {
   private(set) var end: RegionMessage?
 
   /// Goes on after an LSN that the secondary's pages show, or compares them where that is nil or not in the log.
-  init?(session: UInt64, after lsn: LSN?, _ volume: some RegionVolume, _ limits: ReplicationLimits, now: Instant) {
-    (self.session, self.limits, heardAt) = (session, limits, now)
+  init?(
+    session: UInt64, identity: UInt64, after lsn: LSN?, _ volume: some RegionVolume, _ limits: ReplicationLimits,
+    now: Instant
+  ) {
+    (self.session, self.identity, self.limits, heardAt) = (session, identity, limits, now)
     if let lsn, let found = volume.log(after: lsn) {
       (log, sent, wholeFrom) = (found, lsn, lsn)
       return
@@ -47,6 +52,10 @@ struct ReplicationSource {
     (log, sent, wholeFrom, comparison) = (found, start, .max, Comparison())
   }
   var isComparing: Bool { named == nil && comparison != nil }
+  var isWindowFull: Bool { underWay.reduce(0, +) >= limits.windowBytes }
+  /// Whether all pages are compared, and it waits to be told an LSN that lies after all that it has seen of them.
+  var awaitsEndOfComparison: Bool { wholeFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true }
+  mutating func endComparison(at lsn: LSN) { wholeFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : lsn }
 
   mutating func receive(_ body: RegionMessage.Body, now: Instant) {
     heardAt = now
@@ -68,13 +77,15 @@ struct ReplicationSource {
   }
 
   /// Makes the next parcel, where there is something to say; also whether more work waits.
-  mutating func step(_ volume: some RegionVolume, now: Instant) throws(VolumeError) -> (parcel: RegionMessage?, isBusy: Bool) {
+  mutating func step(_ volume: some RegionVolume, now: Instant) throws(VolumeError) -> (
+    parcel: RegionMessage?, isBusy: Bool
+  ) {
     if now.nanoseconds(since: heardAt) > 2 * limits.silence { reset() }
     if log.isLost { reset(needsComparison: true) }
     guard end == nil else { return (nil, false) }
     var (changes, isBusy) = ([UInt8](), false)
     let before = comparison?.done
-    if underWay.reduce(0, +) < limits.windowBytes {
+    if !isWindowFull {
       appendLog(to: &changes, volume)
       isBusy = changes.count >= limits.parcelBytes
       // The log goes first, since the nodes keep only so much of it.
@@ -86,7 +97,10 @@ struct ReplicationSource {
     defer { (nextParcel, sentAt) = (nextParcel + 1, now) }
     underWay.append(changes.count)
     bytesSent += UInt64(changes.count)
-    return (RegionMessage(session, .parcel(number: nextParcel, compared: comparison?.done, changes: changes)), isBusy)
+    return (
+      RegionMessage(
+        session, .parcel(source: identity, number: nextParcel, compared: comparison?.done, changes: changes)), isBusy
+    )
   }
 
   // MARK: The log
@@ -101,7 +115,8 @@ struct ReplicationSource {
         // A backtrack changes what the volume shows without a record for each page.
         reset(needsComparison: true)
         return false
-      } else if record.page.object == .catalog, record.page.index > 0, record.isConsistencyPoint, let page = lastDiscard {
+      } else if record.page.object == .catalog, record.page.index > 0, record.isConsistencyPoint, let page = lastDiscard
+      {
         // Only the mini-transaction that gives an extent back ends with its entry of the catalog.
         let extent = volume.extent(of: page)
         let first = PageID(object: page.object, index: extent.lowerBound)
@@ -122,7 +137,9 @@ struct ReplicationSource {
   // MARK: Pages that differ
 
   /// Compares the next pages of the first list; whether there was anything to do.
-  private mutating func appendDifferences(to changes: inout [UInt8], _ volume: some RegionVolume) throws(VolumeError) -> Bool {
+  private mutating func appendDifferences(to changes: inout [UInt8], _ volume: some RegionVolume) throws(VolumeError)
+    -> Bool
+  {
     guard var state = comparison.take() else { return false }
     defer { comparison = state }
     guard let list = state.lists.first else { return false }
@@ -133,19 +150,20 @@ struct ReplicationSource {
     guard first < list.end else {
       state.lists.removeFirst()
       (state.cursor, state.done) = (list.end, state.done + 1)
-      if list.end >= DigestList.endOfPages { wholeFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : volume.vdl }
       return true
     }
     // The run ends where either side begins or ends to have pages.
     let limit = PageID(object: first.object, index: first.index + UInt64(max(1, limits.parcelBytes / volume.pageSize)))
-    let end = [own?.first, own?.end, theirs?.first, theirs?.end, list.end].compactMap(\.self).filter { $0 > first }.reduce(limit, min)
+    let end = [own?.first, own?.end, theirs?.first, theirs?.end, list.end].compactMap(\.self).filter { $0 > first }
+      .reduce(limit, min)
     let listed = theirs.flatMap { $0.first <= first ? $0 : nil }
     let key = session
     try volume.read(PageSpan(first: first, count: Int(end.index - first.index)), notBefore: sent) { page, bytes in
       let digest = DigestList.digest(bytes, key: key)
       guard digest != listed.map({ $0.digests[Int(page.index - $0.first.index)] }) ?? 0 else { return }
       let count = bytes.lastIndex { $0 != 0 }.map { $0 + 1 } ?? 0
-      PageChanges.append(.change(page, digest == 0 ? .discard : .image, payload: .init(rebasing: bytes[..<count])), to: &changes)
+      PageChanges.append(
+        .change(page, digest == 0 ? .discard : .image, payload: .init(rebasing: bytes[..<count])), to: &changes)
     }
     state.cursor = end
     return true

@@ -7,8 +7,8 @@ import BorealisWire
 ///
 /// The volume goes from one state of the primary to a later one in a single mini-transaction, with its new position.
 /// Changes that are too many for one wait in a spool on the volume until the last has come, and are then applied from
-/// there, also after a crash. So a Region that has had all pages once can take over at every moment. Only its first copy
-/// goes straight to the pages.
+/// there, also after a crash. So a Region that has had all pages once can take over at every moment. Only its first
+/// copy goes straight to the pages.
 struct VolumeFollower {
   let session: UInt64
   let term: Term
@@ -16,6 +16,8 @@ struct VolumeFollower {
   private let wantsComparison: Bool
   private var helloAt: Instant?
   private var heardAt: Instant
+  /// The source of its first parcel, which has to be that of all.
+  private var source: UInt64?
   /// The parcels that it has taken in, and those that the primary was told of.
   private var (parcels, told): (UInt64, UInt64) = (0, 0)
   /// The lists that were sent and compared, and the page with which the next one begins; nil while none is wanted.
@@ -25,24 +27,29 @@ struct VolumeFollower {
   private var weight = 0
   /// The last commit among them, with the offset of its end and the weight up to there.
   private var commit: (lsn: LSN, time: UInt64, end: Int, weight: Int)?
-  /// Bytes in the spool, which are whole pages, and whether a commit of this session was applied.
-  private var spooled: UInt64 = 0
-  private(set) var hasCommit = false
+  /// Bytes in the spool, which are whole pages; nil while the changes up to the next commit need not go there.
+  private var spooled: UInt64?
+  /// Whether a commit of this session was applied.
+  private var hasCommit = false
   /// Bytes of all its parcels.
   private(set) var bytesReceived: UInt64 = 0
   /// Nil while it can go on; else whether the next session has to compare pages.
   private(set) var end: Bool?
 
   init(session: UInt64, term: Term, wantsComparison: Bool, _ limits: ReplicationLimits, now: Instant) {
-    (self.session, self.term, self.wantsComparison, self.limits, heardAt) = (session, term, wantsComparison, limits, now)
+    (self.session, self.term, self.wantsComparison, self.limits, heardAt) = (
+      session, term, wantsComparison, limits, now
+    )
   }
   var isComparing: Bool { comparison != nil && !hasCommit }
 
   mutating func receive(_ body: RegionMessage.Body, pageSize: Int, now: Instant) {
-    if case .reset(let needsComparison) = body { end = needsComparison || wantsComparison && !hasCommit }
-    guard end == nil, case .parcel(let number, let compared, let changes) = body, number >= parcels else { return }
+    if case .reset(let needsComparison) = body { if needsComparison { end = true } else { giveUp() } }
+    guard end == nil, case .parcel(let source, let number, let compared, let changes) = body else { return }
+    guard source == self.source ?? source || limits.plantedBug == .mixSources else { return giveUp() }
+    guard number >= parcels else { return }
     guard number == parcels || limits.plantedBug == .skipLostParcel else { return giveUp() }
-    (parcels, heardAt) = (number + 1, now)
+    (self.source, parcels, heardAt) = (source, number + 1, now)
     bytesReceived += UInt64(changes.count)
     if let compared { comparison = (comparison?.sent ?? 0, compared, comparison?.cursor ?? DigestList.firstPage) }
     let offset = pending.count
@@ -52,14 +59,18 @@ struct VolumeFollower {
     }
     guard end == changes.count else { return giveUp() }
     pending += changes
-    if limits.plantedBug == .applyWithoutCommit, let last = commit { commit = (last.lsn, last.time, pending.count, weight) }
+    if limits.plantedBug == .applyWithoutCommit, let last = commit {
+      commit = (last.lsn, last.time, pending.count, weight)
+    }
   }
   mutating func giveUp() { end = end ?? (wantsComparison && !hasCommit) }
   /// Whether it should apply what it has before it takes more in.
   var isFull: Bool { weight >= limits.transactionBytes / 2 }
 
   /// Applies what has come, and says what the primary has to hear; whether more work waits.
-  mutating func step(_ state: inout RegionState, _ volume: some RegionVolume, now: Instant, into out: inout [RegionMessage])
+  mutating func step(
+    _ state: inout RegionState, _ volume: some RegionVolume, now: Instant, into out: inout [RegionMessage]
+  )
     throws(VolumeError) -> Bool
   {
     if now.nanoseconds(since: heardAt) > limits.silence { giveUp() }
@@ -86,59 +97,59 @@ struct VolumeFollower {
       // What readers have in memory may be of a history that the new pages are not.
       if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
       var next = state
-      next.position = GlobalPosition(term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : state.position?.time ?? 0)
-      let changes = Array(pending[..<commit.end])
-      if state.position != nil, spooled > 0 || commit.weight > limits.transactionBytes {
-        next.unapplied = spooled + UInt64(changes.count)
+      next.position = GlobalPosition(
+        term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : state.position?.time ?? 0)
+      var changes = Array(pending[..<commit.end])
+      let isLarge = spooled != nil || commit.weight > limits.transactionBytes
+      if isLarge, state.position != nil {
+        next.unapplied = (spooled ?? 0) + UInt64(changes.count)
         try spool(changes, with: next, volume)
-        (state, spooled) = (next, 0)
       } else if next != state || commit.weight > PageChanges.weight(of: .commit(.zero, time: 0), pageSize: 0) {
-        let releases = try Self.apply(changes, with: next, volume)
-        state = next
-        for (object, pages) in releases { try volume.release(object, within: pages) }
+        if isLarge { try Self.applyInParts(&changes, volume, limits) }
+        try Self.apply(changes, with: next, volume)
       }
+      (state, spooled) = (next, nil)
       pending.removeFirst(commit.end)
       (weight, self.commit, hasCommit) = (weight - commit.weight, nil, true)
       try Self.applySpool(&state, volume, limits)
     }
     guard isFull else { return }
     if state.position == nil {
-      _ = try Self.apply(pending, with: nil, volume)
-      pending.removeAll(keepingCapacity: true)
+      try Self.applyInParts(&pending, volume, limits)
     } else {
       let count = pending.count / volume.pageSize * volume.pageSize
       if count > 0 { try spool(Array(pending[..<count]), with: nil, volume) }
       pending.removeFirst(count)
-      spooled += UInt64(count)
-      // What stays is less than a page, and goes to the spool with the next commit.
-      guard spooled > 0 else { return }
+      // What stays is less than a page, may begin within an entry, and goes to the spool with the next commit.
+      spooled = (spooled ?? 0) + UInt64(count)
     }
     weight = 0
   }
   /// Applies whole entries as one mini-transaction, with the state that the pages show then where they show one.
   ///
-  /// - Returns: the pages whose room may be given back.
-  private static func apply(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume) throws(VolumeError)
-    -> [(ObjectID, Range<UInt64>)]
+  /// Then it gives back the room that the primary has given back.
+  private static func apply(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume)
+    throws(VolumeError)
   {
     var transaction = MiniTransaction(pageSize: volume.pageSize)
-    var releases: [UInt64: [Range<UInt64>]] = [:]
+    var releases: [(object: ObjectID, pages: Range<UInt64>)] = []
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: volume.pageSize, alignment: 16)
     defer { scratch.deallocate() }
     do throws(DecodeError) {
       try PageChanges.forEach(in: changes, pageSize: volume.pageSize) { entry, _ in
         PageChanges.add(entry, to: &transaction, scratch: scratch)
         switch entry {
-        case .release(let page, let count): releases[page.object.value, default: []].append(page.index..<page.index + count)
-        // An object that is written again keeps its room.
-        case .change(let page, let kind, _): if kind != .discard, !releases.isEmpty { releases[page.object.value] = nil }
+        case .release(let page, let count): releases.append((page.object, page.index..<page.index + count))
+        // An extent that is written again keeps its room.
+        case .change(let page, let kind, _):
+          if kind != .discard { releases.removeAll { $0.object == page.object && $0.pages.contains(page.index) } }
         case .commit: break
         }
       }
     } catch { throw damaged(error) }
     state?.write(into: &transaction)
     if !transaction.isEmpty { try volume.commit(transaction, isWhole: state != nil) }
-    return releases.keys.sorted().flatMap { object in (releases[object] ?? []).map { (ObjectID(object), $0) } }
+    for (object, pages) in releases { try volume.release(object, within: pages) }
   }
   private static func damaged(_ error: DecodeError) -> VolumeError {
     VolumeError(.damaged, operation: "follow", detail: "the changes of the primary cannot be read: \(error)")
@@ -151,7 +162,7 @@ struct VolumeFollower {
     var transaction = MiniTransaction(pageSize: size)
     changes.withUnsafeBytes { raw in
       for start in stride(from: 0, to: raw.count, by: size) {
-        let page = PageID(object: RegionState.spool, index: (spooled + UInt64(start)) / UInt64(size))
+        let page = PageID(object: RegionState.spool, index: ((spooled ?? 0) + UInt64(start)) / UInt64(size))
         transaction.write(page, at: 0, UnsafeRawBufferPointer(rebasing: raw[start..<min(raw.count, start + size)]))
       }
     }
@@ -159,7 +170,9 @@ struct VolumeFollower {
     try volume.commit(transaction, isWhole: true)
   }
   /// Applies the spool of a state that has one, from its beginning, and gives its room back.
-  static func applySpool(_ state: inout RegionState, _ volume: some RegionVolume, _ limits: ReplicationLimits) throws(VolumeError) {
+  static func applySpool(_ state: inout RegionState, _ volume: some RegionVolume, _ limits: ReplicationLimits)
+    throws(VolumeError)
+  {
     guard state.unapplied > 0 else { return }
     volume.stopReaders()
     let size = UInt64(volume.pageSize)
@@ -173,16 +186,19 @@ struct VolumeFollower {
         rest += bytes.prefix(Int(min(size, state.unapplied - read)))
         read += min(size, state.unapplied - read)
       }
-      for part in try parts(of: &rest, volume.pageSize, limits) { _ = try apply(part, with: nil, volume) }
+      try applyInParts(&rest, volume, limits)
     }
     var next = state
     next.unapplied = 0
-    _ = try apply([], with: next, volume)
+    try apply([], with: next, volume)
     state = next
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
   }
-  /// Takes the whole entries off the front, in parts that each fit a mini-transaction.
-  private static func parts(of bytes: inout [UInt8], _ pageSize: Int, _ limits: ReplicationLimits) throws(VolumeError) -> [[UInt8]] {
+  /// Takes the whole entries off the front, and applies them in parts that each fit a mini-transaction.
+  private static func applyInParts(_ bytes: inout [UInt8], _ volume: some RegionVolume, _ limits: ReplicationLimits)
+    throws(VolumeError)
+  {
+    let pageSize = volume.pageSize
     var (ends, weight) = ([0], 0)
     do throws(DecodeError) {
       let last = try PageChanges.forEach(in: bytes, pageSize: pageSize) { entry, end in
@@ -193,15 +209,19 @@ struct VolumeFollower {
       }
       ends.append(last)
     } catch { throw damaged(error) }
-    defer { bytes.removeFirst(ends[ends.count - 1]) }
-    return zip(ends, ends.dropFirst()).map { Array(bytes[$0..<$1]) }
+    for (start, end) in zip(ends, ends.dropFirst()) { try apply(Array(bytes[start..<end]), with: nil, volume) }
+    bytes.removeFirst(ends[ends.count - 1])
   }
 
   // MARK: Digests
 
   /// Sends the next list, where the primary wants one; whether it has.
-  private mutating func sendDigests(_ volume: some RegionVolume, into out: inout [RegionMessage]) throws(VolumeError) -> Bool {
-    guard let (sent, done, first) = comparison, first < DigestList.endOfPages, sent < done &+ limits.lists else { return false }
+  private mutating func sendDigests(_ volume: some RegionVolume, into out: inout [RegionMessage]) throws(VolumeError)
+    -> Bool
+  {
+    guard let (sent, done, first) = comparison, first < DigestList.endOfPages, sent < done &+ limits.lists else {
+      return false
+    }
     var (list, count, cursor) = (DigestList(end: DigestList.endOfPages), 0, first)
     while let span = volume.span(from: cursor) {
       guard count < limits.listPages else {
@@ -209,7 +229,9 @@ struct VolumeFollower {
         break
       }
       var listed = DigestList.Span(first: span.first)
-      try volume.read(span, notBefore: volume.vdl) { [session] _, bytes in listed.digests.append(DigestList.digest(bytes, key: session)) }
+      try volume.read(span, notBefore: volume.vdl) { [session] _, bytes in
+        listed.digests.append(DigestList.digest(bytes, key: session))
+      }
       // Extents that were given room and hold nothing need no word.
       while listed.digests.last == 0 { listed.digests.removeLast() }
       if !listed.digests.isEmpty { list.spans.append(listed) }
