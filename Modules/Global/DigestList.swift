@@ -6,8 +6,9 @@ package struct DigestList: Hashable, Sendable {
   /// Pages that lie side by side.
   package struct Span: Hashable, Sendable {
     var first: PageID
-    var digests: [UInt64] = []
+    var digests: [UInt64]
 
+    package init(first: PageID, digests: [UInt64] = []) { (self.first, self.digests) = (first, digests) }
     var end: PageID { PageID(object: first.object, index: first.index + UInt64(digests.count)) }
   }
   /// The first page that Regions share, and the page after the last one.
@@ -18,7 +19,9 @@ package struct DigestList: Hashable, Sendable {
   /// The page after its range.
   var end: PageID
   /// In ascending order; pages that are in none of them are zeros.
-  var spans: [Span] = []
+  package var spans: [Span] = []
+
+  package init(end: PageID) { self.end = end }
 
   /// The digest of a page under a key: 0 for zeros, and otherwise the same for two pages about once in 2^64 times.
   ///

@@ -1,6 +1,8 @@
 import BorealisCore
 
-/// One Region's time as the primary. LSNs are that Region's own, and mean something only together with their term.
+/// One Region's time as the primary.
+///
+/// LSNs are that Region's own, and mean something only together with their term.
 package struct Term: Hashable, Comparable, Sendable, Codable {
   /// Counted up with each switchover and failover, from 1.
   package var generation: UInt32
@@ -21,7 +23,9 @@ package struct GlobalPosition: Hashable, Sendable, Codable {
   package init(_ term: Term, lsn: LSN, time: UInt64) { (self.term, self.lsn, self.time) = (term, lsn.value, time) }
 }
 
-/// Who belongs to a global database, and who writes. Only the primary changes it, or whoever becomes that.
+/// Who belongs to a global database, and who writes.
+///
+/// Only the primary changes it, or whoever becomes that.
 package struct GlobalRecord: Hashable, Sendable, Codable {
   package struct Member: Hashable, Sendable, Codable {
     package var name: String

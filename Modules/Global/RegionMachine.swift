@@ -110,7 +110,9 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// Whether `step` should be called before further messages are given to it.
   package var isFull: Bool { follower?.isFull == true }
 
-  /// Sends or applies what there is; whether more work waits. To be called every few milliseconds.
+  /// Sends or applies what there is; whether more work waits.
+  ///
+  /// It is to be called every few milliseconds.
   package mutating func step(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
     guard var current = state else { return false }
     guard !current.isPrimary else { return try send(now: now, into: &out) }

@@ -16,7 +16,7 @@ package struct RegionState: Hashable, Sendable {
   /// The Region's name.
   package var name: String
   package var record: GlobalRecord
-  /// A secondary: what its pages show, and nil until it has them all. The primary: where its term has begun.
+  /// What a secondary's pages show, and nil until it has them all; on the primary, where its term has begun.
   package var position: GlobalPosition?
   /// Bytes in the spool that have to be applied before the pages show `position`.
   package var unapplied: UInt64 = 0
