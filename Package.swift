@@ -174,8 +174,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy",
-        "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership",
+        "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
@@ -315,7 +315,10 @@ let package = Package(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
-      dependencies: ["Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem"],
+      dependencies: [
+        "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell",
+        "BorealisSystem",
+      ],
       path: "Plugins/Products/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -325,7 +328,8 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines", "BorealisMount",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
+        "BorealisMount",
         "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Plugins/Products/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
@@ -343,7 +347,8 @@ let package = Package(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory",
-        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
+        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "BorealisService",
         "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),
@@ -461,9 +466,9 @@ let package = Package(
     .testTarget(
       name: "SimulationTests",
       dependencies: [
-        "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy", "BorealisSimulation",
-        "BorealisStorageBackend",
-      ], path: "Tests/SimulationTests"),
+        "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership", "BorealisReplicationPolicy",
+        "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
+      ], path: "Tests/SimulationTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "StorageBackendTests",
       dependencies: [

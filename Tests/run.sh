@@ -43,6 +43,7 @@ computing() {
   part sql nice -n 19 "$build/borealis" sim --workload sql $(campaign 480)
   part large nice -n 19 "$build/borealis" sim --large-commits $(campaign 1000)
   part hosts nice -n 19 "$build/borealis" sim --machines $(campaign 110)
+  part regions nice -n 19 "$build/borealis" sim --regions $(campaign 200)
   part backup nice -n 19 "$build/borealis" sim --backup $(campaign 1000)
 }
 waiting() {

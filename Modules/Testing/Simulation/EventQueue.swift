@@ -23,6 +23,8 @@ package struct EventQueue<Payload> {
 
   /// Number of things to come.
   package var count: Int { heap.count }
+  /// When the next thing comes.
+  var nextTime: Instant? { heap.first.map { Instant(nanoseconds: $0.time) } }
 
   /// Adds `payload` at `time`.
   package mutating func push(_ payload: Payload, at time: Instant) {

@@ -31,6 +31,8 @@ struct SimulateCommand: ParsableCommand {
   var largeCommits = false
   @Flag(help: "Run hosts and controls on several machines instead, which are lost, cut off and paused.")
   var machines = false
+  @Flag(help: "Run a global database in several Regions instead, which are cut off, lost and switched over.")
+  var regions = false
   @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
   @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false
@@ -42,6 +44,7 @@ struct SimulateCommand: ParsableCommand {
   func run() throws {
     if largeCommits { return try simulateLargeCommits() }
     if machines { return try simulateMachines() }
+    if regions { return try simulateRegions() }
     if plantedBugs { return try huntBugs() }
     var chosen: (any ReplicationPolicy)?
     if let policy {

@@ -1,0 +1,69 @@
+import BorealisCore
+import BorealisGlobal
+
+/// Runs of a global database in two or three Regions, and what came of them.
+package struct RegionCampaign {
+  /// How often things happened.
+  package struct Counts: Equatable, Sendable {
+    /// Commits that clients were told of, and states of Regions that were compared with their primary's.
+    package var (acknowledged, statesCompared) = (0, 0)
+    /// Sessions that went on from the log, that compared pages, and that ended because the log could not be followed.
+    package var (resumptions, comparisons, logsLost) = (0, 0, 0)
+    /// Spools that were applied, and extents that secondaries gave back.
+    package var (spools, releases) = (0, 0)
+    /// Turns in which a primary waited for a full window, and in which a commit waited at the gate.
+    package var (fullWindows, gateWaits) = (0, 0)
+    /// Calls of a volume that failed.
+    package var failedCalls = 0
+    package var (switchovers, failovers, detachments) = (0, 0, 0)
+    /// Failovers to the most advanced secondary that lost acknowledged commits under a recovery point.
+    package var boundedLosses = 0
+    /// First copies and rejoins whose pages were counted.
+    package var (copies, rejoins) = (0, 0)
+  }
+  /// What came of one run.
+  package struct Report: Sendable {
+    /// Equal for equal runs, in any process on any machine.
+    package let digest: UInt64
+    /// The promise that was broken and how; nil where all hold.
+    package let violation: String?
+    /// Everything a person needs to look into a failure.
+    package let explanation: String
+  }
+  /// Runs made, and those of them that failed.
+  package private(set) var runs: UInt64 = 0
+  package private(set) var failed = 0
+  package private(set) var counts = Counts()
+  /// Hash over the digests of all runs, in order.
+  private var digest: UInt64 = 0
+  private var nanoseconds: UInt64 = 0
+  private let bug: GlobalBug?
+
+  /// Makes a campaign without runs; `bug` is planted in each.
+  package init(bug: GlobalBug? = nil) { self.bug = bug }
+
+  /// Makes one run more.
+  package mutating func run(seed: UInt64, isVerbose: Bool = false) -> Report {
+    let world = RegionWorld(seed: seed, bug: bug, isVerbose: isVerbose)
+    world.counts = counts
+    world.run()
+    counts = world.counts
+    for region in world.regions { counts.releases += region.volume.released }
+    runs += 1
+    if world.violation != nil { failed += 1 }
+    digest = (digest ^ world.digest.value) &* 0x9E37_79B9_7F4A_7C15
+    nanoseconds += world.now.nanoseconds
+    let outcome = world.violation.map { "FAILED \($0)" } ?? "passed"
+    let head = "seed \(seed): \(outcome); digest \(hexadecimal(world.digest.value, digits: 16))"
+    let lines = [head, world.summary] + world.story.lines.map { "  \($0)" }
+    return Report(digest: world.digest.value, violation: world.violation, explanation: lines.joined(separator: "\n"))
+  }
+
+  /// One line for people.
+  package var description: String {
+    "\(runs) runs, \(failed) failed; \(counts.switchovers) switchovers, \(counts.failovers) failovers,"
+      + " \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"
+      + " \(counts.acknowledged) commits acknowledged, \(counts.statesCompared) states compared,"
+      + " \(nanoseconds / 1_000_000_000) s of virtual time, digest \(hexadecimal(digest, digits: 16))"
+  }
+}

@@ -1,0 +1,116 @@
+import BorealisCore
+import BorealisGlobal
+import BorealisVolume
+
+// The checkers. They go by what the volumes hold, and by what clients were told.
+extension RegionWorld {
+  /// What has really happened in a term.
+  struct TermTruth {
+    let term: Term
+    /// Its writer's volume, which has the pages of each of its positions.
+    let volume: SimulatedRegionVolume
+    /// Acknowledged commits in order, with whether a recovery point was in force.
+    var acknowledged: [(lsn: UInt64, at: Instant, isBounded: Bool)] = []
+    /// The highest LSN that a secondary has ever had.
+    var replicated: UInt64 = 0
+  }
+  /// What a record takes of a node's log besides its bytes.
+  private static let recordBytes = 160
+
+  func truth(of term: Term) -> Int? { terms.lastIndex { $0.term == term } }
+  /// Has each mini-transaction of a Region's machine judged.
+  func watch(_ region: SimulatedRegion) {
+    region.volume.onCommit = { [unowned self, unowned region] transaction, isWhole in
+      if let transaction { checkSize(of: transaction, region) }
+      judge(region, isSaidWhole: isWhole)
+    }
+  }
+  private func judge(_ region: SimulatedRegion, isSaidWhole: Bool) {
+    let (before, pages) = (region.stored, region.volume.durable.pages)
+    guard let state = region.volume.stored else { return fail("error: \(region.name) has no state") }
+    defer { (region.stored, region.pages) = (state, pages) }
+    digest.event(now.nanoseconds, 9, state.position?.lsn ?? 0, state.unapplied)
+    if state.record.term != before?.record.term {
+      note("\(region.name) knows of \(state.record.primary) in \(name(state.record.term))")
+    }
+    guard !state.isPrimary else {
+      if before?.isPrimary != true || before?.record.term != state.record.term {
+        checkBeginning(region, state, after: before)
+      }
+      return
+    }
+    guard let position = state.position else {
+      if isSaidWhole, pages != region.pages {
+        fail("not whole: a backup of \(region.name) may restore a part of its first copy")
+      }
+      return
+    }
+    if let i = truth(of: position.term), terms[i].volume !== region.volume {
+      terms[i].replicated = max(terms[i].replicated, position.lsn)
+    }
+    if state.isWhole { return checkPages(of: region, at: position, "no prefix") }
+    if before?.unapplied == 0 { spoolBegins(in: region) }
+    if pages != region.pages, isSaidWhole || region.volume.hasReaders {
+      fail("not whole: the pages of \(region.name) are read while its spool is applied")
+    }
+  }
+  private func name(_ term: Term) -> String { "term \(term.generation).\(hexadecimal(term.nonce >> 48, digits: 4))" }
+  private func checkPages(of region: SimulatedRegion, at position: GlobalPosition, _ finding: String) {
+    let place = "LSN \(position.lsn) of \(name(position.term))"
+    guard let wanted = truth(of: position.term).flatMap({ terms[$0].volume.point(at: LSN(position.lsn)) })?.pages else {
+      return fail("\(finding): \(region.name) is at \(place), which is no durable commit")
+    }
+    counts.statesCompared += 1
+    let pages = region.volume.durable.pages
+    guard let wrong = pages.indices.first(where: { pages[$0] != wanted[$0] }) else { return }
+    fail("\(finding): page \(SimulatedRegionVolume.sharedPages[wrong]) of \(region.name) is not as at \(place)")
+  }
+  private func checkSize(of transaction: MiniTransaction, _ region: SimulatedRegion) {
+    var bytes = 0
+    transaction.forEach { page, _, written in
+      if page.object.isShared { bytes += Self.recordBytes + (written?.count ?? 0) }
+    }
+    if bytes > limits.transactionBytes { fail("too large: \(region.name) makes a mini-transaction of \(bytes) bytes") }
+  }
+
+  /// Judges a Region that becomes the primary.
+  private func checkBeginning(_ region: SimulatedRegion, _ state: RegionState, after before: RegionState?) {
+    let term = state.record.term
+    note("\(region.name) begins \(name(term))")
+    guard truth(of: term) == nil else { return fail("two writers: \(region.name) writes in \(name(term)), too") }
+    terms.append(TermTruth(term: term, volume: region.volume))
+    guard let before else { return }
+    guard let position = before.position, let i = truth(of: position.term) else {
+      return fail("wrong beginning: \(region.name) has never had all pages")
+    }
+    checkPages(of: region, at: position, "wrong beginning")
+    let lost = terms[i].acknowledged.count { $0.lsn > position.lsn }
+    if state.record.identity != before.record.identity {
+      counts.detachments += 1
+    } else if state.record.fork?.isOrderly == true {
+      counts.switchovers += 1
+      if lost > 0 { fail("lost in a switchover: \(region.name) lacks \(lost) acknowledged commits") }
+    } else {
+      counts.failovers += 1
+      guard position.lsn >= terms[i].replicated else { return }
+      if lost > 0, terms[i].acknowledged.last?.isBounded == true { counts.boundedLosses += 1 }
+      checkLoss(in: terms[i], above: position.lsn)
+    }
+  }
+  /// Notes that a client was told of a commit; the primary may be lost the next moment, so that is judged, too.
+  func noteAcknowledged(_ lsn: LSN, in term: Term, isBounded: Bool) {
+    guard let i = truth(of: term) else { return }
+    counts.acknowledged += 1
+    digest.event(now.nanoseconds, 10, lsn.value)
+    terms[i].acknowledged.append((lsn.value, now, isBounded))
+    checkLoss(in: terms[i], above: terms[i].replicated)
+  }
+  private func checkLoss(in truth: TermTruth, above lsn: UInt64) {
+    let lost = truth.acknowledged.reversed().prefix { $0.lsn > lsn }
+    guard let recoveryPoint, let earliest = lost.last, let latest = lost.first(where: \.isBounded) else { return }
+    let span = latest.at.nanoseconds(since: earliest.at)
+    if span >= recoveryPoint {
+      fail("lost too much: no secondary has the acknowledged commits of \(span / 1_000_000) ms")
+    }
+  }
+}

@@ -1,0 +1,204 @@
+import BorealisCore
+import BorealisGlobal
+
+// The faults, and the operator who ends them.
+extension RegionWorld {
+  private static let episodes = 6
+  /// Milliseconds within which the Regions have to come to rest once all faults have ended.
+  private static let patience: UInt64 = 15_000
+
+  /// Runs the episodes, each of which begins and ends with Regions that are equal.
+  func run() {
+    pass(milliseconds: chance.below(1000))
+    settle()
+    for _ in 0..<Self.episodes {
+      guard violation == nil, let primary else { return }
+      let secondary = regions.filter { $0 !== primary }[chance.index(regions.count - 1)]
+      switch chance.below(10) {
+      case 0: copyAnew(secondary, from: primary)
+      case 1: rejoin(primary, with: secondary)
+      case 2: switchOver(from: primary, to: secondary)
+      case 3: lose(primary)
+      default: storm()
+      }
+      settle()
+    }
+  }
+  private var attached: [SimulatedRegion] { regions.filter { !isDetached($0) } }
+  func isDetached(_ region: SimulatedRegion) -> Bool { region.stored.map { $0.record.identity != identity } == true }
+  /// Whether the database outlives the loss of this Region's volume.
+  func canSpare(_ region: SimulatedRegion) -> Bool { attached.contains { $0 !== region && $0.stored?.position != nil } }
+  private var latestRecord: GlobalRecord? { attached.compactMap(\.stored?.record).max { $1.supersedes($0) } }
+  /// The Region that writes in the latest term.
+  private var primary: SimulatedRegion? {
+    attached.first { $0.isPrimary && $0.stored?.record.term == latestRecord?.term }
+  }
+  private var mostAdvanced: SimulatedRegion? {
+    let positions = attached.filter { !$0.isPrimary }.compactMap { region in
+      region.stored?.position.map { (region, $0) }
+    }
+    return positions.max { ($0.1.term, $0.1.lsn) < ($1.1.term, $1.1.lsn) }?.0
+  }
+  private func order(_ order: SimulatedRegion.Order, _ region: SimulatedRegion?) {
+    guard let region else { return }
+    note("\(region.name) is told: \(order)")
+    region.order = order
+  }
+  private func isolate(_ region: SimulatedRegion) {
+    note("\(region.name) is cut off")
+    for other in regions { cuts += [(region.name, other.name), (other.name, region.name)] }
+  }
+  /// Has a Region come back with an empty volume.
+  private func wipe(_ region: SimulatedRegion, milliseconds: UInt64) {
+    note("\(region.name) loses its volume")
+    crash(region, milliseconds: milliseconds)
+    counts.releases += region.volume.released
+    region.volume = SimulatedRegionVolume(pageSize: pageSize, seed: chance.next())
+    (region.stored, region.pages) = (nil, region.volume.head.pages)
+    watch(region)
+  }
+
+  // MARK: Rest
+
+  /// Ends all faults.
+  ///
+  /// Then commits have to reach every Region under load, and without it all have to be equal.
+  private func settle() {
+    note("all faults end")
+    (trouble, cuts, isLoaded) = ((0, 0, 0), [], true)
+    for region in regions {
+      if isDetached(region) { wipe(region, milliseconds: 0) }
+      (region.downUntil, region.volume.callsLeft, region.order) = (min(region.downUntil, now), nil, nil)
+    }
+    // Packets that were delayed arrive before this instant.
+    let start = now.advanced(byMilliseconds: 700)
+    let isFollowed = pass(milliseconds: Self.patience) {
+      if needsFailover { order(.failover, mostAdvanced) }
+      guard let primary, let term = primary.stored?.record.term, let i = truth(of: term) else { return false }
+      guard let first = terms[i].acknowledged.reversed().prefix(while: { $0.at > start }).last else { return false }
+      return areAll(at: LSN(first.lsn), of: primary)
+    }
+    guard isFollowed else { return fail("no progress: commits do not reach all Regions") }
+    rest()
+    isLoaded = true
+  }
+  /// Whether the latest record names a primary that can never begin or go on.
+  private var needsFailover: Bool {
+    guard primary == nil, let record = latestRecord else { return false }
+    guard let position = attached.first(where: { $0.name == record.primary })?.stored?.position else { return true }
+    return record.fork.map { $0.isOrderly && $0.holds(position) } != true
+  }
+  private func areAll(at lsn: LSN, of primary: SimulatedRegion) -> Bool {
+    regions.allSatisfy { region in
+      guard region !== primary else { return true }
+      guard let state = region.stored, state.isWhole, let position = state.position else { return false }
+      return position.term == primary.stored?.record.term && position.lsn >= lsn.value
+    }
+  }
+  private func rest() {
+    isLoaded = false
+    let isAtRest = pass(milliseconds: Self.patience) {
+      primary.map { $0.waiters.isEmpty && areAll(at: $0.volume.head.lsn, of: $0) } == true
+    }
+    guard isAtRest, let primary else { return fail("no progress: the Regions do not come to rest") }
+    for region in regions where region.volume.head.pages != primary.volume.head.pages {
+      fail("unequal: \(region.name) and \(primary.name) differ at rest")
+    }
+  }
+
+  // MARK: Single faults
+
+  private func copyAnew(_ region: SimulatedRegion, from primary: SimulatedRegion) {
+    rest()
+    wipe(region, milliseconds: 100)
+    expectOnlyDifferences(for: region, from: primary)
+    counts.copies += 1
+  }
+  /// The primary goes on alone while another Region takes over, and comes back.
+  private func rejoin(_ old: SimulatedRegion, with new: SimulatedRegion) {
+    isolate(old)
+    order(.failover, new)
+    pass(milliseconds: chance.within(50...400))
+    isLoaded = false
+    pass(milliseconds: Self.patience) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
+    cuts = []
+    expectOnlyDifferences(for: old, from: new)
+    counts.rejoins += 1
+  }
+  private func expectOnlyDifferences(for region: SimulatedRegion, from primary: SimulatedRegion) {
+    let differing = zip(region.volume.head.pages, primary.volume.head.pages).count { $0 != $1 }
+    region.pagesSent = 0
+    rest()
+    guard region.pagesSent > differing else { return }
+    fail("sent too much: \(region.name) was sent \(region.pagesSent) pages, and \(differing) differed")
+  }
+  /// A switchover under load, in which a call of the successor may fail; it has to go through all the same.
+  private func switchOver(from old: SimulatedRegion, to new: SimulatedRegion) {
+    pass(milliseconds: chance.below(300))
+    order(.switchover(to: new.name), old)
+    pass(milliseconds: 2000) { !old.isPrimary }
+    guard !old.isPrimary else { return }
+    new.volume.callsLeft = chance.index(8)
+    if !pass(milliseconds: 2000, until: { new.isPrimary }) {
+      fail("no progress: the successor \(new.name) does not begin")
+    }
+  }
+  /// The primary is cut off, acknowledges what it may, and is lost; the most advanced secondary takes over.
+  private func lose(_ primary: SimulatedRegion) {
+    pass(milliseconds: chance.below(300))
+    isolate(primary)
+    pass(milliseconds: chance.below(600))
+    if chance.chance(1, in: 3) { wipe(primary, milliseconds: 10_000) } else { crash(primary, milliseconds: 10_000) }
+    order(.failover, mostAdvanced)
+    pass(milliseconds: chance.within(10...1000))
+  }
+
+  // MARK: Storms
+
+  private func storm() {
+    func rate() -> UInt64 { [0, 0, 5, 30, 200][chance.index(5)] }
+    trouble = (rate(), rate(), rate())
+    note("a storm begins, with \(trouble) in a thousand packets")
+    let pause: UInt64 = 20 << chance.below(6)
+    (breaksSpools, breaksSessions) = (chance.chance(1, in: 2), chance.chance(1, in: 3))
+    defer { (breaksSpools, breaksSessions) = (false, false) }
+    for _ in 0..<chance.within(4...16) {
+      strike(regions[chance.index(regions.count)])
+      pass(milliseconds: chance.below(pause)) {
+        for region in regions
+        where breaksSpools && region.machine == nil && region.order == nil && region.stored?.unapplied ?? 0 > 0 {
+          order(chance.chance(1, in: 4) ? .detach : .failover, region)
+        }
+        return false
+      }
+    }
+  }
+  func spoolBegins(in region: SimulatedRegion) {
+    counts.spools += 1
+    if breaksSpools, chance.chance(1, in: 2) { region.volume.callsLeft = chance.index(12) }
+  }
+  private func strike(_ region: SimulatedRegion) {
+    let other = regions.filter { $0 !== region }[chance.index(regions.count - 1)]
+    switch chance.below(24) {
+    case 0..<2: isolate(region)
+    case 2:
+      note("\(region.name) does not reach \(other.name)")
+      cuts.append((region.name, other.name))
+    case 3..<7:
+      note("all cuts end")
+      cuts = []
+    case 7..<12: region.volume.callsLeft = chance.index(30)
+    case 12..<14:
+      note("\(region.name) crashes")
+      crash(region, milliseconds: chance.below(chance.chance(1, in: 3) ? 2000 : 50))
+    case 14..<16:
+      note("\(region.name) opens its volume anew")
+      close(region)
+    case 16: if canSpare(region) { wipe(region, milliseconds: chance.below(300)) }
+    case 17..<20: order(.switchover(to: region.name), primary === region ? nil : primary)
+    case 20..<22: order(.failover, region)
+    case 22: for each in [region, other] { order(.failover, each) }
+    default: order(.detach, region)
+    }
+  }
+}

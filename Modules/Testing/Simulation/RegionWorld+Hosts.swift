@@ -1,0 +1,204 @@
+import BorealisCore
+import BorealisGlobal
+import BorealisVolume
+import BorealisWire
+
+// What the process of a Region does with its machine, its engine and its gate.
+extension RegionWorld {
+  private typealias Machine = RegionMachine<SimulatedRegionVolume>
+  /// Commits that an engine has under way.
+  private static let waitersMax = 24
+
+  func turn(_ region: SimulatedRegion) {
+    guard now >= region.downUntil else { return }
+    region.volume.now = now
+    do throws(VolumeError) {
+      var machine = if let opened = region.machine.take() { opened } else { try open(region) }
+      try obey(region, &machine)
+      try replicate(region, &machine)
+      if machine.isPrimary { try lead(region, &machine) }
+      if let state = machine.state {
+        region.volume.hasReaders = state.isWhole
+        if now.nanoseconds % 100_000_000 == 0 { tellOthers(.record(state.record), from: region) }
+      }
+      region.machine = machine
+    } catch {
+      if error.code != .unavailable { fail("error: \(region.name): \(error)") }
+      counts.failedCalls += 1
+      note("a call of \(region.name) fails")
+      if chance.chance(1, in: 2) { close(region) } else { crash(region, milliseconds: chance.below(100)) }
+    }
+  }
+  private func tellOthers(_ packet: SimulatedRegion.Packet, from region: SimulatedRegion) {
+    for other in regions where other !== region { send(packet, from: region.name, to: other.name) }
+  }
+
+  // MARK: Openings
+
+  private func open(_ region: SimulatedRegion) throws(VolumeError) -> Machine {
+    var machine = try Machine(region.name, on: region.volume, limits: limits, seed: chance.next())
+    if terms.isEmpty {
+      try machine.found(at: region.name)
+      try machine.change { $0.recoveryPoint = recoveryPoint }
+      identity = machine.state?.record.identity ?? 0
+    }
+    if region.gate == nil {
+      region.gate = (RecoveryGate(after: region.volume.vdl), machine.isPrimary ? machine.state?.record.term : nil)
+    }
+    // That is only a hint, which nothing may depend on.
+    if machine.isPrimary, chance.chance(1, in: 2) { tellOthers(.reopened, from: region) }
+    return machine
+  }
+  /// Ends the engine and the opening; the process goes on, and keeps what has arrived.
+  func close(_ region: SimulatedRegion) {
+    (region.machine, region.waiters, region.switchover) = (nil, [], nil)
+    region.volume.recover()
+  }
+  /// Ends the process.
+  func crash(_ region: SimulatedRegion, milliseconds: UInt64) {
+    close(region)
+    (region.gate, region.inbox, region.order) = (nil, [], nil)
+    region.downUntil = now.advanced(byMilliseconds: milliseconds)
+  }
+
+  // MARK: Roles
+
+  private func obey(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    guard let order = region.order.take(), machine.state?.position != nil else { return }
+    switch order {
+    case .switchover(let target):
+      guard machine.isPrimary else { return }
+      close(region)
+      machine = try open(region)
+      region.switchover = (target, region.volume.vdl, now.advanced(byMilliseconds: 1500))
+    case .reopen:
+      close(region)
+      machine = try open(region)
+    case .failover: if !machine.isPrimary { try machine.promote() }
+    case .detach: if !machine.isPrimary, canSpare(region) { try machine.found(at: region.name) }
+    }
+  }
+  private func hear(_ record: GlobalRecord, _ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    if let own = machine.state?.record {
+      guard record.supersedes(own) else { return }
+      if machine.isPrimary, record.term > own.term {
+        close(region)
+        machine = try open(region)
+      }
+    } else if record.identity != identity || !record.members.contains(where: { $0.name == region.name }) {
+      return
+    }
+    try machine.hear(record, wallClock: now.nanoseconds)
+  }
+  private func lead(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    if machine.state?.record.identity == identity {
+      // Those that have detached are taken out, and all others are added.
+      try machine.change { record in
+        record.members.removeAll { member in regions.contains { $0.name == member.name && isDetached($0) } }
+        for other in regions where !isDetached(other) && !record.members.contains(where: { $0.name == other.name }) {
+          record.members.append(GlobalRecord.Member(name: other.name, address: other.name))
+        }
+      }
+    }
+    guard let (target, lsn, deadline) = region.switchover else { return runEngine(region, machine) }
+    if let position = machine.secondary(target).position, position.lsn >= lsn.value {
+      region.switchover = nil
+      try machine.handOver(to: target, after: lsn)
+    } else if now >= deadline {
+      note("\(region.name) gives up the switchover")
+      region.switchover = nil
+    }
+  }
+
+  // MARK: Replication
+
+  private func replicate(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    var out: [Machine.Outgoing] = []
+    for _ in 0..<3 {
+      while !machine.isFull, !region.inbox.isEmpty {
+        let (sender, packet) = region.inbox.removeFirst()
+        switch packet {
+        case .record(let record): try hear(record, region, &machine)
+        case .reopened: if sender == machine.state?.record.primary { machine.beginSessionAnew() }
+        case .message(let identity, let bytes):
+          guard let message = RegionMessage(bytes) else { return fail("error: a message of \(sender) cannot be read") }
+          if identity == machine.state?.record.identity { machine.receive(message, from: sender, now: now, into: &out) }
+        }
+      }
+      let isBusy = try machine.step(now: now, into: &out)
+      if machine.isFull { fail("no progress: \(region.name) takes no messages in after a step") }
+      guard isBusy || !region.inbox.isEmpty else { break }
+    }
+    for (to, message) in out {
+      let bytes = message.encoded
+      digest.event(now.nanoseconds, UInt64(bytes[1]), message.session, UInt64(bytes.count))
+      count(message, to: to)
+      if breaksSessions, case .parcel(_, 0, _, _) = message.body, chance.chance(1, in: 2) {
+        region.order = region.order ?? .reopen
+      }
+      story.detail(now, "\(region.name) to \(to): \(String("\(message.body)".prefix(200)))")
+      send(.message(identity: machine.state?.record.identity ?? 0, bytes: bytes), from: region.name, to: to)
+    }
+  }
+  private func count(_ message: RegionMessage, to name: String) {
+    switch message.body {
+    case .parcel(_, let number, let compared, let changes):
+      if number == 0 { if compared == nil { counts.resumptions += 1 } else { counts.comparisons += 1 } }
+      guard compared != nil, !isLoaded, let region = regions.first(where: { $0.name == name }) else { return }
+      _ = try? PageChanges.forEach(in: changes, pageSize: pageSize) { entry, _ in
+        if case .change = entry { region.pagesSent += 1 }
+      }
+    case .reset(let needsComparison): if needsComparison { counts.logsLost += 1 }
+    case .hello, .digests, .progress: break
+    }
+  }
+
+  // MARK: The engine
+
+  private func runEngine(_ region: SimulatedRegion, _ machine: Machine) {
+    guard let term = machine.state?.record.term else { return }
+    let volume = region.volume
+    if chance.chance(1, in: 3) { volume.flushSome() }
+    volume.trimLog(kept: logKept, held: logHeld)
+    var gate = region.gate.flatMap { $0.term == term ? $0.gate : nil } ?? RecoveryGate()
+    defer { region.gate = (gate, term) }
+    (gate.bound, gate.plantedBug) = (machine.bound, limits.plantedBug)
+    gate.noteReplicated(machine.replicated)
+    while let lsn = region.waiters.first, lsn <= volume.vdl {
+      guard gate.admit(lsn, now: now) else {
+        counts.gateWaits += 1
+        break
+      }
+      noteAcknowledged(region.waiters.removeFirst(), in: term, isBounded: gate.bound != nil)
+    }
+    for other in regions where machine.secondary(other.name).isWindowFull { counts.fullWindows += 1 }
+    guard isLoaded, region.waiters.count < Self.waitersMax, chance.chance(1, in: 4) else { return }
+    switch chance.below(400) {
+    case 0: volume.issueBacktrack()
+    case 1..<40: volume.issueRelease(ofExtent: chance.index(volume.head.isMapped.count))
+    case let kind:
+      let count = 1 + chance.index(kind < 55 ? 60 : 4)
+      region.waiters.append(volume.issue((0..<count).map { _ in drawChange() }))
+    }
+  }
+  private func drawChange() -> SimulatedRegionVolume.Change {
+    let pages = SimulatedRegionVolume.sharedPages
+    var change = SimulatedRegionVolume.Change(page: pages[chance.index(pages.count)], kind: .discard)
+    // Few different bytes make pages come back to what they were.
+    func bytes(_ count: Int) -> [UInt8] { Array(repeating: UInt8(chance.below(4)), count: count) }
+    switch chance.below(10) {
+    case 0: break
+    case 1..<4:
+      (change.kind, change.payload) = (.image, bytes(chance.index(chance.chance(1, in: 2) ? 8 : pageSize + 1)))
+    default:
+      change.kind = .delta
+      for half in 0...chance.index(2) {
+        let offset = half * pageSize / 2 + chance.index(pageSize / 2 - 8)
+        bytes(1 + chance.index(8)).withUnsafeBytes {
+          RecordPayload.appendRange(offset: offset, bytes: $0, to: &change.payload)
+        }
+      }
+    }
+    return change
+  }
+}

@@ -1,0 +1,43 @@
+import BorealisGlobal
+import BorealisSimulation
+import Testing
+
+@Suite struct RegionTests {
+  @Test("global databases keep their promises, on every path of the replication")
+  func seedsPass() {
+    var campaign = RegionCampaign()
+    for seed in 1...16 as ClosedRange<UInt64> {
+      let report = campaign.run(seed: seed)
+      #expect(report.violation == nil, "\(report.explanation)")
+    }
+    let counts = campaign.counts
+    #expect(counts.acknowledged > 0 && counts.statesCompared > 0 && counts.failedCalls > 0)
+    #expect(counts.resumptions > 0 && counts.comparisons > 0 && counts.logsLost > 0)
+    #expect(counts.spools > 0 && counts.releases > 0 && counts.fullWindows > 0)
+    #expect(counts.switchovers > 0 && counts.failovers > 0 && counts.detachments > 0)
+    #expect(counts.gateWaits > 0 && counts.boundedLosses > 0)
+    #expect(counts.copies > 0 && counts.rejoins > 0)
+  }
+
+  @Test("the checkers find each planted bug", arguments: GlobalBug.allCases)
+  func plantedBugIsFound(bug: GlobalBug) {
+    let finding =
+      switch bug {
+      case .applyWithoutCommit, .skipLostParcel, .mixSources, .rejoinWithoutComparison: "no prefix"
+      case .commitBeforeLogCatchesUp, .commitBeforeReleaseIsDurable: "no prefix"
+      case .promoteWithoutTerm: "two writers"
+      case .promoteWithSpool: "wrong beginning"
+      case .gateForgetsEarliest: "lost too much"
+      }
+    var campaign = RegionCampaign(bug: bug)
+    #expect((1...400 as ClosedRange<UInt64>).contains { campaign.run(seed: $0).violation?.hasPrefix(finding) == true })
+  }
+
+  @Test("the same seed gives the same run")
+  func digestIsDeterministic() {
+    var (first, second) = (RegionCampaign(), RegionCampaign())
+    #expect(first.run(seed: 9).digest == second.run(seed: 9).digest)
+    #expect(first.counts == second.counts)
+    #expect(first.run(seed: 9).digest != second.run(seed: 10).digest)
+  }
+}
