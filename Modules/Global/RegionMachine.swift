@@ -81,7 +81,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       let lsn = position.flatMap { ownLSN(of: $0, state) }
       let source = ReplicationSource(
         session: message.session, identity: generator.next(), after: lsn, volume, limits, now: now)
-      secondaries[i].source = source
+      (secondaries[i].source, secondaries[i].known.isConnected) = (source, source != nil)
       // It may have come back with another volume, or an empty one.
       secondaries[i].known.position =
         source?.isComparing == false ? lsn.map { GlobalPosition(term, lsn: $0, time: position?.time ?? 0) } : nil
@@ -147,8 +147,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       secondaries[i].known.isWindowFull = source.end == nil && source.isWindowFull
       if source.end == nil { secondaries[i].source = source }
     }
-    volume.holdLog(
-      after: secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent].compactMap(\.self) })
+    volume.holdLog(after: logNeeded)
     for secondary in secondaries where secondary.known.position != nil {
       guard let i = state?.record.members.firstIndex(where: { $0.name == secondary.name && !$0.isCounted }) else {
         continue
@@ -156,6 +155,16 @@ package struct RegionMachine<Volume: RegionVolume> {
       try change { $0.members[i].isCounted = true }
     }
     return isBusy
+  }
+
+  /// The LSNs from which secondaries may want to go on.
+  private var logNeeded: [LSN] {
+    var lsns = secondaries.flatMap { [$0.known.position.map { LSN($0.lsn) }, $0.source?.sent] }
+    // After a switchover those that have not said hello yet are where the term has begun.
+    if let state, state.record.fork?.isOrderly == true, secondaries.count < state.record.members.count - 1 {
+      lsns.append(state.position.map { LSN($0.lsn) })
+    }
+    return lsns.compactMap(\.self)
   }
 
   // MARK: Roles
