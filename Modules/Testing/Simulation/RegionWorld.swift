@@ -50,7 +50,7 @@ final class RegionWorld {
     self.limits = limits
     pageSize = 64 << chance.index(3)
     recoveryPoint = [nil, 0, 30_000_000, 100_000_000, 200_000_000][chance.index(5)]
-    (logKept, logHeld) = (150, 300 << chance.index(3))
+    (logKept, logHeld) = (10 << chance.index(5), 300 << chance.index(3))
     latency = chance.within(1_000_000...40_000_000)
     (self.chance, digest, story) = (chance, TraceDigest(seed: seed), Story(capacity: 40, isVerbose: isVerbose))
     for name in ["a", "b", "c"].prefix(2 + self.chance.index(2)) {
