@@ -137,7 +137,9 @@ extension RegionWorld {
         region.order = region.order ?? .reopen
       }
       story.detail(now, "\(region.name) to \(to): \(String("\(message.body)".prefix(200)))")
-      send(.message(identity: machine.state?.record.identity ?? 0, bytes: bytes), from: region.name, to: to)
+      let packet = SimulatedRegion.Packet.message(identity: machine.state?.record.identity ?? 0, bytes: bytes)
+      send(packet, from: region.name, to: to)
+      if breaksSessions, case .hello = message.body { send(packet, from: region.name, to: to, after: 3 * Self.tick) }
     }
   }
   private func count(_ message: RegionMessage, to name: String) {

@@ -30,7 +30,7 @@ final class RegionWorld {
   var isLoaded = true
   /// Whether calls fail while spools are applied, and the operator asks for a new role just as the Region starts again.
   var breaksSpools = false
-  /// Whether a primary opens its volume anew just after it has answered a hello, which may come once more.
+  /// Whether a primary opens its volume anew just after it has answered a hello, which comes once more.
   var breaksSessions = false
 
   private let latency: UInt64
@@ -89,11 +89,11 @@ final class RegionWorld {
 
   // MARK: The network
 
-  func send(_ packet: SimulatedRegion.Packet, from: String, to: String) {
+  func send(_ packet: SimulatedRegion.Packet, from: String, to: String, after pause: UInt64 = 0) {
     guard !cuts.contains(where: { $0 == (from, to) }), !chance.chance(trouble.loss, in: 1000) else { return }
     for copy in 0..<(chance.chance(trouble.duplication, in: 1000) ? 2 : 1) {
       let delay = copy > 0 || chance.chance(trouble.delay, in: 1000) ? chance.below(20_000_000 << chance.below(6)) : 0
-      network.push((from, to, packet), at: now.advanced(byNanoseconds: latency + delay))
+      network.push((from, to, packet), at: now.advanced(byNanoseconds: pause + latency + delay))
     }
   }
   private func deliver() {
