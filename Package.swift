@@ -174,8 +174,8 @@ let package = Package(
     .target(
       name: "BorealisSimulation",
       dependencies: [
-        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy",
-        "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership",
+        "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisVolume", "BorealisWire",
       ], path: "Modules/Testing/Simulation"),
     .target(
       name: "BorealisConformance",
@@ -421,7 +421,8 @@ let package = Package(
         "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/GRDBTests"),
     .testTarget(
-      name: "MachinesTests", dependencies: ["BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisSystem"],
+      name: "MachinesTests",
+      dependencies: ["BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisSystem"],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
@@ -472,9 +473,9 @@ let package = Package(
     .testTarget(
       name: "SimulationTests",
       dependencies: [
-        "BorealisCore", "BorealisFileSystem", "BorealisLeadership", "BorealisReplicationPolicy", "BorealisSimulation",
-        "BorealisStorageBackend",
-      ], path: "Tests/SimulationTests"),
+        "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership", "BorealisReplicationPolicy",
+        "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
+      ], path: "Tests/SimulationTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "StorageBackendTests",
       dependencies: [

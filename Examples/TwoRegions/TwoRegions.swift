@@ -1,6 +1,6 @@
 import BorealisMachines
 
-/// Two Regions under load; the first one is lost, and the second takes over. It shows what clients on both sides see.
+/// Two Regions under load; the first one is lost: what clients on both sides see.
 ///
 ///     swift run -c release TwoRegions
 @main

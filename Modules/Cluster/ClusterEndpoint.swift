@@ -88,7 +88,8 @@ public final class ClusterEndpoint: Sendable {
   }
   func with(timeout: UInt64, statementTimeout: Duration) -> ClusterEndpoint {
     ClusterEndpoint(
-      endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest, statementTimeout: statementTimeout)
+      endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest, statementTimeout: statementTimeout
+    )
   }
   /// The instances that it leads to now.
   public var members: [EndpointMember] { directory.members(of: endpoint) }

@@ -27,7 +27,9 @@ public struct Region: ClusterPart {
   fileprivate func cluster(within outside: ClusterConfiguration, isFirst: Bool) -> ClusterConfiguration {
     var own = outside
     (own.regions, own.hostName) = ([], name)
-    if !isFirst { (own.storage.place, own.instances, own.readerScaling, own.customEndpoints) = (.inMemory, [], nil, []) }
+    if !isFirst {
+      (own.storage.place, own.instances, own.readerScaling, own.customEndpoints) = (.inMemory, [], nil, [])
+    }
     for part in parts { part.add(to: &own) }
     return own
   }

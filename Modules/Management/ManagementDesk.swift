@@ -98,7 +98,8 @@ public actor ManagementDesk {
     case .fault(let fault, let target): return .done(try await play(fault, target))
     case .global:
       throw ManagementError(
-        .refused, "the cluster is no Region of a global database; `borealis up --region NAME --listen ADDRESS` makes it one")
+        .refused,
+        "the cluster is no Region of a global database; `borealis up --region NAME --listen ADDRESS` makes it one")
     case .stop:
       surroundings.onStop()
       return .done("")

@@ -57,7 +57,8 @@ extension VolumeWriter {
     for group in groups.indices { groups[group].purge(vdl: vdl, into: &tap) }
     return tap.regions.take().map(Message.records(ofAppend:))
   }
-  /// Has the nodes keep the records that other Regions lack, on the same terms: above the lowest LSN that they still can.
+  /// Has the nodes keep the records that other Regions lack, on the same terms: above the lowest LSN that they still
+  /// can.
   package mutating func holdLogForRegions(after lsns: [LSN]) {
     tap.regions.hold = troubles.isEmpty ? lsns.filter { $0 >= max(minReadPoint, expiredBelow) }.min() : nil
     updateMinReadPoint()

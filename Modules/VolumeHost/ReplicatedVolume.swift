@@ -19,7 +19,9 @@ package final class ReplicatedVolume: RegionVolume {
   /// The shared objects that had pages when the last comparison began.
   private var objects: [ObjectID]?
 
-  package init(_ volume: Volume, stoppingReadersBy stop: @escaping () -> Void) { (self.volume, onStopReaders) = (volume, stop) }
+  package init(_ volume: Volume, stoppingReadersBy stop: @escaping () -> Void) {
+    (self.volume, onStopReaders) = (volume, stop)
+  }
 
   package var pageSize: Int { volume.pageSize }
   package var vdl: LSN { volume.vdl }
@@ -39,7 +41,9 @@ package final class ReplicatedVolume: RegionVolume {
     }
     return nil
   }
-  package func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError) {
+  package func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void)
+    throws(VolumeError)
+  {
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
     defer { buffer.deallocate() }
     // The Region's own pages are written by this thread alone, and are durable when it reads them.
@@ -52,7 +56,8 @@ package final class ReplicatedVolume: RegionVolume {
     }
     let host =
       if let reader { reader.host } else {
-        try VolumeReaderHost(rawOn: volume.access, following: volume.epoch, cacheBytes: Self.cacheBytes, timeoutMilliseconds: 10_000)
+        try VolumeReaderHost(
+          rawOn: volume.access, following: volume.epoch, cacheBytes: Self.cacheBytes, timeoutMilliseconds: 10_000)
       }
     reader = (host, SystemClock.now)
     guard host.waitUntilApplied(lsn) else {
@@ -111,7 +116,8 @@ package final class ReplicatedVolume: RegionVolume {
         bytes.withUnsafeBytes { raw in
           // The log has decoded it before.
           guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
-          wantsMore = body(record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
+          wantsMore = body(
+            record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
         }
         log.removeFirst()
       }
@@ -127,11 +133,14 @@ extension VolumeWriterHost {
   func refuseSecondary() throws(VolumeError) {
     guard gate == nil, rawPagesInUse(of: RegionState.object, from: 0) != nil else { return }
     let state = try RegionState.load { page throws(VolumeError) in
-      try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in try readRaw(page, at: nil, into: buffer) }.bytes
+      try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
+        try readRaw(page, at: nil, into: buffer)
+      }.bytes
     }
     guard let state, !state.isPrimary else { return }
     throw VolumeError(
-      .invalidArgument, operation: "open", detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
+      .invalidArgument, operation: "open",
+      detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
       advice: "start it as that Region; `borealis global detach` makes it a database of its own")
   }
 }

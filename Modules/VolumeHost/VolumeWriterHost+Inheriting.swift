@@ -95,6 +95,8 @@ extension VolumeWriterHost {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
     try waitUntilStored(lsn)
-    for object in objects where object > Inheritance.firstReserved && object < RegionState.spool { _ = try discardRaw(object) }
+    for object in objects where object > Inheritance.firstReserved && object < RegionState.spool {
+      _ = try discardRaw(object)
+    }
   }
 }

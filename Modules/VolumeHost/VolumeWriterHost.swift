@@ -195,7 +195,8 @@ public final class VolumeWriterHost: MessageReceiver {
     if let heir = heirs.active() { return try discard(object, as: heir) }
     return try discardRaw(object)
   }
-  package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN? {
+  package func discardRaw(_ object: ObjectID, within pages: Range<UInt64> = 0..<UInt64.max) throws(VolumeError) -> LSN?
+  {
     var last: LSN?
     while true {
       var effects = VolumeEffects()

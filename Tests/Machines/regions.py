@@ -8,7 +8,7 @@ import argparse, glob, json, os, re, signal, sys, time
 
 sys.dont_write_bytecode = True
 from clients import Ledger, sql
-from fleet import Fleet, expect
+from fleet import PATIENCE, Failure, Fleet, expect
 from hosts import commit_fails_or_stays, open_transaction
 
 BOUND = 1  # The recovery point, in seconds.
@@ -21,15 +21,22 @@ def ask(region, *words):
 def settled(fleet, regions):
     """Waits until all Regions see one primary that the others follow; gives that."""
 
+    last = []
+
     def agreed():
         if not all(region.status() for region in regions):
             return None
         views = [ask(region, "status") for region in regions]
+        last[:] = views
         states = [sorted(one["state"] for one in view["regions"]) for view in views]
         if len({view.get("primary") for view in views}) == 1 and all(s == ["following"] * (len(regions) - 1) + ["writing"] for s in states):
             return next(region for region in regions if region.name == views[0]["primary"])
 
-    return fleet.until("all Regions follow one primary", agreed)
+    try:
+        return fleet.until("all Regions follow one primary", agreed, PATIENCE + options.mebibytes)
+    except Failure:
+        print(*last, sep="\n")
+        raise
 
 
 def fill(region, mebibytes):

@@ -98,7 +98,8 @@ import Testing
       try await expect([1], in: "us", of: database)
       try database.setIsolated("eu", true)
       try await eu.insert(2)
-      #expect(await refusal { try await database.failover(allowingLoss: false) }.contains("Lost is what eu has committed"))
+      #expect(
+        await refusal { try await database.failover(allowingLoss: false) }.contains("Lost is what eu has committed"))
       #expect(try await database.failover(allowingLoss: true).to == "us")
       try await database.writer.execute("INSERT INTO t (id) VALUES (3)")
       try database.setIsolated("eu", false)
@@ -187,7 +188,9 @@ import Testing
       let clusters = configuration.regionalClusters.map(\.cluster)
       #expect(await refusal { _ = try await Cluster.start(clusters[1]) }.contains("a secondary Region"))
       #expect(await refusal { _ = try await Cluster.start(configuration) }.contains("GlobalDatabase.start"))
-      #expect(await refusal { _ = try await RegionHost.start(clusters[0], .init("ap", listening: "127.0.0.1:0")) }.contains("Region 'eu'"))
+      #expect(
+        await refusal { _ = try await RegionHost.start(clusters[0], .init("ap", listening: "127.0.0.1:0")) }.contains(
+          "Region 'eu'"))
 
       var own = ClusterConfiguration("orders")
       own.storage = Storage(.files(at: clusters[0].storage.place.name + "-other"), replication: .single)

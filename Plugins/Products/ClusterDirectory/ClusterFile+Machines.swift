@@ -50,7 +50,9 @@ extension ClusterFile {
   /// What the Region in `directory` is started with; nil where the cluster is none.
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
     guard let region else { return nil }
-    guard host == nil else { throw ControlError("the instances of a Region run in one process: it cannot be one of several hosts") }
+    guard host == nil else {
+      throw ControlError("the instances of a Region run in one process: it cannot be one of several hosts")
+    }
     var options = RegionHost.Options(region.name, listening: region.listen, security: security(in: directory))
     (options.following, options.directory) = (region.follow.map { [$0] } ?? [], directory)
     return options

@@ -50,11 +50,13 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var name: String
     /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
     public var listen: String
-    /// The Region that it has joined by; nil where it has begun the database. Its volume says who the primary is.
+    /// The Region that it has joined by; nil where it has begun the database.
     public var follow: String?
 
     /// Describes a Region.
-    public init(name: String, listen: String, follow: String?) { (self.name, self.listen, self.follow) = (name, listen, follow) }
+    public init(name: String, listen: String, follow: String?) {
+      (self.name, self.listen, self.follow) = (name, listen, follow)
+    }
   }
   /// The version of this file's format.
   public var format = 1
@@ -68,7 +70,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var storage: String?
   /// The machines that run the storage nodes, `host:port`; nil where those run in the cluster's process.
   public var nodes: [String]?
-  /// With `nodes` or `region`: the file of this process's key and certificates; nil on the loopback, or where it is `insecure`.
+  /// With `nodes` or `region`: the file of this process's key and certificates; nil on the loopback, or where it is
+  /// `insecure`.
   public var bundle: String?
   /// With `nodes` or `region`: whether other machines are talked to without encryption and certificates; nil for no.
   public var insecure: Bool?

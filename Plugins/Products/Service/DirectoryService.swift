@@ -114,7 +114,8 @@ package struct DirectoryService: Sendable {
 
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
-    _ cluster: Cluster, _ launcher: ClusterLauncher, _ file: inout ClusterFile, _ keeper: FileKeeper, _ engine: ServerEngine?,
+    _ cluster: Cluster, _ launcher: ClusterLauncher, _ file: inout ClusterFile, _ keeper: FileKeeper,
+    _ engine: ServerEngine?,
     _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
     let host = launcher.host

@@ -61,7 +61,9 @@ struct ServiceOptions: ParsableArguments {
   /// Runs the cluster until it is stopped.
   ///
   /// - Parameter asHost: makes the file that of one of several hosts.
-  func run(in directory: String, regions: RegionOptions? = nil, asHost: ((inout ClusterFile) throws -> Void)? = nil) async throws {
+  func run(in directory: String, regions: RegionOptions? = nil, asHost: ((inout ClusterFile) throws -> Void)? = nil)
+    async throws
+  {
     var service = DirectoryService(directory, showsServerLog: verbose)
     service.tracePath = recordLoad
     service.storage = try first.address()

@@ -73,11 +73,14 @@ struct GlobalCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "recovery-point", abstract: "Bound what a failover may lose: commits wait rather than lose more.")
     @Argument(help: "A Region's directory.") var directory: String
-    @Argument(help: "The bound, as in 1s, 0.2s or 5min; 0s has each commit wait for a secondary; none.") var bound: String
+    @Argument(help: "The bound, as in 1s, 0.2s or 5min; 0s has each commit wait for a secondary; none.") var bound:
+      String
 
     func run() throws {
       let span = WrittenMoment.span(bound)
-      guard span != nil || bound == "none" else { throw ValidationError("'\(bound)' is no bound; give 1s, 0.2s, 5min or none") }
+      guard span != nil || bound == "none" else {
+        throw ValidationError("'\(bound)' is no bound; give 1s, 0.2s, 5min or none")
+      }
       try ask(directory, .recoveryPoint(milliseconds: span?.wholeMilliseconds))
       print(span == nil ? "Commits wait for no secondary." : "A failover loses the commits of \(bound) at most.")
     }

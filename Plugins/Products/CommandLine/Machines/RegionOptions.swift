@@ -27,7 +27,8 @@ struct RegionOptions: ParsableArguments {
     guard let follow, try ClusterFile.load(from: directory).map({ $0.isBegun == true }) ?? true else { return }
     let other = try RegionHost.describe(at: follow, security: first.machines.security.security)
     guard first.name ?? other.cluster == other.cluster, first.engine ?? other.engine == other.engine else {
-      throw ControlError("the database at \(follow) is '\(other.cluster)' with \(other.engine): leave --name and --engine out")
+      throw ControlError(
+        "the database at \(follow) is '\(other.cluster)' with \(other.engine): leave --name and --engine out")
     }
     (first.name, first.engine) = (other.cluster, other.engine)
   }
@@ -41,7 +42,8 @@ struct RegionOptions: ParsableArguments {
     if follow != nil, known == nil, file.isBegun != true {
       throw ControlError("\(directory) has a cluster already, which following would overwrite: give a new directory")
     }
-    let name = known?.name ?? region ?? URL(fileURLWithPath: directory).standardizedFileURL.lastPathComponent.lowercased()
+    let name =
+      known?.name ?? region ?? URL(fileURLWithPath: directory).standardizedFileURL.lastPathComponent.lowercased()
     if let region, region != name { throw ControlError("the Region in \(directory) is called '\(name)'") }
     if let problem = IdentifierRules.problem(of: name) {
       throw ValidationError("'\(name)' is no name for a Region: it \(problem); give --region")

@@ -9,7 +9,8 @@ import Foundation
 /// `borealis bench global`.
 struct BenchGlobalCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "global", abstract: "Measure a global database: lag, what it costs the primary, and its changes of role.")
+    commandName: "global",
+    abstract: "Measure a global database: lag, what it costs the primary, and its changes of role.")
 
   @Flag(help: "Print one JSON object a line.") var json = false
   @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
@@ -22,7 +23,9 @@ struct BenchGlobalCommand: ParsableCommand {
   func run() throws {
     let megabytes = megabytes
     let benchmarks = [
-      Benchmark(names: ["lag"]) { directory, effort in try wait { try await GlobalBenchmarks.lag(in: directory, effort) } },
+      Benchmark(names: ["lag"]) { directory, effort in
+        try wait { try await GlobalBenchmarks.lag(in: directory, effort) }
+      },
       Benchmark(names: ["primary-commits"]) { directory, effort in
         try wait { try await GlobalBenchmarks.cost(in: directory, effort) }
       },
@@ -171,7 +174,9 @@ private enum GlobalBenchmarks {
     while try database.status().regions.first(where: { $0.name == region })?.state != .following
       || !database.region(region).offered.allSatisfy({ $0.member.role == .reader && $0.member.isAvailable })
     {
-      guard ContinuousClock.now < deadline else { throw BenchError("\(region) does not follow: \(try database.status())") }
+      guard ContinuousClock.now < deadline else {
+        throw BenchError("\(region) does not follow: \(try database.status())")
+      }
       try await Task.sleep(for: .milliseconds(10))
     }
   }

@@ -73,7 +73,7 @@ enum HostReply: Sendable, Codable {
   case failed(ManagementError)
 }
 
-/// The keys of one cluster in its store. All calls block.
+/// The keys of one cluster in its store; all calls block.
 struct ClusterKeys: Sendable {
   private let store: any ClusterStore
   private let prefix: String

@@ -68,7 +68,9 @@ public final class GlobalDatabase: Sendable {
     guard (0...0.5).contains(link.loss), (.zero ... .seconds(1)).contains(link.delay) else {
       throw .refused("a link has a delay of 0 to 1 s and a loss of 0 to 0.5")
     }
-    guard configuration.recoveryPoint?.bound ?? .zero >= .zero else { throw .refused("a recovery point is zero or more") }
+    guard configuration.recoveryPoint?.bound ?? .zero >= .zero else {
+      throw .refused("a recovery point is zero or more")
+    }
   }
   private func begin(_ name: String, mayFound: Bool) async throws(ClusterError) {
     var options = RegionHost.Options(name, listening: name)
@@ -83,7 +85,9 @@ public final class GlobalDatabase: Sendable {
       let failure = hosts.flatMap(\.cluster.recentEvents).last { $0.level != .info }
       let trouble = hosts.compactMap(\.report.trouble).first ?? failure.map { "\($0)" }
       troubledSince = trouble == nil ? nil : troubledSince ?? SystemClock.now
-      if let trouble, let troubledSince, SystemClock.now > troubledSince.advanced(byMilliseconds: 60_000) { throw .refused(trouble) }
+      if let trouble, let troubledSince, SystemClock.now > troubledSince.advanced(byMilliseconds: 60_000) {
+        throw .refused(trouble)
+      }
       do { try await Task.sleep(for: .milliseconds(5)) } catch { throw .stopped }
     }
   }
@@ -131,7 +135,9 @@ public final class GlobalDatabase: Sendable {
     let ranked = all.compactMap { host in host.replicator.view.state.map { (host: host, state: $0) } }
     func rank(_ one: (host: RegionHost, state: RegionState)) -> (Int, Term, Int, Int) {
       let isAlone = one.state.record.members.count == 1 && detached.withLock { $0.contains(one.host.name) }
-      return (isAlone ? 0 : 1, one.state.record.term, isolated.contains(one.host.name) ? 0 : 1, one.state.isPrimary ? 1 : 0)
+      return (
+        isAlone ? 0 : 1, one.state.record.term, isolated.contains(one.host.name) ? 0 : 1, one.state.isPrimary ? 1 : 0
+      )
     }
     return ranked.max { rank($0) < rank($1) }?.host
   }
@@ -144,7 +150,9 @@ public final class GlobalDatabase: Sendable {
     return running.withLock { !$0.isStopped }
   }
   private func asked(_ region: String? = nil) throws(ManagementError) -> RegionHost {
-    guard let host = hosts.first(where: { $0.name == region }) ?? leading else { throw ManagementError(.refused, "no Region runs") }
+    guard let host = hosts.first(where: { $0.name == region }) ?? leading else {
+      throw ManagementError(.refused, "no Region runs")
+    }
     return host
   }
 

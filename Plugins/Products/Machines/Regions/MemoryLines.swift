@@ -90,7 +90,8 @@ final class MemoryLines: Sendable {
     func isListening(_ peer: PeerID) -> Bool { lines.state.withLock { $0.connects(region, peer) } }
     func peers(at address: TCPAddress?) -> [PeerID] {
       lines.state.withLock { state in
-        state.ends.filter { state.connects(region, $0.key) && $0.value.region == address?.host ?? $0.value.region }.map(\.key)
+        state.ends.filter { state.connects(region, $0.key) && $0.value.region == address?.host ?? $0.value.region }.map(
+          \.key)
       }
     }
     func send(_ bytes: [UInt8], to peer: PeerID) { _ = send(bytes, to: peer, isBulk: false) }

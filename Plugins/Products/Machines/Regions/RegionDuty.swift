@@ -6,7 +6,7 @@ import BorealisTCP
 /// Has a Region's cluster do what its volume says: run the writer, or follow the primary.
 actor RegionDuty {
   /// Milliseconds between two looks, before something that has failed is tried again, and between copies of secrets.
-  private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (10, 500, 10_000)
+  private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (25, 500, 10_000)
   /// How long a primary that starts listens for word of a later one, where somebody is not heard, in milliseconds.
   private static let listening: UInt64 = 3000
 
@@ -36,8 +36,10 @@ actor RegionDuty {
     let known = host.options.following + (view.state?.record.members.map(\.address) ?? [])
     for address in known { if let address = try? TCPAddress(address) { host.desk.transport.dial(address) } }
     var trouble: String?
-    let later = others.compactMap(\.report.record).filter { other in view.state.map { other.supersedes($0.record) } ?? false }
-      .max { ($0.term, $0.revision) < ($1.term, $1.revision) }
+    let later = others.compactMap(\.report.record).filter { other in
+      view.state.map { other.supersedes($0.record) } ?? false
+    }
+    .max { ($0.term, $0.revision) < ($1.term, $1.revision) }
     if isAppointed, let later, later.term != view.state?.record.term {
       // It does not wait for the writer's start, which may itself wait for a secondary that will never come.
       change(host) { await self.standDown(host, isOrderly: false) }
@@ -51,7 +53,9 @@ actor RegionDuty {
   }
 
   /// Begins the next change, where one is due; says what keeps it from one.
-  private func decide(_ host: RegionHost, _ view: Replicator.View, _ others: [RegionWatch.Heard], _ later: GlobalRecord?)
+  private func decide(
+    _ host: RegionHost, _ view: Replicator.View, _ others: [RegionWatch.Heard], _ later: GlobalRecord?
+  )
     -> String?
   {
     let volume = host.cluster.openedVolume
@@ -68,14 +72,13 @@ actor RegionDuty {
     if let later, !state.isPrimary || later.term != state.record.term {
       change(host) { try await host.adopt(later) }
     } else if state.isPrimary {
-      let isHeard = state.record.members.allSatisfy { $0.name == host.name || host.watch.member($0.name, of: state.record) != nil }
+      let isHeard = state.record.members.allSatisfy {
+        $0.name == host.name || host.watch.member($0.name, of: state.record) != nil
+      }
       if !isAppointed, isHeard || state.record.term == begun || SystemClock.now >= listensUntil { takeOver(host) }
       admit(host, state.record, others)
     } else if state.record.primary == host.name {
-      // It was handed over to, and has not begun; or it is a primary that has come back without its data.
-      change(host) { try await host.adopt(state.record) }
-      retryAt = SystemClock.now.advanced(byMilliseconds: Self.retrying)
-      return state.position == nil ? "it is the primary, and has lost its volume: fail over to another Region" : nil
+      return "it is the primary, and has lost its volume: fail over to another Region"
     }
     return nil
   }
@@ -100,7 +103,8 @@ actor RegionDuty {
   }
   private var hasStarted: Bool { !told.role.isEmpty }
   /// Runs an operator's change alone, once those under way have ended; ten seconds are waited for that.
-  func alone<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError) -> T {
+  func alone<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError) -> T
+  {
     let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
     while changes > 0 {
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
@@ -139,21 +143,26 @@ actor RegionDuty {
       host.state.withLock { $0.refusal = refusal }
       return refusal
     }
-    for member in record.members { if let address = try? TCPAddress(member.address) { host.desk.transport.dial(address) } }
+    for member in record.members {
+      if let address = try? TCPAddress(member.address) { host.desk.transport.dial(address) }
+    }
     host.state.withLock { $0.report.joining = record.identity }
     if record.members.contains(where: { $0.name == own.name && $0.address == own.address }) {
       change(host) { try await host.adopt(record) }
     }
     return host.watch.member(record.primary, of: record) == nil ? "it cannot join: \(record.primary) is not heard" : nil
   }
-  private func whyNot(_ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Heard])
+  private func whyNot(
+    _ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Heard]
+  )
     -> String?
   {
     guard view.isEmpty else { return "its volume has data, which following would overwrite; give it empty storage" }
     guard (own.engine, own.pageSize) == (other.engine, other.pageSize) else {
       return "\(other.name) has \(other.engine) with pages of \(other.pageSize) bytes; give this Region the same"
     }
-    guard !all.contains(where: { $0.report.name == own.name && $0.report.record?.identity == other.record?.identity }) else {
+    guard !all.contains(where: { $0.report.name == own.name && $0.report.record?.identity == other.record?.identity })
+    else {
       return "another Region is called '\(own.name)'; give this one another name"
     }
     guard let members = other.record?.members, members.count >= GlobalRecord.membersMax,
@@ -164,7 +173,9 @@ actor RegionDuty {
   /// Takes Regions in that ask for it, and notes new addresses.
   private func admit(_ host: RegionHost, _ record: GlobalRecord, _ others: [RegionWatch.Heard]) {
     let own = host.state.withLock { $0.report }
-    let asking = others.map(\.report).filter { $0.name != own.name && $0.record?.identity ?? $0.joining == record.identity }
+    let asking = others.map(\.report).filter {
+      $0.name != own.name && $0.record?.identity ?? $0.joining == record.identity
+    }
     var members = record.members
     for other in [own] + asking where asking.count(where: { $0.name == other.name }) <= 1 {
       if let i = members.firstIndex(where: { $0.name == other.name }) {
@@ -218,7 +229,9 @@ actor RegionDuty {
   private func follow(_ host: RegionHost, _ view: Replicator.View) async {
     guard let term = view.state?.record.term, !isAppointed else { return }
     let other = primary(host, view)
-    if let report = other?.report, report.isPrimary, report.epoch > 0, primaryOpening.map({ $0 != (term, report.epoch) }) ?? true {
+    if let report = other?.report, report.isPrimary, report.epoch > 0,
+      primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
+    {
       primaryOpening = (term, report.epoch)
       Task { try? await host.replicator.perform { $0.beginSessionAnew() } }
     }
@@ -242,7 +255,8 @@ actor RegionDuty {
     isCopying = true
     Task {
       defer { isCopying = false }
-      guard case .secrets(let texts)? = await host.desk.call(other.peer, .region, RegionRequest.secrets) as HostReply? else { return }
+      guard case .secrets(let texts)? = await host.desk.call(other.peer, .region, RegionRequest.secrets) as HostReply?
+      else { return }
       do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
         host.cluster.tell("the secrets of the servers cannot be kept here: \(error)", .error)
       }
@@ -260,7 +274,8 @@ actor RegionDuty {
         ?? RemoteInstance(writer, of: other.peer, host.desk) { [weak host] in host?.noteForwarded($0, in: term) }
       remote.note(connections: writer.connections)
       let member = EndpointMember(
-        "\(writer.name)@\(other.report.name)", role: .writer, zone: ZoneID(writer.zone), isAvailable: writer.isAvailable)
+        "\(writer.name)@\(other.report.name)", role: .writer, zone: ZoneID(writer.zone), isAvailable: writer.isAvailable
+      )
       offered = [OfferedInstance(member, isDraining: writer.isDraining, run: writer.run, engine: remote)]
     }
     let remote = offered.first?.engine as? RemoteInstance
@@ -279,7 +294,8 @@ actor RegionDuty {
     }
     guard let state = view.state, writer != nil || !state.isPrimary else { return }
     let role =
-      state.isPrimary ? "is the primary"
+      state.isPrimary
+      ? "is the primary"
       : state.position == nil ? "copies the pages of \(state.record.primary)" : "follows \(state.record.primary)"
     if isNews || role != told.role { host.changed.raise() }
     if role != told.role { host.cluster.tell("Region \(host.name) \(role)", .info) }
@@ -293,9 +309,11 @@ actor RegionDuty {
         host.cluster.tell("Region \(other) is heard again", .info)
       }
     }
-    let isHolding = host.gate.isHolding && !view.secondaries.keys.contains { host.watch.member($0, of: state.record) != nil }
+    let isHolding =
+      host.gate.isHolding && !view.secondaries.keys.contains { host.watch.member($0, of: state.record) != nil }
     if isHolding, !told.isHolding {
-      host.cluster.tell("commits wait for a secondary; `borealis global recovery-point DIRECTORY none` lets them go", .warning)
+      host.cluster.tell(
+        "commits wait for a secondary; `borealis global recovery-point DIRECTORY none` lets them go", .warning)
     }
     told.isHolding = isHolding
   }

@@ -35,7 +35,9 @@ extension RegionHost {
     _ = try await handle(.recoveryPoint(milliseconds: bound?.wholeMilliseconds))
   }
   private func change(in reply: ManagementReply) throws(ManagementError) -> RegionChange {
-    guard case .regionChange(let change) = reply else { throw ManagementError(.failed, "the Regions are of different versions") }
+    guard case .regionChange(let change) = reply else {
+      throw ManagementError(.failed, "the Regions are of different versions")
+    }
     return change
   }
 
@@ -44,7 +46,8 @@ extension RegionHost {
     switch request {
     case .global(let request): return try await handle(request)
     case .failover where replicator.view.state?.isPrimary != true:
-      throw ManagementError(.refused, "\(name) is a secondary Region; `borealis global switchover` brings the writer here")
+      throw ManagementError(
+        .refused, "\(name) is a secondary Region; `borealis global switchover` brings the writer here")
     default: return nil
     }
   }
@@ -72,7 +75,8 @@ extension RegionHost {
   }
   private func check(_ region: String, isIn record: GlobalRecord) throws(ManagementError) {
     guard !record.members.contains(where: { $0.name == region }) else { return }
-    throw ManagementError(.notFound, "there is no Region '\(region)'; there are: \(record.members.map(\.name).joined(separator: ", "))")
+    throw ManagementError(
+      .notFound, "there is no Region '\(region)'; there are: \(record.members.map(\.name).joined(separator: ", "))")
   }
   private func ask(_ region: String, _ request: GlobalRequest, _ record: GlobalRecord) async throws(ManagementError)
     -> ManagementReply
@@ -86,11 +90,14 @@ extension RegionHost {
     switch await desk.call(other.peer, .region, RegionRequest.carryOut(request)) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
-    case .secrets, nil: throw ManagementError(.failed, "\(region) has not answered; `global status` shows what was done")
+    case .secrets, nil:
+      throw ManagementError(.failed, "\(region) has not answered; `global status` shows what was done")
     }
   }
   func answer(_ request: RegionRequest) async -> HostReply {
-    guard case .carryOut(let request) = request else { return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] }) }
+    guard case .carryOut(let request) = request else {
+      return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    }
     // A caller that goes away must not end a change halfway.
     return await Task { [self] in
       do throws(ManagementError) { return .managed(try await carryOut(request)) } catch { return .failed(error) }
@@ -124,7 +131,8 @@ extension RegionHost {
     }
     try await awaitWriter(in: successor)
     let milliseconds = SystemClock.now.nanoseconds(since: began) / 1_000_000
-    return .regionChange(RegionChange(from: state.record.primary, to: successor, milliseconds: milliseconds, loss: loss))
+    return .regionChange(
+      RegionChange(from: state.record.primary, to: successor, milliseconds: milliseconds, loss: loss))
   }
   private func changeRecord(_ body: @escaping @Sendable (inout GlobalRecord) -> Void) async throws(ManagementError) {
     guard try joined().isPrimary else { throw ManagementError(.refused, "\(name) is not the primary any more") }
@@ -139,7 +147,8 @@ extension RegionHost {
       let other = region == name ? report : watch.member(region, of: record)?.report
       if other?.record?.term == record.term, other?.writer?.isAvailable == true { return }
       guard let other, record.primary == region, other.trouble == nil, SystemClock.now < deadline, !desk.isClosed else {
-        throw ManagementError(.failed, "\(region) was made the primary, and has no writer yet: \(other?.trouble ?? "it is not heard")")
+        throw ManagementError(
+          .failed, "\(region) was made the primary, and has no writer yet: \(other?.trouble ?? "it is not heard")")
       }
       await onThread { _ = ThreadSignal().wait(milliseconds: 5) }
     }
@@ -148,9 +157,13 @@ extension RegionHost {
   private func handOver(to successor: String) async throws {
     let state = try joined()
     try check(successor, isIn: state.record)
-    guard state.isPrimary, successor != name else { throw ManagementError(.refused, "\(state.record.primary) is the primary already") }
-    guard watch.member(successor, of: state.record) != nil, replicator.view.secondaries[successor]?.position != nil else {
-      throw ManagementError(.refused, "\(successor) is not heard, or does not have all pages yet; `global status` shows which")
+    guard state.isPrimary, successor != name else {
+      throw ManagementError(.refused, "\(state.record.primary) is the primary already")
+    }
+    guard watch.member(successor, of: state.record) != nil, replicator.view.secondaries[successor]?.position != nil
+    else {
+      throw ManagementError(
+        .refused, "\(successor) is not heard, or does not have all pages yet; `global status` shows which")
     }
     await cluster.prepareHandover()
     // Clients go on for as long as the successor is far behind.
@@ -167,7 +180,8 @@ extension RegionHost {
       let view = replicator.view
       if view.epoch == cluster.openedVolume?.epoch, view.secondaries[region]?.position?.lsn ?? 0 >= lsn.value { return }
       guard SystemClock.now < deadline else {
-        throw ManagementError(.refused, "\(region) has not caught up within \(Self.catchingUp / 1000) s; \(name) stays the primary")
+        throw ManagementError(
+          .refused, "\(region) has not caught up within \(Self.catchingUp / 1000) s; \(name) stays the primary")
       }
       try await Task.sleep(for: .milliseconds(2))
     }
@@ -190,7 +204,9 @@ extension RegionHost {
     // It is asked once this Region no longer says that it is a member, which would have it taken in again.
     try await awaitWriter(in: name)
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
-    let rest = isForgotten ? "" : "; \(state.record.primary) is not heard: tell it with `borealis global detach DIRECTORY \(name)`"
+    let rest =
+      isForgotten
+      ? "" : "; \(state.record.primary) is not heard: tell it with `borealis global detach DIRECTORY \(name)`"
     return "\(name) is a database of its own, and takes writes\(rest)"
   }
 
@@ -209,7 +225,9 @@ extension RegionHost {
   }
   private func keepLostCommits(before record: GlobalRecord) async throws {
     var text = "\(record.primary) has taken over by a failover, and may lack the last commits of \(name)."
-    guard cluster.configuration.backup.isOn else { return cluster.tell(text + " Without a backup they are gone.", .warning) }
+    guard cluster.configuration.backup.isOn else {
+      return cluster.tell(text + " Without a backup they are gone.", .warning)
+    }
     let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
     let point = try await cluster.snapshot(snapshot)
     text += " Snapshot '\(snapshot)' keeps all that \(name) had, up to \(point)."

@@ -17,7 +17,8 @@ extension RegionHost {
     (status.primary, status.generation) = (record.primary, record.term.generation)
     status.recoveryPointMilliseconds = record.recoveryPoint.map { $0 / 1_000_000 }
     status.areCommitsWaiting = primary?.areCommitsWaiting == true
-    let members = record.members.filter { $0.name == record.primary } + record.members.filter { $0.name != record.primary }
+    let members =
+      record.members.filter { $0.name == record.primary } + record.members.filter { $0.name != record.primary }
     status.regions = members.map { member in
       var region = GlobalStatus.Region(name: member.name, address: member.address, state: .silent)
       let seen = primary?.secondaries[member.name]
@@ -25,9 +26,13 @@ extension RegionHost {
       guard let other = report(of: member.name, record) else { return region }
       region.trouble = other.trouble
       region.state =
-        if member.name == record.primary { other.writer?.isAvailable == true ? .writing : .changing } else if other.position == nil {
+        if member.name == record.primary {
+          other.writer?.isAvailable == true ? .writing : .changing
+        } else if other.position == nil {
           .copying
-        } else if seen?.isConnected != true { .waiting } else if seen?.isComparing == true || other.position?.term != record.term {
+        } else if seen?.isConnected != true {
+          .waiting
+        } else if seen?.isComparing == true || other.position?.term != record.term {
           .comparing
         } else { .following }
       return region
@@ -44,7 +49,9 @@ extension RegionHost {
       report(of: member.name, record)?.position.map { (name: member.name, position: $0) }
     }
     return all.sorted {
-      ($0.position.term, $0.position.lsn, $0.name == name ? 1 : 0) > ($1.position.term, $1.position.lsn, $1.name == name ? 1 : 0)
+      ($0.position.term, $0.position.lsn, $0.name == name ? 1 : 0) > (
+        $1.position.term, $1.position.lsn, $1.name == name ? 1 : 0
+      )
     }
   }
   /// The Region that is wanted, or else the most advanced one.
@@ -61,7 +68,9 @@ extension RegionHost {
     let (record, old) = (state.record, state.record.primary)
     guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is the primary already") }
     guard let position = state.position else { throw ManagementError(.refused, "\(name) does not have all pages yet") }
-    var sentences = ["Lost is what \(old) has committed after \(position.time > 0 ? utc(position.time) : "\(name) was copied")."]
+    var sentences = [
+      "Lost is what \(old) has committed after \(position.time > 0 ? utc(position.time) : "\(name) was copied")."
+    ]
     if watch.member(old, of: record) != nil {
       sentences.append("\(old) is still heard: a switchover would lose nothing.")
     } else if let last = watch.last(old, of: record), last.report.record?.term == position.term {
@@ -75,7 +84,9 @@ extension RegionHost {
       sentences.append("\(best.name) has more of it.")
     } else if !silent.isEmpty {
       sentences.append("\(silent.joined(separator: ", ")) may have more of it, and cannot be asked.")
-    } else if let bound = record.recoveryPoint, position.term == record.term, record.members.contains(where: { $0.name == name && $0.isCounted }) {
+    } else if let bound = record.recoveryPoint, position.term == record.term,
+      record.members.contains(where: { $0.name == name && $0.isCounted })
+    {
       sentences.append("By the recovery point that is the acknowledged commits of \(bound / 1_000_000) ms at most.")
     }
     return sentences.joined(separator: " ")

@@ -93,7 +93,8 @@ public final class RegionHost: Sendable {
     _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
   ) async throws(ClusterError) -> RegionHost {
     if ["0.0.0.0", "::"].contains((try? TCPAddress(options.listening))?.host) {
-      throw .refused("the other Regions dial what one listens on: give an address of this machine, and not \(options.listening)")
+      throw .refused(
+        "the other Regions dial what one listens on: give an address of this machine, and not \(options.listening)")
     }
     let desk = try await onThread(throwing: { () throws(ClusterError) in
       do {
@@ -106,7 +107,9 @@ public final class RegionHost: Sendable {
     return host
   }
   /// Starts a Region on a desk, which ends with it; it returns before the Region has a role.
-  static func begin(_ described: ClusterConfiguration, _ options: Options, on desk: Desk, observedBy start: ClusterStart)
+  static func begin(
+    _ described: ClusterConfiguration, _ options: Options, on desk: Desk, observedBy start: ClusterStart
+  )
     async throws(ClusterError) -> RegionHost
   {
     var configuration = described
@@ -156,7 +159,7 @@ public final class RegionHost: Sendable {
       }
     }
   }
-  /// Ends its instances in good order. Where it is the primary, the others wait for it.
+  /// Ends its instances in good order; where it is the primary, the others wait for it.
   public func stop() async { await cluster.stop() }
 
   // MARK: Reports

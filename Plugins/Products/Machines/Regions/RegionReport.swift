@@ -68,7 +68,9 @@ final class RegionWatch: Sendable {
       heard.withLock { heard in
         guard heard[sender].map({ $0.report.number < report.number }) ?? true else { return }
         heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
-        if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) { heard[oldest.peer] = nil }
+        if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) {
+          heard[oldest.peer] = nil
+        }
       }
       onReport(sender, report)
     }
