@@ -155,6 +155,7 @@ bench: setup-server setup-etcd
 	.build/release/borealis bench sqlite
 	.build/release/borealis bench capacity
 	.build/release/borealis bench fleet
+	.build/release/borealis bench global
 
 # The figures of Documentation/Ceph.md, on a small Ceph that is started for them.
 bench-ceph: setup-ceph
