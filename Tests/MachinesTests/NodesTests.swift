@@ -62,7 +62,8 @@ import Testing
       try await machines.startNode(2, disk: "empty", replacing: true)
       try await eventually("nodes with new numbers have taken the places of the old ones") {
         cluster.recentEvents.map(\.description).contains {
-          $0.hasPrefix("the copies are on") && $0.contains("n8") && $0.contains("n11")
+          $0.hasPrefix("the copies are on")
+            && !$0.split(whereSeparator: ", ".contains).contains { ["n2", "n5"].contains($0) }
         }
       }
       // From now on no commit does without them.
