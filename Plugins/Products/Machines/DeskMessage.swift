@@ -6,7 +6,7 @@ struct DeskMessage: Hashable, Sendable {
   enum Kind: UInt8, Sendable {
     case notice = 1
     case request, reply
-    /// The caller asks after a call, or wants it ended soon; it is told `working` or `unknown`, or gets the reply again.
+    /// The caller asks after a call, or wants it ended soon; it is told `working` or `unknown`, or gets the reply.
     case probe, cancel, working, unknown
     /// The caller has the reply, which need not be kept any longer.
     case taken

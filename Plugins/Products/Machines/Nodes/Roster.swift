@@ -3,7 +3,7 @@ import Borealis
 /// Which machines hold a volume's storage nodes. Each of them keeps a copy, so their addresses are all that anybody
 /// needs to find the volume.
 ///
-/// The volume has a fixed number of places for nodes, each on one machine. A machine that has lost its disk begins a new
+/// The volume has a fixed number of places for nodes, each on one machine. A machine with a lost disk begins a new
 /// generation, whose nodes have numbers that nobody had before: no node ever answers for what another has acknowledged.
 struct Roster: Hashable, Sendable, Codable {
   struct Machine: Hashable, Sendable, Codable {
