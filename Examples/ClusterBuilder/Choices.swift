@@ -62,7 +62,7 @@ struct Choices {
     }
   }
   static func finishing(_ stop: () async -> Void, _ body: @escaping @Sendable () async throws -> Void) async throws {
-    let outcome = await Task(operation: body).result
+    let outcome = await Task { try await body() }.result
     await stop()
     try outcome.get()
   }

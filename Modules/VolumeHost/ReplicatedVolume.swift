@@ -97,6 +97,7 @@ package final class ReplicatedVolume: RegionVolume {
     private let inbox = Inbox()
     private let peer: PeerID
     private var log: DurableLog
+    private var isDamaged = false
 
     init(_ volume: Volume, after lsn: LSN) {
       (self.volume, peer) = (volume, volume.access.newPeer())
@@ -106,16 +107,15 @@ package final class ReplicatedVolume: RegionVolume {
     }
     deinit { volume.access.transport.unregister(peer) }
 
-    var isLost: Bool { log.isLost }
+    var isLost: Bool { log.isLost || isDamaged }
     func add(_ batches: [RecordBatch]) { for batch in batches { log.add(batch) } }
     func read(_ body: (RecordHeader, UnsafeRawBufferPointer) -> Bool) {
       let vdl = volume.vdl
       for answer in inbox.take() { log.receive(answer, vdl: vdl) }
       var wantsMore = true
-      while wantsMore, let (bytes, offset) = log.first() {
+      while wantsMore, !isDamaged, let (bytes, offset) = log.first() {
         bytes.withUnsafeBytes { raw in
-          // The log has decoded it before.
-          guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return }
+          guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return isDamaged = true }
           wantsMore = body(
             record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
         }

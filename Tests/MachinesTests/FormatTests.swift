@@ -40,12 +40,12 @@ import Testing
     #expect(Self.messages[1...].map { reply($0.body) } == Self.replies)
     #expect(DeskMessage([2] + lines[0].dropFirst()) == nil)
     let kinds: [DeskMessage.Kind] = [.notice, .request, .reply, .probe, .cancel, .working, .unknown, .taken]
-    let topics: [DeskMessage.Topic] = [.machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql]
+    let topics: [DeskMessage.Topic] = [.machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql, .regionReport, .replication, .region]
     let steps: [SQLCall.Step] = [
       .open, .execute, .rows, .source, .more, .drop, .batch, .beginReading, .beginWriting, .commit, .rollback,
       .interrupt, .close, .wait,
     ]
-    #expect(kinds.map(\.rawValue) == Array(1...8) && topics.map(\.rawValue) == Array(1...7))
+    #expect(kinds.map(\.rawValue) == Array(1...8) && topics.map(\.rawValue) == Array(1...10))
     #expect(steps.map(\.rawValue) == Array(1...14))
   }
 

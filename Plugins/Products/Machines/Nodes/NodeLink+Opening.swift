@@ -99,6 +99,11 @@ extension NodeLink {
   private func prepare(_ storage: Storage, _ store: any MetadataStore, _ heard: [TCPAddress: Heard])
     throws(MachinesError) -> Roster
   {
+    // The members of a new etcd come up with their machines, and have no leader at first.
+    let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
+    while SystemClock.now < deadline, !desk.isClosed, case .failure = Result(catching: { try store.load() }) {
+      ThreadSignal().wait(milliseconds: 200)
+    }
     let stored: VolumeMetadata?
     do { stored = try store.load() } catch {
       throw MachinesError(.network, error.detail, advice: error.advice ?? "a new volume needs it")

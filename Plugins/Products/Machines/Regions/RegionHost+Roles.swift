@@ -168,20 +168,23 @@ extension RegionHost {
     await cluster.prepareHandover()
     // Clients go on for as long as the successor is far behind.
     try await awaitCommits(in: successor, upTo: replicator.view.vdl)
+    let following = replicator.view.secondaries.filter { $0.value.isConnected && $0.value.position != nil }.keys
     await duty.standDown(self, isOrderly: true)
     try await cluster.openForFollowing()
     guard let end = cluster.openedVolume?.vdl else { throw ClusterError.stopped }
     try await awaitCommits(in: successor, upTo: end)
+    // Any other secondary that lacks a commit now has to compare all its pages with the successor's.
+    for other in following where other != successor { try? await awaitCommits(in: other, upTo: end, milliseconds: 500) }
     try await replicator.perform { machine throws(VolumeError) in try machine.handOver(to: successor, after: end) }
   }
-  private func awaitCommits(in region: String, upTo lsn: LSN) async throws {
-    let deadline = SystemClock.now.advanced(byMilliseconds: Self.catchingUp)
+  private func awaitCommits(in region: String, upTo lsn: LSN, milliseconds: UInt64 = catchingUp) async throws {
+    let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     while true {
       let view = replicator.view
       if view.epoch == cluster.openedVolume?.epoch, view.secondaries[region]?.position?.lsn ?? 0 >= lsn.value { return }
       guard SystemClock.now < deadline else {
         throw ManagementError(
-          .refused, "\(region) has not caught up within \(Self.catchingUp / 1000) s; \(name) stays the primary")
+          .refused, "\(region) has not caught up within \(milliseconds / 1000) s; \(name) stays the primary")
       }
       try await Task.sleep(for: .milliseconds(2))
     }

@@ -19,6 +19,8 @@ static inline const char *borealis_tls_reason(const SSL *session) {
 /// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands
 /// one of the authority there. Null where that fails.
 static inline SSL_CTX *borealis_tls_context(const char *bundle) {
+  // OpenSSL would free its state at exit, under the hands of threads that still read.
+  OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   SSL_CTX *context = SSL_CTX_new(TLS_method());
   if (!context) return 0;
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, 0);
