@@ -66,7 +66,8 @@ public final class StorageFleet: Sendable {
   package convenience init(_ remote: any RemoteNodes, configuration: StorageNodeConfiguration) {
     self.init(remote.access.volume, [], remote.access.metadataStore, configuration, nil, remote) {
       node throws(StorageBackendError) in
-      throw StorageBackendError(.cannotOpen, operation: "open", file: nil, detail: "\(node.node) is not in this process")
+      throw StorageBackendError(
+        .cannotOpen, operation: "open", file: nil, detail: "\(node.node) is not in this process")
     }
   }
   private init(

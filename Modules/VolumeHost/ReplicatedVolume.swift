@@ -115,7 +115,9 @@ package final class ReplicatedVolume: RegionVolume {
       var wantsMore = true
       while wantsMore, !isDamaged, let (bytes, offset) = log.first() {
         bytes.withUnsafeBytes { raw in
-          guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else { return isDamaged = true }
+          guard let record = try? RecordHeader.decode(raw, at: offset, verifying: false) else {
+            return isDamaged = true
+          }
           wantsMore = body(
             record, .init(rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + record.encodedSize)]))
         }

@@ -40,7 +40,10 @@ import Testing
     #expect(Self.messages[1...].map { reply($0.body) } == Self.replies)
     #expect(DeskMessage([2] + lines[0].dropFirst()) == nil)
     let kinds: [DeskMessage.Kind] = [.notice, .request, .reply, .probe, .cancel, .working, .unknown, .taken]
-    let topics: [DeskMessage.Topic] = [.machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql, .regionReport, .replication, .region]
+    let topics: [DeskMessage.Topic] = [
+      .machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql, .regionReport, .replication,
+      .region,
+    ]
     let steps: [SQLCall.Step] = [
       .open, .execute, .rows, .source, .more, .drop, .batch, .beginReading, .beginWriting, .commit, .rollback,
       .interrupt, .close, .wait,

@@ -113,7 +113,8 @@ final class ControlSession {
 
   private func importDatabase(_ path: String, isReplacing: Bool) throws {
     guard let instance = cluster.writer.currentEngine as? SQLiteEngineInstance, let vfs = instance.vfs else {
-      throw ControlError("this process has no writer of SQLite at the moment; with several hosts, import on the writer's")
+      throw ControlError(
+        "this process has no writer of SQLite at the moment; with several hosts, import on the writer's")
     }
     let session = try SQLiteSession(vfs, instance.databasePath)
     defer { session.close() }

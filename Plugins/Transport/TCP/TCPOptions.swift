@@ -41,7 +41,8 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
     case BOREALIS_TCP_UNKNOWN_HOST: throw TCPError(.unreachable, self, "no host has this name")
     case BOREALIS_TCP_NOT_LOOPBACK:
       throw TCPError(
-        .refused, self, "is no address of this machine's loopback; give a bundle of certificates, or choose to be insecure")
+        .refused, self,
+        "is no address of this machine's loopback; give a bundle of certificates, or choose to be insecure")
     case _ where listening: throw TCPError(.cannotListen, self, "\(Files.reason(-socket)); choose another address")
     default: throw TCPError(-socket == ECONNREFUSED ? .nobodyListens : .unreachable, self, Files.reason(-socket))
     }
