@@ -34,7 +34,8 @@ import Testing
   private func expect(_ ids: [Int], in region: String, of database: GlobalDatabase) async throws {
     try await eventually("\(region) shows \(ids)") {
       let reader = try database.region(region).reader
-      return try await reader.members.allSatisfy { $0.role == .reader } && self.ids(on: reader) == ids
+      guard reader.members.allSatisfy({ $0.role == .reader }) else { return false }
+      return try await self.ids(on: reader) == ids
     }
   }
   private func ids(on endpoint: ClusterEndpoint) async throws -> [Int] {
@@ -200,7 +201,8 @@ import Testing
       let primary = try await RegionHost.start(clusters[0], .init("eu", listening: "127.0.0.1:0"))
       var options = RegionHost.Options("ap", listening: "127.0.0.1:0")
       options.following = [primary.report.address]
-      #expect(await refusal { [own, options] in _ = try await RegionHost.start(own, options) }.contains("has data"))
+      let refused = await refusal { _ = try await RegionHost.start(own, options) }
+      #expect(refused.contains("has data"))
       await primary.stop()
     }
   }

@@ -1,6 +1,8 @@
 import Borealis
 
-/// Which machines hold a volume's storage nodes. Each of them keeps a copy, so their addresses are all that anybody
+/// Which machines hold a volume's storage nodes.
+///
+/// Each of them keeps a copy, so their addresses are all that anybody
 /// needs to find the volume.
 ///
 /// The volume has a fixed number of places for nodes, each on one machine. A machine with a lost disk begins a new
