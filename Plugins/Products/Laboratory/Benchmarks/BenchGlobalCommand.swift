@@ -24,13 +24,13 @@ struct BenchGlobalCommand: ParsableCommand {
     let megabytes = megabytes
     let benchmarks = [
       Benchmark(names: ["lag"]) { directory, effort in
-        try wait { try await GlobalBenchmarks.lag(in: directory, effort) }
+        try wait { try await GlobalBenchmarks.lag(in: directory + "/lag", effort) }
       },
       Benchmark(names: ["primary-commits"]) { directory, effort in
-        try wait { try await GlobalBenchmarks.cost(in: directory, effort) }
+        try wait { try await GlobalBenchmarks.cost(in: directory + "/cost", effort) }
       },
       Benchmark(names: ["first-copy", "switchover", "failover", "rejoin", "rejoin-sent"]) { directory, effort in
-        try wait { try await GlobalBenchmarks.roles(effort(megabytes), in: directory, effort) }
+        try wait { try await GlobalBenchmarks.roles(effort(megabytes), in: directory + "/roles", effort) }
       },
     ]
     let directory = URL(fileURLWithPath: directory).standardizedFileURL.path

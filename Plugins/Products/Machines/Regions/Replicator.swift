@@ -98,7 +98,9 @@ final class Replicator: Sendable {
         pause = try step(&machine!, replicated)
       } catch {
         (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.resting))
-        let trouble = opened?.hasEnded == false ? "replication has failed, and begins again: \(error)" : nil
+        // Each new writer of this Region opens the volume anew, and so fences the opening before.
+        let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
+        let trouble = !isEnd ? "replication has failed, and begins again: \(error)" : nil
         published.withLock { ($0.epoch, $0.trouble) = (nil, trouble) }
       }
     }
