@@ -41,6 +41,7 @@ struct TwoRegions {
       })
     let (europe, america) = (try database.region("eu-west-1"), try database.region("us-east-1"))
     try await europe.writer.execute("CREATE TABLE orders (id INTEGER PRIMARY KEY)")
+    _ = try await america.reader.with(consistency: .global).rows("SELECT * FROM orders")
     // Each client uses its own Region; America's writes are forwarded while Europe is the primary.
     let clients = [Client("Europe"), Client("America")]
     let selling = [

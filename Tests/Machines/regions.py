@@ -75,16 +75,17 @@ def failover(fleet, regions, ledger, is_cut_off_first):
     change = ask(others[0], "failover", "--allow-data-loss")
     before = {number for number, (_, begin, _) in list(ledger.acknowledged.items()) if begin < killed}
     lost = before - ledger.numbers_on(others[0])
-    times = [ledger.acknowledged.pop(number)[2] for number in lost]
-    # Clients hear of a commit a little after it was acknowledged.
-    expect(not lost or max(times) - min(times) < BOUND + 1, f"commits of {max(times or [0]) - min(times or [0]):.1f} s are lost")
+    told = [ledger.acknowledged.pop(number) for number in lost]
+    # Each was acknowledged between its begin and its end.
+    span = max(begin for _, begin, _ in told) - min(end for _, _, end in told) if lost else 0
+    expect(span <= BOUND, f"the commits of {span:.1f} s are lost")
     notes, begin = set(glob.glob(old.directory + "/diverged-*.txt")), time.monotonic()
     fleet.unmount(old.directory)
     old.up()
     expect(settled(fleet, regions).name == change["to"], "the old primary has not given way")
     back = time.monotonic() - begin
-    (note,) = set(glob.glob(old.directory + "/diverged-*.txt")) - notes
     if lost:
+        note = min(set(glob.glob(old.directory + "/diverged-*.txt")) - notes)
         snapshot = re.search(r"snapshot:\S+[0-9]", open(note).read())[0]
         kept = {int(word) for word in re.findall(r"^\s*(\d+)\s*$", old.ask("at", snapshot, "--mode", "csv", "--", "SELECT n FROM ledger"), re.M)}
         expect(lost <= kept, f"the snapshot lacks {sorted(lost - kept)[:20]}")

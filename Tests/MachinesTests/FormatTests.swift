@@ -52,6 +52,12 @@ import Testing
     #expect(steps.map(\.rawValue) == Array(1...14))
   }
 
+  @Test func aRegionReportOfVersion1() throws {
+    let bytes = Array(try fixture("region-report-1.json").utf8.dropLast())
+    let report = try #require(RegionReport(json: bytes))
+    #expect(report.json == bytes && report.isPrimary && report.secondaries["eu"]?.bytesSent == 512)
+  }
+
   @Test func aHostReportAndAnAppointmentOfVersion1() throws {
     let store = InMemoryClusterStore()
     let (keys, text) = (ClusterKeys(store, cluster: "orders"), try fixture("appointment-1.json").filter { $0 != "\n" })

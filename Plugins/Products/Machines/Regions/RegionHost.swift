@@ -238,6 +238,6 @@ extension RegionHost {
     }
     throw MachinesError(
       .network, desk.transport.trouble(with: address)?.description ?? "\(address): no Region answers there",
-      advice: "give the address that `borealis up --region NAME --listen ADDRESS` has in the primary Region")
+      advice: "give the address that a running Region listens on, and a --bundle where that has one")
   }
 }
