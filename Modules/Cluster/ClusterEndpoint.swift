@@ -232,6 +232,8 @@ public final class ClusterEndpoint: Sendable {
     if let forwarded = directory.forwarded {
       guard let here = await forwarded(Self.visibleMilliseconds) else { return false }
       lsn = max(lsn, here)
+      // A server would ask the primary how far that is, which may be far away or lost.
+      if lsn == .zero { return true }
     }
     return await entry.engine.waitUntilVisible(lsn, timeoutMilliseconds: Self.visibleMilliseconds)
   }

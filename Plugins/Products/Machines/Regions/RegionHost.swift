@@ -148,11 +148,12 @@ public final class RegionHost: Sendable {
   }
   /// Waits until it has joined, or has a writer; ends the Region where that will not be.
   func awaitRole(_ start: ClusterStart) async throws(ClusterError) {
-    let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
+    var openedAt: Instant?
     while true {
       let (known, (refusal, trouble)) = (replicator.view.state, state.withLock { ($0.refusal, $0.report.trouble) })
       if known?.isPrimary == false || gate.isHolding || state.withLock({ $0.report.writer != nil }) { return }
-      let isLate = known == nil && replicator.view.epoch != nil && SystemClock.now > deadline
+      if replicator.view.epoch != nil { openedAt = openedAt ?? SystemClock.now }
+      let isLate = known == nil && openedAt.map { SystemClock.now > $0.advanced(byMilliseconds: 30_000) } == true
       guard refusal == nil, !isLate, !start.isGivenUp, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
         await stop()
         throw (refusal ?? (isLate ? trouble ?? "no primary has taken it in" : nil)).map { .refused($0) } ?? .stopped
@@ -198,8 +199,9 @@ public final class RegionHost: Sendable {
   // MARK: Forwarded commits
 
   func noteForwarded(_ lsn: LSN, in term: Term) {
+    guard term == replicator.view.state?.record.term else { return }
     state.withLock { state in
-      if state.forwarded.map({ ($0.term, $0.lsn) < (term, lsn) }) ?? true { state.forwarded = (term, lsn, nil) }
+      if state.forwarded.map({ $0.term != term || $0.lsn < lsn }) ?? true { state.forwarded = (term, lsn, nil) }
     }
   }
   private func awaitForwarded(milliseconds: UInt64) async -> LSN? {
