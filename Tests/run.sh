@@ -58,7 +58,7 @@ waiting() {
   part kills Tests/Large/kills.py "$build/borealis" 96 4
   part memory Tests/Large/memory.py "$build/borealis" 256
   part fleet Tests/Machines/run.py "$build/borealis"
-  part regions Tests/Machines/regions.py "$build/borealis"
+  part global Tests/Machines/regions.py "$build/borealis"
   part ceph Tests/Ceph/cluster.sh run Tests/Ceph/run.sh "$build"
   part examples examples
   part benchmarks benchmarks
