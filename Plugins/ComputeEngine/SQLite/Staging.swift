@@ -102,7 +102,7 @@ final class Staging {
   ) throws(VolumeError) -> UnsafeMutableRawBufferPointer {
     let place = pages.count
     if place == slabs.count * pagesPerSlab {
-      // With a greater alignment than malloc's own, glibc looks for more than a slab, and so passes over freed ones.
+      // Slabs have malloc's own alignment: with that of a page, the heap grew with each spill.
       slabs.append(.allocate(byteCount: pagesPerSlab * pageSize, alignment: 16))
     }
     let target = pointer(place)
