@@ -18,7 +18,7 @@ SIM_MINUTES ?=
 PACKAGE := Plugins/Products/CommandLine/Package
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
-.PHONY: fleet-test package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
+.PHONY: fleet-test test-hosts package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean
 
 # Installs SQLite's header where it is missing: all that the quick start needs.
 setup:
@@ -140,6 +140,13 @@ test-package: setup-package setup-etcd
 	SWIFT=$(SWIFT) $(PACKAGE)/link.sh .build-tests/debug .build-tests/package/borealis
 	$(PACKAGE)/make.sh .build-tests/package/borealis .build-tests/package
 	Tests/Package/first-hour.sh .build-tests/package/borealis_*.deb
+
+# Installs the package of `make test-package` on three fresh hosts, which are containers that boot systemd. For root; it fetches
+# a Debian system, and takes some ten minutes.
+test-hosts: test-package
+	@command -v debootstrap >/dev/null && command -v systemd-nspawn >/dev/null || \
+	  apt-get install -y -q --no-install-recommends debootstrap systemd-container
+	Tests/Package/three-hosts.sh .build-tests/package/borealis_*.deb
 
 # Partitions three machines, which are network namespaces, under load; for root, and a quarter of an hour at most.
 fleet-test: setup-etcd setup-rados

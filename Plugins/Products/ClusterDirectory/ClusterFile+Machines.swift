@@ -60,6 +60,12 @@ extension ClusterFile {
   /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process
   /// that has no others.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
+  /// `listeningHost` as other machines reach it, where the cluster has certificates for them; blocks.
+  package func serverHost(in directory: String) -> String? {
+    guard let listeningHost, case .mutualTLS = security(in: directory) else { return listeningHost }
+    let others = (nodes ?? []) + [region?.follow].compactMap(\.self)
+    return TCPAddress(host: listeningHost, port: 0).outwardHost(to: others.compactMap { try? TCPAddress($0) })
+  }
 }
 
 /// Describes the way to etcd; nothing is connected to yet.

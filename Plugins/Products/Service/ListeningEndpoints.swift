@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisPostgreSQL
 import BorealisRouter
 import Foundation
 
@@ -24,7 +25,7 @@ import Foundation
     ) async throws -> ListeningEndpoints? {
       guard let engine else { return nil }
       var ports = file.ports ?? [:]
-      let host = file.listeningHost ?? "127.0.0.1"
+      let host = engine.engine.options.host
       let router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
         LineWriter.errors.add("warning: \(error)")
       }

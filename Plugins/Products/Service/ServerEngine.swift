@@ -28,7 +28,7 @@ package struct ServerEngine {
     case "postgresql":
       var options = PostgreSQLOptions()
       options.hasAddressForEach = file.listeningHost == nil
-      if let host = file.listeningHost { (options.host, options.encryptsLocally) = (host, true) }
+      if let host = file.serverHost(in: directory) { (options.host, options.encryptsLocally) = (host, true) }
       options.parameters = file.parameters ?? [:]
       let lastTries = Guarded<[String: Substring]>([:])
       options.onLog = { instance, line in

@@ -33,8 +33,27 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   /// `host:port`, with brackets around an address of IPv6.
   public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
+  /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
+  ///
+  /// A machine's own name may mean the loopback here. Then it is the address from which the first of `others` is reached
+  /// that is another machine, or else that of the default route.
+  package func outwardHost(to others: [TCPAddress]) -> String {
+    guard borealis_tcp_is_own_name(host) != 0 else { return host }
+    var text = [CChar](repeating: 0, count: 128)
+    // The last one is set aside for documentation (RFC 5737), so only a default route leads there.
+    for other in others.map(\.host) + ["203.0.113.1"] where borealis_tcp_source(other, &text, 128) != 0 {
+      return String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    }
+    return host
+  }
   /// A socket that listens here, or is connected to here; blocks for some seconds at most.
+  ///
+  /// Where certificates protect it, the machine's own name stands for all its addresses if it means the loopback here.
   func open(listening: Bool, _ security: TCPOptions.Security) throws(TCPError) -> Int32 {
+    if listening, case .mutualTLS = security, borealis_tcp_is_own_name(host) != 0 {
+      if let both = try? TCPAddress(host: "::", port: port).open(listening: true, security) { return both }
+      return try TCPAddress(host: "0.0.0.0", port: port).open(listening: true, security)
+    }
     let socket = borealis_tcp_open(host, "\(port)", listening ? 1 : 0, security == .loopback ? 1 : 0, 2000)
     guard socket < 0 else { return socket }
     switch Int(-socket) {
@@ -67,6 +86,8 @@ public struct TCPOptions: Sendable {
   /// Who may talk to it.
   public var security: Security
   /// Where others dial it; nil: it only dials.
+  ///
+  /// With `.mutualTLS`, a name that /etc/hosts gives 127.0.1.1, as Debian does for a machine's own, means all addresses.
   public var listening: TCPAddress?
   /// Where peers of other processes are found; each address is dialled at once, and whenever it was lost.
   ///

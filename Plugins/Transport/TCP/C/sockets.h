@@ -1,5 +1,6 @@
 #ifndef BOREALIS_TCP_SOCKETS_H
 #define BOREALIS_TCP_SOCKETS_H
+#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netdb.h>
@@ -50,13 +51,14 @@ static inline int borealis_tcp_connect(int socket, const struct addrinfo *to, in
 static inline int borealis_tcp_open(const char *host, const char *port, int listens, int loopback_only, int milliseconds) {
   struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV}, *found;
   if (getaddrinfo(host, port, &wanted, &found) != 0) return -BOREALIS_TCP_UNKNOWN_HOST;
-  int result = -BOREALIS_TCP_NOT_LOOPBACK, on = 1;
+  int result = -BOREALIS_TCP_NOT_LOOPBACK, on = 1, off = 0;
   for (const struct addrinfo *one = found; one && result < 0; one = one->ai_next) {
     if (loopback_only && !borealis_tcp_is_loopback(one->ai_addr)) continue;
     int made = result = borealis_tcp_prepare(socket(one->ai_family, SOCK_STREAM, 0)), failure = 0;
     if (made < 0) continue;
     if (listens) {
       setsockopt(made, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+      if (one->ai_family == AF_INET6) setsockopt(made, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off);
       if (bind(made, one->ai_addr, one->ai_addrlen) != 0 || listen(made, 128) != 0) failure = errno;
     } else {
       failure = borealis_tcp_connect(made, one, milliseconds);
@@ -67,6 +69,36 @@ static inline int borealis_tcp_open(const char *host, const char *port, int list
   }
   freeaddrinfo(found);
   return result;
+}
+
+/// Whether a name stands for 127.0.1.1, which Debian and Ubuntu give to a machine's own name in its /etc/hosts.
+static inline int borealis_tcp_is_own_name(const char *host) {
+  struct addrinfo wanted = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM}, *found;
+  struct in_addr number;
+  if (inet_pton(AF_INET, host, &number) == 1 || getaddrinfo(host, 0, &wanted, &found) != 0) return 0;
+  int is_own = ntohl(((const struct sockaddr_in *)found->ai_addr)->sin_addr.s_addr) == 0x7F000101;
+  freeaddrinfo(found);
+  return is_own;
+}
+
+/// Writes the address from which this machine would talk to a host; 0 where that is the loopback, or there is no route.
+/// Nothing is sent: connecting a datagram socket only asks the routing table.
+static inline int borealis_tcp_source(const char *host, char *text, socklen_t room) {
+  struct addrinfo wanted = {.ai_socktype = SOCK_DGRAM, .ai_flags = AI_NUMERICSERV}, *found;
+  if (getaddrinfo(host, "9", &wanted, &found) != 0) return 0;
+  int is_found = 0;
+  for (const struct addrinfo *one = found; one && !is_found; one = one->ai_next) {
+    struct sockaddr_storage own;
+    socklen_t size = sizeof own;
+    int made = borealis_tcp_prepare(socket(one->ai_family, SOCK_DGRAM, 0));
+    if (made < 0) continue;
+    is_found = connect(made, one->ai_addr, one->ai_addrlen) == 0 && getsockname(made, (struct sockaddr *)&own, &size) == 0 &&
+               !borealis_tcp_is_loopback((struct sockaddr *)&own) &&
+               getnameinfo((struct sockaddr *)&own, size, text, room, 0, 0, NI_NUMERICHOST) == 0;
+    close(made);
+  }
+  freeaddrinfo(found);
+  return is_found;
 }
 
 static inline int borealis_tcp_accept(int listener) { return borealis_tcp_prepare(accept(listener, 0, 0)); }
