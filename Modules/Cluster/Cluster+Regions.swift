@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
@@ -40,6 +41,30 @@ extension Cluster {
         member.needsStart = true
       }
       publish(member.identifier)
+    }
+  }
+  /// Copies the volume of a cluster whose backup is off to an empty place, as a backup that has this one snapshot.
+  ///
+  /// The volume may be written meanwhile. Durable in that place on return.
+  package nonisolated func snapshot(_ name: String, copiedTo place: BackupPlace) async throws(BackupError)
+    -> RestorePoint
+  {
+    guard let volume = openedVolume, !archiving.isOn else {
+      throw BackupError(.cluster, "the volume is not open, or has a backup")
+    }
+    var settings = archiving
+    (settings.place, settings.isOn) = (place, true)
+    let archiver = LogArchiverHost(volume, settings) { _ in }
+    await archiver.start()
+    do throws(BackupError) {
+      let (history, head) = try await archiver.flush()
+      let point = try await history.resolve(.latest, head: head)
+      try await history.makeSnapshot(name, at: point, settings.places)
+      await archiver.stop(isOrderly: true)
+      return point.described
+    } catch {
+      await archiver.stop(isOrderly: true)
+      throw error
     }
   }
   /// Has readers wait for commits that were forwarded, too.

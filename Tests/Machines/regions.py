@@ -58,6 +58,11 @@ def switchover(fleet, regions, ledger):
     return f"{change['milliseconds']} ms"
 
 
+def numbers_at(fleet, command):
+    said = fleet.tool(*command.split(), "--mode", "csv", "--", "SELECT n FROM ledger")
+    return {int(word) for word in re.findall(r"^\s*(\d+)\s*$", said, re.M)}
+
+
 def failover(fleet, regions, ledger, is_cut_off_first):
     """Where the others stand still first, the primary has commits that nobody else has."""
     old = settled(fleet, regions)
@@ -86,16 +91,19 @@ def failover(fleet, regions, ledger, is_cut_off_first):
     back = time.monotonic() - begin
     if lost:
         note = min(set(glob.glob(old.directory + "/diverged-*.txt")) - notes)
-        snapshot = re.search(r"snapshot:\S+[0-9]", open(note).read())[0]
-        kept = {int(word) for word in re.findall(r"^\s*(\d+)\s*$", old.ask("at", snapshot, "--mode", "csv", "--", "SELECT n FROM ledger"), re.M)}
+        kept, *begun = [numbers_at(fleet, command) for command in re.findall(r"`borealis (at .*?)`", open(note).read())]
         expect(lost <= kept, f"the snapshot lacks {sorted(lost - kept)[:20]}")
+        expect(len(begun) == fleet.has_backup, "the note does not say where the histories part")
+        for numbers in begun:
+            expect(numbers == kept & ledger.numbers_on(others[0]), "the note names another state than the one that the new primary began with")
     return f"{change['milliseconds']} ms, {len(lost)} commits lost, the old primary follows after {back:.1f} s"
 
 
 def run(engine):
     with Fleet(binary, engine) as fleet:
         regions, addresses = [fleet.place(name) for name in "abc"], fleet.network.addresses
-        common = ["--replication", options.replication]
+        fleet.has_backup = engine not in options.without_backup.split(",")
+        common = ["--replication", options.replication] + ([] if fleet.has_backup else ["--backup-to", "none"])
         regions[0].up("--engine", engine, "--region", "a", "--listen", addresses["a"] + ":7401", *common)
         fill(regions[0], options.mebibytes)
         ledger, begin = Ledger(fleet, regions[:1]), time.monotonic()
@@ -138,6 +146,7 @@ parser.add_argument("--engine", choices=["sqlite", "postgresql"])
 parser.add_argument("--rounds", type=int, default=2)
 parser.add_argument("--mebibytes", type=int, default=16, help="of a table that is there before the other Regions")
 parser.add_argument("--replication", default="single")
+parser.add_argument("--without-backup", default="sqlite", help="the engines whose Regions have none, with commas")
 options = parser.parse_args()
 binary = os.path.abspath(options.borealis)
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("it was told to end"))

@@ -212,33 +212,4 @@ extension RegionHost {
       ? "" : "; \(state.record.primary) is not heard: tell it with `borealis global detach DIRECTORY \(name)`"
     return "\(name) is a database of its own, and takes writes\(rest)"
   }
-
-  /// Takes in the record of another Region; commits that the new history lacks are kept in a snapshot first.
-  func adopt(_ record: GlobalRecord) async throws {
-    let view = replicator.view
-    if let state = view.state, let position = state.position, record.term != state.record.term {
-      let lsn = state.isPrimary ? view.vdl.value : position.lsn
-      if record.fork.map({ $0.term != position.term || lsn > $0.lsns.upperBound }) ?? true {
-        try await keepLostCommits(before: record)
-      }
-      await cluster.stopReaders()
-    }
-    let now = SystemClock.wallClock
-    try await replicator.perform { machine throws(VolumeError) in try machine.hear(record, wallClock: now) }
-  }
-  private func keepLostCommits(before record: GlobalRecord) async throws {
-    var text = "\(record.primary) has taken over by a failover, and may lack the last commits of \(name)."
-    guard cluster.configuration.backup.isOn else {
-      return cluster.tell(text + " Without a backup they are gone.", .warning)
-    }
-    let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
-    let point = try await cluster.snapshot(snapshot)
-    text += " Snapshot '\(snapshot)' keeps all that \(name) had, up to \(point)."
-    if let directory = options.directory {
-      text += " `borealis at \(directory) snapshot:\(snapshot)` reads it; delete the snapshot when you are done."
-      let line = text + "\n"
-      try await onThread(throwing: { try Files.write(line, to: "\(directory)/\(snapshot).txt", mode: 0o666) })
-    }
-    cluster.tell(text, .warning)
-  }
 }

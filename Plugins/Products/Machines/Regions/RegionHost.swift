@@ -27,6 +27,8 @@ public final class RegionHost: Sendable {
     /// Without any, a volume that is no Region's yet becomes the primary of a new global database, with its data.
     public var following: [String] = []
     /// Where a text is left that tells how to read commits that a failover has lost; nil: it is only an event.
+    ///
+    /// Where the backup is off, the Region copies its data there before it follows; with nil those commits are gone.
     public var directory: String?
     /// Whether it may begin a global database, also where it follows others and none of them has one.
     var mayFound: Bool?

@@ -1,0 +1,64 @@
+import Borealis
+import BorealisGlobal
+import BorealisSystem
+
+// How a Region comes to follow another primary, and what it keeps of the history that it leaves.
+extension RegionHost {
+  /// Takes in the record of another Region; commits that the new history lacks are kept in a snapshot first.
+  func adopt(_ record: GlobalRecord) async throws {
+    let view = replicator.view
+    if let state = view.state, let position = state.position, record.term != state.record.term {
+      let lsn = state.isPrimary ? view.vdl.value : position.lsn
+      let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
+      if shared.map({ lsn > $0 }) ?? true {
+        // Only in the primary's volume are the positions of a term its own LSNs.
+        try await keepLostCommits(before: record, after: state.isPrimary ? shared : nil)
+      }
+      await cluster.stopReaders()
+    }
+    let now = SystemClock.wallClock
+    try await replicator.perform { machine throws(VolumeError) in try machine.hear(record, wallClock: now) }
+  }
+
+  /// - Parameter fork: the last LSN of this volume that the new primary has, where that is known.
+  private func keepLostCommits(before record: GlobalRecord, after fork: UInt64?) async throws {
+    var text = "\(record.primary) has taken over by a failover, and may lack the last commits of \(name)."
+    let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
+    if cluster.configuration.backup.isOn {
+      text += " Snapshot '\(snapshot)' keeps all that \(name) had, up to \(try await cluster.snapshot(snapshot))."
+      if let directory = options.directory?.asShellWord() {
+        text += " `borealis at \(directory) snapshot:\(snapshot)` reads it; delete the snapshot when you are done."
+        if let fork { text += " `borealis at \(directory) lsn:\(fork)` shows what \(record.primary) began with." }
+      }
+    } else if let directory = options.directory {
+      let (point, folder) = (try await copyVolume(as: snapshot, into: directory), "\(directory)/\(snapshot)")
+      text += " \(folder) keeps all that \(name) had, up to \(point)."
+      text +=
+        " `borealis at \(folder.asShellWord()) snapshot:\(snapshot)` reads it; remove the folder when you are done."
+    } else {
+      text += " Without a backup and without a directory they are gone."
+    }
+    if let directory = options.directory {
+      let line = text + "\n"
+      try await onThread(throwing: { try Files.write(line, to: "\(directory)/\(snapshot).txt", mode: 0o666) })
+    }
+    cluster.tell(text, .warning)
+  }
+  /// Makes a folder that is a backup with one snapshot; it appears whole or not at all.
+  private func copyVolume(as snapshot: String, into directory: String) async throws -> RestorePoint {
+    let begun = "\(directory)/diverged.new"
+    cluster.tell("Region \(name) has no backup, and copies its data into \(directory) before it follows", .info)
+    await onThread { Files.removeAll(begun) }
+    do {
+      let point = try await cluster.snapshot(snapshot, copiedTo: .directory(begun))
+      try await onThread(throwing: { try Files.move(begun, to: "\(directory)/\(snapshot)") })
+      return point
+    } catch {
+      await onThread { Files.removeAll(begun) }
+      throw ManagementError(
+        .failed,
+        "its lost commits cannot be kept, so it does not follow: \(error). Make room in \(directory), or start it "
+          + "with --backup-to; to give them up, --follow with a new directory")
+    }
+  }
+}
