@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""memory.py BOREALIS MIB...: measures the memory that one UPDATE of a whole SQLite table takes, for tables of MIB MiB.
+"""memory.py BOREALIS MIB...: measures the memory of a SQLite transaction that changes every row of MIB MiB.
+
+The rows lie in one database, and then in eleven, which is as many as SQLite lets a connection have.
 
 The storage node runs in a process of its own, and the caches are filled before, so that what the cluster's process
 gains is the transaction's. Exit code 1 where that is more than 100 MiB.
@@ -22,42 +24,51 @@ def start(*arguments):
     return running[-1], said
 
 
-def sql(statement):
-    command = [tool, "sql", "--cluster", cluster, "--mode", "list", ".headers off", statement]
+def sql(databases, *statements):
+    """Runs statements on one connection that has the databases; gives the numbers that they print."""
+    attached = [f"ATTACH '/{name}.db' AS {name}" for name in databases if name != "main"]
+    command = [tool, "sql", "--cluster", cluster, "--mode", "list", ".headers off", *attached, *statements]
     done = subprocess.run(command, capture_output=True, text=True, timeout=3600)
     if done.returncode != 0:
-        sys.exit(f"{statement}: {done.stderr}")
-    return done.stdout.strip()
+        sys.exit(f"{statements[0]}: {done.stderr}")
+    return [int(word) for word in done.stdout.split()]
 
 
 def mebibytes(process, field):
     return int(re.search(field + r":\s+(\d+)", open(f"/proc/{process.pid}/status").read())[1]) // 1024
 
 
+def measure(table, databases):
+    """Gives the MiB that the transaction adds to the peak, for each size."""
+    rows, gains = 0, []
+    tables = [f"{name}.{table}" for name in databases]
+    sql(databases, *[f"CREATE TABLE {one} (id INTEGER PRIMARY KEY, k INTEGER, v TEXT)" for one in tables])
+    sums = [f"SELECT sum(k) FROM {one}" for one in tables]
+    for size in sorted(sizes):
+        last = size * 1024 // len(tables)
+        numbers = f"WITH RECURSIVE n(i) AS (SELECT {rows + 1} UNION ALL SELECT i + 1 FROM n WHERE i < {last})"
+        sql(databases, *[f"{numbers} INSERT INTO {one} SELECT i, 0, printf('%.990c', 'x') FROM n" for one in tables])
+        rows = last
+        # A new process has no freed memory of the load that the UPDATE could take unseen.
+        running[-1].terminate()
+        running[-1].wait()
+        server = start("up", cluster)[0]
+        totals = sql(databases, *sums)
+        before = mebibytes(server, "VmRSS")
+        sql(databases, "BEGIN", *[f"UPDATE {one} SET k = k + 1, v = upper(v)" for one in tables], "COMMIT")
+        if sql(databases, *sums) != [total + rows for total in totals]:
+            sys.exit("the transaction is not whole")
+        gains.append(mebibytes(server, "VmHWM") - before)
+        print(f"{size} MiB in {len(tables)}: {before} MiB before, {gains[-1]} MiB more at the peak", flush=True)
+    return gains
+
+
 def main():
     address = re.search(r"listens on (\S+)", start("node", work + "/node", "--listen", "127.0.0.1:0", "--zone", "a")[1])[1]
-    options = ["--nodes", address, "--replication", "single", "--readers", "0", "--backup-to", "none"]
-    server, rows, gains = start("up", cluster, *options)[0], 0, []
-    sql("CREATE TABLE t (id INTEGER PRIMARY KEY, k INTEGER, v TEXT)")
-    for size in sorted(sizes):
-        sql(
-            f"WITH RECURSIVE n(i) AS (SELECT {rows + 1} UNION ALL SELECT i + 1 FROM n WHERE i < {size * 1024}) "
-            "INSERT INTO t SELECT i, 0, printf('%.990c', 'x') FROM n"
-        )
-        rows = size * 1024
-        # A new process has no freed memory of the load that the UPDATE could take unseen.
-        server.terminate()
-        server.wait()
-        server = start("up", cluster)[0]
-        total = int(sql("SELECT sum(k) FROM t"))
-        before = mebibytes(server, "VmRSS")
-        sql("UPDATE t SET k = k + 1, v = upper(v)")
-        if int(sql("SELECT sum(k) FROM t")) != total + rows:
-            sys.exit("the UPDATE is not whole")
-        gains.append(mebibytes(server, "VmHWM") - before)
-        print(f"{size} MiB: {before} MiB before, {gains[-1]} MiB more at the peak", flush=True)
-    print(f"an UPDATE of up to {max(sizes)} MiB takes {max(gains)} MiB at most")
-    return max(gains) > 100
+    start("up", cluster, "--nodes", address, "--replication", "single", "--readers", "0", "--backup-to", "none")
+    one, many = max(measure("t", ["main"])), max(measure("u", ["main"] + [f"d{i}" for i in range(10)]))
+    print(f"a transaction of up to {max(sizes)} MiB takes {one} MiB at most, and {many} MiB over eleven databases")
+    return max(one, many) > 100
 
 
 try:

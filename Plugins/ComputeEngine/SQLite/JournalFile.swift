@@ -6,7 +6,10 @@ import CBorealisSQLite
 /// It serves ROLLBACK and savepoints alone. After a crash nobody needs it, since the volume has nothing to undo.
 final class JournalFile {
   /// Bytes of memory that a journal may take.
-  private static let memoryMax = 4 << 20
+  ///
+  /// The databases of a connection share 4 MiB. SQLite does not say whose a statement's journal is, and each of eleven
+  /// databases may have one.
+  private var memoryMax: Int { scope.map { (4 << 20) / max(1, $0.handles.count) } ?? 512 << 10 }
 
   /// The bytes from `spilled` on.
   private var tail: [UInt8] = []
@@ -35,7 +38,7 @@ final class JournalFile {
     } else {
       tail.replaceSubrange(at..<min(tail.count, at + rest.count), with: rest)
     }
-    guard tail.count >= JournalFile.memoryMax else { return }
+    guard tail.count >= memoryMax else { return }
     if file == nil { file = try TemporaryFile() }
     try tail.withUnsafeBufferPointer { all throws(VolumeError) in
       try file?.write(at: spilled, UnsafeRawBufferPointer(all))
