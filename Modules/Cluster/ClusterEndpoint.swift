@@ -73,10 +73,10 @@ public final class ClusterEndpoint: Sendable {
   public func with(
     zone: ZoneID? = nil, connectTimeoutMilliseconds: UInt64? = nil, consistency: Consistency? = nil
   ) -> ClusterEndpoint {
-    ClusterEndpoint(
-      endpoint, directory, from: zone ?? self.zone,
-      timeout: connectTimeoutMilliseconds ?? self.connectTimeoutMilliseconds, consistency ?? self.consistency,
-      latest: consistency == nil ? latest : nil, statementTimeout: statementTimeout)
+    let timeout = connectTimeoutMilliseconds ?? self.connectTimeoutMilliseconds
+    return ClusterEndpoint(
+      endpoint, directory, from: zone ?? self.zone, timeout: timeout, consistency ?? self.consistency,
+      latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout)
   }
   /// The same endpoint for those who have to see the commits of all programs and Regions.
   @_disfavoredOverload
@@ -88,8 +88,12 @@ public final class ClusterEndpoint: Sendable {
   }
   func with(timeout: UInt64, statementTimeout: Duration) -> ClusterEndpoint {
     ClusterEndpoint(
-      endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest, statementTimeout: statementTimeout
-    )
+      endpoint, directory, from: zone, timeout: timeout, consistency, latest: latest(within: timeout),
+      statementTimeout: statementTimeout)
+  }
+  /// `latest` with a time limit; it keeps its connections where that is the same.
+  private func latest(within timeout: UInt64) -> ClusterEndpoint? {
+    latest.map { $0.connectTimeoutMilliseconds == timeout ? $0 : $0.with(connectTimeoutMilliseconds: timeout) }
   }
   /// The instances that it leads to now.
   public var members: [EndpointMember] { directory.members(of: endpoint) }

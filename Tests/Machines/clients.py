@@ -48,6 +48,8 @@ class SocketSession:
 class PSQLSession:
     """One psql on an endpoint, with the password and the authority that its host keeps."""
 
+    patience = PATIENCE
+
     def __init__(self, place, endpoint):
         status = place.status() or {"endpoints": []}
         address = next((one.get("address") for one in status["endpoints"] if one["name"] == endpoint), None)
@@ -76,7 +78,7 @@ class PSQLSession:
         except OSError:
             pass
         while not said.endswith((b"ended true\n", b"ended false\n")):
-            part = select.select([self.psql.stdout], [], [], PATIENCE)[0] and self.psql.stdout.read(1 << 16)
+            part = select.select([self.psql.stdout], [], [], self.patience)[0] and self.psql.stdout.read(1 << 16)
             if not part:
                 raise Refusal("no answer: " + " ".join(said.decode().split()), False)
             said += part

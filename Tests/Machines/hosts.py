@@ -184,6 +184,7 @@ def directory_lost(fleet, ledger):
     before, writer = secrets(), fleet.writer()
     for machine in fleet.others(writer) + [writer]:
         machine.stop("host")
+    expect("`borealis host " in writer.ask("status", fails=True), "a stopped host's status names another command")
     writer.wipe("host")
     writer.start("host")
     fleet.until("the host runs", writer.status)
@@ -314,20 +315,23 @@ def large(fleet, ledger):
         places = [writer, rest[0]] if fleet.engine == "postgresql" else [rest[0] if name != "failover" else writer]
         opened = [(place, *open_transaction(ledger, place)) for place in places]
         reading = session(rest[1], "reader")
+        reading.patience = max(120, fleet.mebibytes)  # It shares the processors with the copy to a new disk.
         reading.run("BEGIN")
         reading.run("SELECT count(*) FROM ledger")
         ledger.resume()
         with concurrent.futures.ThreadPoolExecutor() as threads:
-            read, begin = threads.submit(reading.run, total), time.monotonic()
+            read, begin, ends = threads.submit(reading.run, total), time.monotonic(), []
+            read.add_done_callback(lambda _: ends.append(time.monotonic()))
             trouble(writer, rest)
             took = time.monotonic() - begin
             for place, line, number in opened:
                 commit_fails_or_stays(ledger, line, place, number)
             expect(read.exception() or read.result() == wanted, "a long read has given wrong rows")
+            expect(name != "disk" or not read.exception(), f"a lost disk has ended a read: {read.exception()}")
         reading.close()
         ledger.check()
         kept = sum(number in ledger.acknowledged for _, _, number in opened)
-        print(f"{fleet.engine}, {name}: {took:.1f} s, {kept} of {len(opened)} transactions go on, the read: {read.exception() or 'right'}", flush=True)
+        print(f"{fleet.engine}, {name}: {took:.1f} s, {kept} of {len(opened)} transactions go on, the read after {ends[0] - begin:.0f} s: {read.exception() or 'right'}", flush=True)
     expect(sql(fleet.whole(), total) == wanted, "the table has changed")
 
 

@@ -46,10 +46,10 @@ import Testing
     ]
     let steps: [SQLCall.Step] = [
       .open, .execute, .rows, .source, .more, .drop, .batch, .beginReading, .beginWriting, .commit, .rollback,
-      .interrupt, .close, .wait,
+      .interrupt, .close, .wait, .progress,
     ]
     #expect(kinds.map(\.rawValue) == Array(1...8) && topics.map(\.rawValue) == Array(1...10))
-    #expect(steps.map(\.rawValue) == Array(1...14))
+    #expect(steps.map(\.rawValue) == Array(1...15))
   }
 
   @Test func aRegionReportOfVersion1() throws {

@@ -31,6 +31,25 @@ import Testing
     }
   }
 
+  @Test func aReadThatAFailoverEndsSaysSo() async throws {
+    try await TestMachines.with { machines in
+      let first = try await machines.writingHost()
+      try await first.cluster.patientWriter.execute("CREATE TABLE unread AS SELECT zeroblob(100000) AS v")
+      let third = try await machines.host("three", isCandidate: false)
+      try await eventually("the third host reads") { third.cluster.offered.contains(where: \.member.isAvailable) }
+      let reading = try await third.cluster.instance(third.cluster.offered[0].member.instance).connect()
+      try await reading.execute("BEGIN")
+      _ = try await reading.rows("SELECT count(*) FROM t")
+      let second = try await machines.host("two")
+      try machines.startControl()
+      first.vanish()
+      try await second.cluster.insert(1)
+      try await eventually("the third host follows") { try await third.cluster.ids() == [1] }
+      let error = await #expect(throws: SQLError.self) { try await reading.rows("SELECT hex(v) FROM unread") }
+      #expect(error?.isRetryable == true && error?.message.contains("begin it again") == true, "\(error as Any)")
+    }
+  }
+
   @Test func aNameThatIsInUseIsRefused() async throws {
     try await TestMachines.with { machines in
       let first = try await machines.writingHost("one")

@@ -63,6 +63,10 @@ import Testing
       #expect(try await ids(on: us.reader.with(consistency: .eventual)) == Array(1...8))
       let latest = us.reader.with(connectTimeoutMilliseconds: 100).with(consistency: .global)
       await #expect(throws: SQLError.self) { try await latest.rows("SELECT 1") }
+      try await eventually("no writer is known") { us.writer.members.isEmpty }
+      let hasty = us.reader.with(consistency: .global).with(connectTimeout: .milliseconds(30))
+      let error = await #expect(throws: SQLError.self) { try await hasty.rows("SELECT 1") }
+      #expect(error?.message.contains("within 30 ms") == true)
       try database.setIsolated("eu", false)
       try await expect(Array(1...9), in: "us", of: database)
     }
@@ -173,8 +177,11 @@ import Testing
       try await database.region("eu").insert(1)
       try await expect([1], in: "us", of: database)
       #expect(await refusal { try await database.detach("eu") }.contains("is the primary"))
+      // The LSNs that forwarded commits have had are not those of the volume that is written from now on.
+      try await database.region("us").writer.execute("CREATE TABLE forwarded AS SELECT zeroblob(4000000)")
       try await database.detach("us")
       try await database.region("us").insert(2)
+      #expect(try await ids(on: database.region("us").reader) == [1, 2])
       try await database.writer.execute("INSERT INTO t (id) VALUES (3)")
       #expect(try await database.region("us").ids() == [1, 2])
       #expect(try await database.region("eu").ids() == [1, 3])

@@ -127,6 +127,21 @@ import Testing
     }
   }
 
+  @Test func aLongStatementTellsHowFarItIs() async throws {
+    try await onBoth { connection, _ in
+      try await connection.execute(
+        "CREATE TABLE IF NOT EXISTS wide AS \(Self.numbers(to: 8000)) SELECT printf('%.1000c', 'x') AS v FROM n")
+      // The table is larger than SQLite's cache, so each round reads its pages again.
+      let scans = Self.numbers(to: 1 << 40) + "SELECT sum(i + unicode(v)) FROM n CROSS JOIN wide"
+      let task = Task { try await connection.rows(scans) }
+      try await eventually("it tells its progress") {
+        (connection as? any SQLBatchConnection)?.takeProgress()?.contains("read") == true
+      }
+      task.cancel()
+      _ = await task.result
+    }
+  }
+
   @Test func cancellationEndsTheStatementAndNoOther() async throws {
     try await onBoth { connection, endpoint in
       let works: [@Sendable () async throws -> Void] = [

@@ -37,15 +37,14 @@ enum ClusterAbsence {
     guard access(ClusterFile.path(in: directory), F_OK) == 0 else {
       return ControlError("\(directory) holds no cluster: is the path right?")
     }
+    let word = ShellWord.quoted(directory)
+    let start = "`borealis \((try? ClusterFile.load(from: directory))?.host == nil ? "up" : "host") \(word)` starts it"
     switch state {
-    case .none, .held:
-      return ControlError(
-        "the cluster in \(directory) does not run; `borealis up \(ShellWord.quoted(directory))` starts it", .notRunning)
+    case .none, .held: return ControlError("the cluster in \(directory) does not run; \(start)", .notRunning)
     case .left(let process):
       return ControlError(
-        "the cluster in \(directory) does not run any more: its process \(process) was killed. `borealis up \(ShellWord.quoted(directory))` starts it "
-          + "again, with all that was acknowledged; `borealis down \(ShellWord.quoted(directory))` clears up after it",
-        .killed)
+        "the cluster in \(directory) does not run any more: its process \(process) was killed. \(start) again, with all "
+          + "that was acknowledged; `borealis down \(word)` clears up after it", .killed)
     }
   }
 

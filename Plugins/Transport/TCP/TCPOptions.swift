@@ -35,8 +35,8 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
 
   /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
   ///
-  /// A machine's own name may mean the loopback here. Then it is the address from which the first of `others` is reached
-  /// that is another machine, or else that of the default route.
+  /// A machine's own name may mean the loopback here. Then it is the address from which the first other machine among
+  /// `others` is reached, or else that of the default route.
   package func outwardHost(to others: [TCPAddress]) -> String {
     guard borealis_tcp_is_own_name(host) != 0 else { return host }
     var text = [CChar](repeating: 0, count: 128)
@@ -87,7 +87,7 @@ public struct TCPOptions: Sendable {
   public var security: Security
   /// Where others dial it; nil: it only dials.
   ///
-  /// With `.mutualTLS`, a name that /etc/hosts gives 127.0.1.1, as Debian does for a machine's own, means all addresses.
+  /// With `.mutualTLS`, a name for 127.0.1.1, as Debian makes of a machine's own, means all addresses.
   public var listening: TCPAddress?
   /// Where peers of other processes are found; each address is dialled at once, and whenever it was lost.
   ///

@@ -152,7 +152,12 @@ extension SQLError {
         }
       }
     var message = error.message
-    if let cause = error.cause { message += " (\(cause))" }
+    if error.isFenced, !error.isOutcomeUnknown {
+      // SQLite blames the disk, and the volume's advice is for whoever has opened it, not for a client.
+      message = "another instance has become the writer, which has ended this transaction; begin it again"
+    } else if let cause = error.isFenced ? "another instance has become the writer" : error.cause {
+      message += " (\(cause))"
+    }
     self.init(
       code, message, engineCode: SQLiteErrorCode.name(error.extendedCode), sql: error.sql, instance: instance.name,
       isOutcomeUnknown: error.isOutcomeUnknown)

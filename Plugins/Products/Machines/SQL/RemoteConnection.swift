@@ -13,6 +13,9 @@ final class RemoteConnection: SQLBatchConnection {
     /// Whether a task has the turn, and those who wait for it.
     var isBusy = false
     var queue: [CheckedContinuation<Void, Never>] = []
+    /// What the other host has said of the step under way, and whether it is being asked.
+    var progress: String?
+    var isAsking = false
   }
   private let remote: RemoteInstance
   private let session: UInt64
@@ -24,7 +27,22 @@ final class RemoteConnection: SQLBatchConnection {
   var instance: InstanceIdentifier { remote.name }
   var isUsable: Bool { !state.withLock { $0.isClosed } && !remote.hasEnded }
   var isInTransaction: Bool { state.withLock { $0.isInTransaction } }
-  func takeProgress() -> String? { nil }
+  /// Gives the answer to the question before, and asks anew: whoever shows progress must not wait for another host.
+  func takeProgress() -> String? {
+    let (text, asks) = state.withLock { state in
+      let asks = state.isBusy && !state.isAsking
+      if asks { state.isAsking = true }
+      return (state.progress.take(), asks)
+    }
+    guard asks else { return text }
+    let bytes = SQLCall(step: .progress, session: session).encoded
+    Task { [self] in
+      let answer = try? await remote.desk.call(remote.host, .sql, bytes: bytes)
+      let said: String? = try? answer.flatMap { SQLReply($0, of: instance, to: nil) }?.rows.first?.get(0)
+      state.withLock { ($0.progress, $0.isAsking) = ($0.isBusy ? said : nil, false) }
+    }
+    return text
+  }
 
   func open() async throws(SQLError) {
     do { _ = try await call(.open, number: remote.run, [remote.name.name]) } catch {
@@ -182,7 +200,7 @@ final class RemoteConnection: SQLBatchConnection {
     }
     defer {
       let next = state.withLock { state in
-        state.isBusy = !state.queue.isEmpty
+        (state.isBusy, state.progress) = (!state.queue.isEmpty, nil)
         return state.isBusy ? state.queue.removeFirst() : nil
       }
       next?.resume()

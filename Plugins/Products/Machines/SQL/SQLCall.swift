@@ -20,6 +20,8 @@ struct SQLCall: Hashable, Sendable {
     case close
     /// Waits until the instance `texts[0]` shows the LSN `number`, for `values[0]` milliseconds; needs no connection.
     case wait
+    /// Asks how far the step under way is; the reply has a row with a sentence where there is news.
+    case progress
   }
   var step: Step
   /// The caller's number for the connection.

@@ -125,6 +125,9 @@ private final class ServedSession: Sendable {
         return state.begun == call.number ? state.transaction : nil
       }?.cancel()
       return SQLReply()
+    case .progress:
+      let text = (connection as? any SQLBatchConnection)?.takeProgress()
+      return SQLReply(rows: text.map { [SQLRow(columns: ["progress"], values: [.text($0)])] } ?? [])
     case .drop:
       _ = take(call.number)
       return SQLReply()
