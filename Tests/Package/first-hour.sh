@@ -75,4 +75,13 @@ is "$(pg "SELECT current_setting('cluster_name') || ' ' || count(*) FROM orders"
 borealis chaos "$dir" kill-writer >/dev/null
 is "$(pg 'SELECT count(*) FROM orders')" 1000 "PostgreSQL's rows after a killed writer"
 stop
+
+# Debian's installer gives a machine's own name an address of the loopback, which no other machine reaches.
+{ cat /etc/hosts; echo "127.0.1.1 first-hour"; } >"$folder/hosts"
+mount --bind "$folder/hosts" /etc/hosts
+borealis certs "$folder/keys" a=first-hour b=192.0.2.2 c=192.0.2.3 >/dev/null
+borealis node "$folder/node" --listen "first-hour:$((port + 9))" --zone a --bundle "$folder/keys/a.pem" >"$folder/up" 2>&1 &
+up=$!
+for _ in $(seq 600); do grep -q "Ctrl-C stops it" "$folder/up" || sleep 0.1; done
+(: <>"/dev/tcp/127.0.0.1/$((port + 9))") || fail "a node on the machine's own name listens on 127.0.1.1 alone: $(cat "$folder/up")"
 echo "first hour: the installed package runs both engines, without a toolchain"

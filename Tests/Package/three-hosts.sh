@@ -11,6 +11,7 @@ shift
 if [ -z "${INSIDE:-}" ]; then
   image=${IMAGE:-$(mktemp -d -p /var/tmp)}
   [ -n "${IMAGE:-}" ] || trap 'rm -rf --one-file-system "$image"' EXIT
+  mkdir -p "$image" && chmod 755 "$image"
   echo "making a Debian system in $image"
   [ -x "$image/sbin/init" ] || debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus \
     "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$image" >/dev/null

@@ -47,7 +47,7 @@ extension RegionHost {
   /// Makes a folder that is a backup with one snapshot; it appears whole or not at all.
   private func copyVolume(as snapshot: String, into directory: String) async throws -> RestorePoint {
     let begun = "\(directory)/diverged.new"
-    cluster.tell("Region \(name) has no backup, and copies its data into \(directory) before it follows", .info)
+    cluster.tell("Region \(name) has no backup, and copies its data into \(directory) before it follows", .warning)
     await onThread { Files.removeAll(begun) }
     do {
       let point = try await cluster.snapshot(snapshot, copiedTo: .directory(begun))
