@@ -142,7 +142,7 @@ test-package: setup-package setup-etcd
 	Tests/Package/first-hour.sh .build-tests/package/borealis_*.deb
 
 # Installs the package of `make test-package` on three fresh hosts, which are containers that boot systemd. For root; it fetches
-# a Debian system, and takes some ten minutes.
+# a Debian system, and takes some minutes for each engine.
 test-hosts: test-package
 	@command -v debootstrap >/dev/null && command -v systemd-nspawn >/dev/null || \
 	  apt-get install -y -q --no-install-recommends debootstrap systemd-container

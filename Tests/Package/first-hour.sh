@@ -82,6 +82,6 @@ mount --bind "$folder/hosts" /etc/hosts
 borealis certs "$folder/keys" a=first-hour b=192.0.2.2 c=192.0.2.3 >/dev/null
 borealis node "$folder/node" --listen "first-hour:$((port + 9))" --zone a --bundle "$folder/keys/a.pem" >"$folder/up" 2>&1 &
 up=$!
-for _ in $(seq 600); do grep -q "Ctrl-C stops it" "$folder/up" || sleep 0.1; done
+for _ in $(seq 600); do grep -q "Ctrl-C stops it" "$folder/up" && break || sleep 0.1; done
 (: <>"/dev/tcp/127.0.0.1/$((port + 9))") || fail "a node on the machine's own name listens on 127.0.1.1 alone: $(cat "$folder/up")"
 echo "first hour: the installed package runs both engines, without a toolchain"
