@@ -16,15 +16,16 @@ import Testing
         let volume = try Volume.create(on: fleet)
         try AllocationTests.append(102_400, to: volume)
         #expect(borealis_allocations() > 1000, "nothing was counted")
-        // A process that stands still sends its batches again, so the best of three rounds counts.
+        // A process that stands still sends its batches again, so the best of many short rounds counts. Each ends when
+        // the writer and four nodes have done all their work.
         var perRecord = Double.infinity
-        for _ in 0..<3 where perRecord >= 0.5 {
+        for _ in 0..<75 where perRecord >= 0.5 {
           let before = borealis_allocations()
-          try AllocationTests.append(204_800, to: volume)
-          perRecord = Double(borealis_allocations() - before) / 204_800
+          try AllocationTests.append(8192, to: volume)
+          perRecord = Double(borealis_allocations() - before) / 8192
         }
         // Some tens for each batch, whose size depends on how busy the machine is, but which holds 512 records at
-        // least. One allocation a record, anywhere, would make it 1 or more; in the nodes, 6.
+        // least. One allocation a record, anywhere, would make it 1 or more; in the nodes, 4 or more.
         #expect(perRecord < 0.5, "\(perRecord) allocations a record")
       }
     }

@@ -11,6 +11,15 @@
     return error as? MetadataStoreError
   }
 
+  /// Repeats a call for which a crowded machine has left etcd no time.
+  private func patiently<T>(_ call: () throws -> T) throws -> T {
+    for _ in 0..<30 {
+      do { return try call() } catch let error as MetadataStoreError where error.detail.hasPrefix("no member") {}
+    }
+    return try call()
+  }
+  private func refusal<T>(of call: () throws -> T) -> String { failure { try patiently(call) }?.detail ?? "none" }
+
   /// Runs `body` for all indexes at once, each on a thread of its own.
   private func together<T: Sendable>(_ count: Int, _ body: @escaping @Sendable (Int) -> T) -> [T] {
     let results = Guarded<[Int: T]>([:])
@@ -58,13 +67,15 @@
           let store = try EtcdStore(endpoints: ["http://" + endpoint])
           for text in ["\0", "a\0b", "/../?#", "\"}]\\", "\r\n", "???>>>", large] {
             let key = String(text.prefix(1000))
-            let (made, found) = (try store.replace(key, expecting: nil, with: text), try store.value(of: key))
-            let isKept = try made && found == text && store.replace(key, expecting: text, with: text + "!")
-            #expect(isKept, "\(key.prefix(10).debugDescription)")
+            // A swap that is repeated says false, so the values tell what has happened.
+            for (old, new) in [(nil, text), (text, text + "!")] {
+              _ = try patiently { try store.replace(key, expecting: old, with: new) }
+              let isKept = try patiently { try store.value(of: key) } == new
+              #expect(isKept, "\(key.prefix(10).debugDescription)")
+            }
           }
-          #expect(failure { try store.value(of: "") }?.detail.contains("refuses the call") == true)
-          let tooLarge = failure { try store.replace("k", expecting: nil, with: large + large + large) }
-          #expect(tooLarge?.detail.contains("too large") == true)
+          #expect(refusal { try store.value(of: "") }.contains("refuses the call"))
+          #expect(refusal { try store.replace("k", expecting: nil, with: large + large + large) }.contains("too large"))
 
           try Data([0xFF, 0xFE]).write(to: URL(filePath: folder + "/bytes"))
           let put = "etcdctl --endpoints \(endpoint) put"
@@ -193,6 +204,21 @@
         defer { server.stop() }
         let store = try EtcdStore(endpoints: [server.endpoint])
         #expect((0..<5).contains { _ in failure { try store.value(of: "key") } == nil })
+      }
+    }
+
+    @Test func aMemberThatServesReadsGetsTimeForASlowSwap() async throws {
+      try await offThePool {
+        let server = try ScriptedServer { request in
+          if request.contains("/txn") { usleep(900_000) }
+          return ScriptedServer.answer(200, #"{"header":{"revision":"1"},"succeeded":true}"#)
+        }
+        defer { server.stop() }
+        // Each store makes one call, since the call after a failed one is patient anyhow.
+        let isServed = (0..<10).contains { _ in
+          (try? EtcdStore(endpoints: [server.endpoint]).replace("key", expecting: nil, with: "text")) == true
+        }
+        #expect(isServed)
       }
     }
 

@@ -6,9 +6,9 @@
   /// What the hosts of a cluster agree on, in etcd, which is reached through the JSON gateway of its version 3.
   ///
   /// A call goes to the member that has answered last, which has 0.3 s to connect and 0.7 s to answer. Where it fails,
-  /// the store asks all members at once for a read, and repeats the call at the first that serves one. After 4 s the
-  /// call is `.unavailable`, and the next one asks all members at once, with its whole time for each. Calls block, and
-  /// any number of threads may make them.
+  /// the store asks all members at once for a read, and repeats the call at the first that serves one; the same member
+  /// then has all the time that is left. After 4 s the call is `.unavailable`, and the next one asks all members at
+  /// once, with its whole time for each. Calls block, and any number of threads may make them.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// How long a member that has failed is left alone, so that one which refuses at once is not flooded.
@@ -83,6 +83,8 @@
         case .failure(let failure):
           reasons[member] = failure.reason
           next = firstToServe(.probe(key), on: connections, after: member, before: end, &reasons)
+          // A member that lives and was only slow would be as slow again.
+          if next == member { connections.isPatient = true }
         case nil: next = nil
         }
       }
