@@ -214,7 +214,8 @@ package actor LogArchiverHost {
     }
     let number = UInt32.random(in: 1...UInt32.max)
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
-    try await write(lineage)
+    // The nodes keep the log meanwhile: a secondary Region may have to catch up before it can write.
+    try await retrying("log") { [lineage] () async throws(BackupError) in try await write(lineage) }
     let card = HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize)
     try await retrying("log") { [history] () async throws(BackupError) in try await history.introduce(card) }
     run = Run(history: history, lineage: lineage, number: number, archived: start, former: former)
@@ -240,9 +241,9 @@ package actor LogArchiverHost {
   }
   private func write(_ lineage: VolumeLineage) async throws(BackupError) {
     try await onThread(throwing: { [volume] () throws(BackupError) in
-      do throws(VolumeError) {
-        try volume.waitUntilStored(try volume.write { $0.write(VolumeLineage.page, at: 0, lineage.encoded) })
-      } catch { throw BackupError(error) }
+      do throws(VolumeError) { try volume.writeOwn(lineage.encoded, to: VolumeLineage.page) } catch {
+        throw BackupError(error)
+      }
     })
   }
 

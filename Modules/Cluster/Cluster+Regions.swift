@@ -24,6 +24,16 @@ extension Cluster {
       _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
     }
   }
+  /// Opens the volume once more for no engine; where that fails, none is open.
+  package func openAnew() async throws(ClusterError) -> Volume {
+    do throws(ClusterError) { try await openForFollowing() } catch {
+      // The attempt may have fenced the opening before, which would look as if somebody else had the volume.
+      await standDown(isOrderly: false)
+      throw error
+    }
+    guard let openedVolume else { throw .stopped }
+    return openedVolume
+  }
   /// Has the readers follow what `writer` gives; that is asked in turn with `stopReaders`, and so is never out of date.
   package func follow(_ writer: @Sendable () -> FollowedWriter?) { follow(writer()) }
   /// Ends the readers, which start anew when there is something to follow; none of them runs on return.

@@ -14,10 +14,12 @@ package enum PageChanges {
     case release(PageID, count: UInt64)
     /// With all that came before, the pages are as the primary had them at this LSN.
     case commit(LSN, time: UInt64)
+    /// The changes from here to the next commit are records of the primary's log, with this LSN and those after it.
+    case next(LSN)
   }
   /// An entry is its kind, two numbers, and the length of its payload.
   private static let headBytes = 21
-  private static let (release, commit): (UInt8, UInt8) = (4, 5)
+  private static let (release, commit, next): (UInt8, UInt8, UInt8) = (4, 5, 6)
   /// What a record takes of a node's log besides its bytes.
   private static let recordBytes = 160
 
@@ -38,6 +40,11 @@ package enum PageChanges {
       b.append(lsn)
       b.appendInteger(time)
       b.appendInteger(UInt32(0))
+    case .next(let lsn):
+      b.append(next)
+      b.append(lsn)
+      b.appendInteger(UInt64(0))
+      b.appendInteger(UInt32(0))
     }
   }
 
@@ -51,16 +58,18 @@ package enum PageChanges {
       while r.remaining >= headBytes {
         let (kind, page, count) = (try r.u8(), try r.page(), Int(try r.u32()))
         let invalid = DecodeError(.invalidField, "changes", offset: end)
-        guard count <= RecordHeader.encodedSizeMax, kind == commit || page.object.isShared && page.index <= .max / 2
-        else { throw invalid }
+        let isLSN = kind == commit || kind == next
+        let isInRange = isLSN ? page.object.value <= .max / 2 : page.object.isShared && page.index <= .max / 2
+        guard count <= RecordHeader.encodedSizeMax, isInRange else { throw invalid }
         guard r.remaining >= count else { break }
         let payload = try r.raw(count)
         end = r.offset
         if let kind = RecordKind(rawValue: kind) {
           try RecordPayload.validate(kind: kind, payload: payload, pageSize: pageSize)
           body(.change(page, kind, payload: payload), end)
-        } else if kind == commit {
-          body(.commit(LSN(page.object.value), time: page.index), end)
+        } else if isLSN {
+          let lsn = LSN(page.object.value)
+          body(kind == next ? .next(lsn) : .commit(lsn, time: page.index), end)
         } else {
           var number = ByteReader(payload, structure: "changes")
           let count = try number.u64()

@@ -29,6 +29,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// By name.
   private var secondaries: [(name: String, known: Secondary, source: ReplicationSource?)] = []
   private var follower: VolumeFollower?
+  /// Nil while the volume gives LSNs itself.
+  private var mirror: LogMirror?
 
   /// Reads what the volume says of its Region.
   ///
@@ -37,11 +39,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     throws(VolumeError)
   {
     (self.name, self.volume, self.limits, generator) = (name, volume, limits, DeterministicGenerator(seed: seed))
-    state = try RegionState.load { page throws(VolumeError) in
-      var bytes: [UInt8] = []
-      try volume.read(PageSpan(first: page, count: 1), notBefore: volume.vdl) { bytes = Array($1) }
-      return bytes
-    }
+    mirror = try MirrorMark.load(volume.ownPage).map { LogMirror(at: $0, limits) }
+    // A machine before it on the same opening may have left records in flight.
+    if mirror != nil { try volume.flush() }
+    state = try RegionState.load(at: volume.vdl, volume.ownPage)
     guard let known = state?.name, known != name else { return }
     throw VolumeError(
       .invalidArgument, operation: "open", detail: "the volume is that of Region '\(known)', and not of '\(name)'",
@@ -116,8 +117,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   package mutating func step(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
     guard var current = state else { return false }
     guard !current.isPrimary else { return try send(now: now, into: &out) }
-    defer { state = current }
     try VolumeFollower.applySpool(&current, volume, limits)
+    state = current
     guard current.record.primary != name else { return false }
     if follower == nil || follower?.end != nil {
       let wantsComparison = follower?.end == true
@@ -125,9 +126,22 @@ package struct RegionMachine<Volume: RegionVolume> {
         session: generator.next(), term: current.record.term, wantsComparison: wantsComparison, limits, now: now)
     }
     var messages: [RegionMessage] = []
-    let isBusy = try follower?.step(&current, volume, now: now, into: &messages)
+    let isBusy = try follower?.step(&current, &mirror, volume, now: now, into: &messages)
+    state = current
     out += messages.map { (current.record.primary, $0) }
+    if follower?.needsOwnLSNs == true { try stopMirroring() }
     return isBusy == true
+  }
+  /// Has a secondary's volume give LSNs itself, until the primary's are above them; its position may move on by that.
+  package mutating func stopMirroring() throws(VolumeError) {
+    guard mirror != nil, let record = state?.record else { return }
+    volume.stopReaders()
+    try volume.openAnew()
+    follower?.giveUp()
+    (mirror, state) = (nil, try RegionState.load(volume.ownPage))
+    guard var new = state, new.record != record else { return }
+    new.record = record
+    try save(new)
   }
   private mutating func send(now: Instant, into out: inout [Outgoing]) throws(VolumeError) -> Bool {
     var isBusy = false
@@ -135,7 +149,10 @@ package struct RegionMachine<Volume: RegionVolume> {
       guard var source = secondaries[i].source.take() else { continue }
       let before = source.bytesSent
       let step = try source.step(volume, now: now)
-      if source.awaitsEndOfComparison, let state {
+      if let state, let gap = source.takeWish(volume) {
+        try save(state, afterGap: gap)
+        isBusy = true
+      } else if source.awaitsEndOfComparison, let state {
         // It has left out the pages of extents that were given back. A commit makes sure that this is durable.
         if limits.plantedBug != .commitBeforeReleaseIsDurable { try save(state) }
         source.endComparison(at: volume.vdl)
@@ -169,10 +186,10 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   // MARK: Roles
 
-  private mutating func save(_ new: RegionState) throws(VolumeError) {
+  private mutating func save(_ new: RegionState, afterGap gap: UInt64 = 0) throws(VolumeError) {
     var transaction = MiniTransaction(pageSize: volume.pageSize)
     new.write(into: &transaction)
-    try volume.commit(transaction, isWhole: new.isWhole)
+    try volume.commit(transaction, afterGap: gap, isWhole: new.isWhole)
     if new.record.term != state?.record.term || !new.isPrimary && isPrimary {
       (secondaries, follower) = ([], nil)
       volume.holdLog(after: [])
@@ -191,6 +208,7 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   /// Becomes the primary of a global database of its own, with the pages that it has: at the start, or by detaching.
   package mutating func found(at address: String) throws(VolumeError) {
+    try stopMirroring()
     if var known = state {
       guard known.position != nil else {
         throw VolumeError(.invalidArgument, operation: "detach", detail: "\(name) does not have all pages yet")
@@ -210,8 +228,16 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// A primary becomes a secondary by it, so its engines must have ended. A secondary to which the primary has handed
   /// over becomes the primary.
   package mutating func hear(_ record: GlobalRecord, wallClock: UInt64) throws(VolumeError) {
-    guard var new = state else { return try save(RegionState(name: name, record: record)) }
-    guard record.supersedes(new.record), !new.isPrimary || record.term != new.record.term else { return }
+    guard let known = state?.record else { return try save(RegionState(name: name, record: record)) }
+    guard record.supersedes(known), !isPrimary || record.term != known.term else { return }
+    if mirror != nil, record.term == known.term {
+      // It goes into the next gap. A Region that starts anew before that hears it again.
+      state?.record = record
+      mirror?.hasUnsavedRecord = true
+      return
+    }
+    try stopMirroring()
+    guard var new = state else { return }
     if new.isPrimary { new.position = GlobalPosition(new.record.term, lsn: volume.vdl, time: wallClock) }
     // The successor keeps the record only as it begins: after a crash between the two it would be no news any more.
     if record.primary == name, let position = new.position, let fork = record.fork, fork.isOrderly, fork.holds(position)
@@ -240,6 +266,7 @@ package struct RegionMachine<Volume: RegionVolume> {
 
   /// Becomes the primary with the pages that it has, whatever the one before has committed since.
   package mutating func promote() throws(VolumeError) {
+    try stopMirroring()
     guard let position = state?.position, var record = state?.record, !isPrimary else {
       throw VolumeError(
         .invalidArgument, operation: "failover", detail: "\(name) does not have all pages yet, or is the primary")
@@ -257,6 +284,11 @@ package struct RegionMachine<Volume: RegionVolume> {
     try VolumeFollower.applySpool(&new, volume, limits)
     // A comparison that was under way has left its part there.
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
+    // The others void what they have had in flight, and can mirror the term from its beginning where that lies above.
+    for _ in 0..<4 {
+      try volume.commit(MirrorMark.clearing(pageSize: volume.pageSize), afterGap: volume.stride, isWhole: true)
+    }
+    volume.leaveGapsAnew()
     new.record = record
     new.record.revision += 1
     new.position = GlobalPosition(record.term, lsn: volume.vdl, time: new.position?.time ?? 0)

@@ -19,6 +19,8 @@ package struct RegionMessage: Hashable, Sendable {
     /// The primary does not know the session, or cannot go on with it; where its log is gone, pages have to be
     /// compared.
     case reset(needsComparison: Bool)
+    /// The secondary needs LSNs: a gap while it mirrors the log, and else that the log goes on well above its own.
+    case wish(above: LSN?)
   }
   private static let version: UInt8 = 1
 
@@ -60,6 +62,9 @@ package struct RegionMessage: Hashable, Sendable {
     case .reset(let needsComparison):
       b[1] = 5
       b.append(needsComparison ? 1 : 0)
+    case .wish(let lsn):
+      b[1] = 6
+      b.append(lsn ?? .zero)
     }
     return b
   }
@@ -92,6 +97,9 @@ package struct RegionMessage: Hashable, Sendable {
       return .parcel(
         source: source, number: number, compared: compared == .max ? nil : compared, changes: try r.array(r.remaining))
     case 5: return .reset(needsComparison: try r.u8() != 0)
+    case 6:
+      let lsn = try r.lsn()
+      return lsn.value <= .max / 4 ? .wish(above: lsn == .zero ? nil : lsn) : nil
     default: return nil
     }
   }

@@ -25,12 +25,59 @@ package protocol RegionVolume: AnyObject {
 
   /// Applies a mini-transaction; it is durable on return, and so are all before it.
   ///
-  /// - Parameter isWhole: whether the shared pages are a state of the database afterwards, which a backup may restore.
-  func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError)
+  /// - Parameters:
+  ///   - gap: LSNs that are left out before it at least; `stride` at most.
+  ///   - isWhole: whether the shared pages are a state of the database afterwards, which a backup may restore.
+  func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
+  /// Has the next record of each extent come after a gap: a secondary may not have given the extent room.
+  func leaveGapsAnew()
   /// Gives back the room of the extents that lie within these pages of an object, which read as zeros then.
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError)
   /// Returns when no instance reads the volume any more; they are started anew once its pages are whole.
   func stopReaders()
+
+  // MARK: Mirroring
+
+  /// The last record that was issued, and the lowest LSN that the next one can have.
+  var lastRecord: LSN { get }
+  var nextLSN: LSN { get }
+  /// LAL: no LSN is issued further than this beyond VDL.
+  var allocationLimit: UInt64 { get }
+  /// Bytes of the largest mini-transaction that it takes.
+  var transactionBytesMax: Int { get }
+  /// Whether the extent of a page has room, after all that was issued.
+  func isMapped(_ page: PageID) -> Bool
+  /// Issues records under the LSNs that they have; false where it cannot. From then on `commit` is refused.
+  func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool
+  /// Returns when all that was issued is durable.
+  func flush() throws(VolumeError)
+  /// `commit` while it mirrors, of so many records at most; with `mapsOnly` it only gives the pages' extents room.
+  func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool) throws(VolumeError)
+  /// What somebody else in the Region wants to have written while it mirrors.
+  var waitingWrite: PageWrite? { get }
+  func noteWritten(_ write: PageWrite)
+  /// Ends the mirroring by an opening that voids all that may be in flight; it may find more of the log than this one.
+  func openAnew() throws(VolumeError)
+}
+
+extension RegionVolume {
+  /// The LSNs that one mini-transaction leaves out at most.
+  var stride: UInt64 { allocationLimit / 2 }
+
+  /// One of the Region's own pages.
+  func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
+    var bytes: [UInt8] = []
+    try read(PageSpan(first: page, count: 1), notBefore: vdl) { bytes = Array($1) }
+    return bytes
+  }
+}
+
+/// Bytes for the beginning of one of a Region's own pages.
+package struct PageWrite: Hashable, Sendable {
+  package let page: PageID
+  package let bytes: [UInt8]
+
+  package init(_ page: PageID, _ bytes: [UInt8]) { (self.page, self.bytes) = (page, bytes) }
 }
 
 /// A place in a volume's durable log that moves on.
@@ -45,7 +92,11 @@ package protocol RegionLog: AnyObject {
 package struct ReplicationLimits: Sendable {
   /// Bytes of a parcel, about, and of those that may be on their way.
   package var (parcelBytes, windowBytes) = (256 << 10, 8 << 20)
-  /// Bytes of log that a secondary puts into one mini-transaction; more go through its spool.
+  /// LSNs that a primary leaves out for a secondary's own records, and how many of those are in flight at most.
+  ///
+  /// Each start of the secondary within a gap takes that many of it.
+  package var (gap, gapRecords): (UInt64, Int) = (512, 32)
+  /// Bytes of log that a secondary puts into one mini-transaction while it does not mirror; more go through its spool.
   package var transactionBytes = 32 << 20
   /// Pages in a list of digests, and lists that may wait for the primary.
   package var (listPages, lists) = (2048, UInt32(16))
@@ -76,4 +127,10 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   case commitBeforeReleaseIsDurable
   /// The gate goes by the latest commit that no secondary has, and not by the earliest.
   case gateForgetsEarliest
+  /// A secondary opens a gap whenever it has something to write, and so not again after a crash.
+  case openGapAtWill
+  /// An opening within a gap voids nothing.
+  case voidNothingInGap
+  /// Each opening of a secondary voids all that it can.
+  case voidAllWhileMirroring
 }

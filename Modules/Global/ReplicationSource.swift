@@ -27,6 +27,11 @@ struct ReplicationSource {
   private var commitTime: UInt64? = 0
   private var named: LSN?
   private var lastDiscard: PageID?
+  /// The LSN that the secondary takes the next change to have.
+  private var expected: LSN?
+  /// Whether the secondary waits for a gap; and where it does not mirror, the LSN to which its own have come.
+  private var wantsGap = false
+  private var ownLSN: LSN?
   /// The sizes of the parcels that are on their way, and the number of the next one.
   private var underWay: [Int] = []
   private var nextParcel: UInt64 = 0
@@ -47,6 +52,7 @@ struct ReplicationSource {
       (log, sent, wholeFrom) = (found, lsn, lsn)
       return
     }
+    volume.leaveGapsAnew()
     let start = volume.vdl
     guard let found = volume.log(after: start) else { return nil }
     (log, sent, wholeFrom, comparison) = (found, start, .max, Comparison())
@@ -56,6 +62,14 @@ struct ReplicationSource {
   /// Whether all pages are compared, and it waits to be told an LSN that lies after all that it has seen of them.
   var awaitsEndOfComparison: Bool { wholeFrom == .max && comparison.map { $0.cursor >= DigestList.endOfPages } == true }
   mutating func endComparison(at lsn: LSN) { wholeFrom = limits.plantedBug == .commitBeforeLogCatchesUp ? sent : lsn }
+  /// The LSNs that the primary has to leave out now, so that the secondary can mirror the log or go on doing so.
+  mutating func takeWish(_ volume: some RegionVolume) -> UInt64? {
+    if let ownLSN, !isComparing || awaitsEndOfComparison, volume.vdl < ownLSN.advanced(by: volume.stride / 2) {
+      return volume.stride
+    }
+    defer { wantsGap = false }
+    return wantsGap ? limits.gap : nil
+  }
 
   mutating func receive(_ body: RegionMessage.Body, now: Instant) {
     heardAt = now
@@ -69,6 +83,7 @@ struct ReplicationSource {
       let taken = nextParcel - UInt64(underWay.count)
       guard parcels <= nextParcel, lists <= comparison?.received ?? 0 else { return reset() }
       if parcels > taken { underWay.removeFirst(Int(parcels - taken)) }
+    case .wish(let lsn): if lsn == nil { wantsGap = true } else { ownLSN = lsn }
     case .hello, .parcel, .reset: break
     }
   }
@@ -86,6 +101,8 @@ struct ReplicationSource {
     var (changes, isBusy) = ([UInt8](), false)
     let before = comparison?.done
     if !isWindowFull {
+      // The secondary can mirror the log from the first commit that is named.
+      appendCommit(to: &changes)
       appendLog(to: &changes, volume)
       isBusy = changes.count >= limits.parcelBytes
       // The log goes first, since the nodes keep only so much of it.
@@ -109,7 +126,9 @@ struct ReplicationSource {
     let log = log
     log.read { record, payload in
       if record.page.object.isShared {
+        if record.lsn != expected { PageChanges.append(.next(record.lsn), to: &changes) }
         PageChanges.append(.change(record.page, record.kind, payload: payload), to: &changes)
+        expected = record.isConsistencyPoint ? nil : record.lsn.advanced(by: 1)
         lastDiscard = record.kind == .discard ? record.page : nil
       } else if record.page == Inheritance.headerPage {
         // A backtrack changes what the volume shows without a record for each page.
@@ -131,7 +150,7 @@ struct ReplicationSource {
   private mutating func appendCommit(to changes: inout [UInt8]) {
     guard let commitTime, sent >= wholeFrom, named != sent, end == nil else { return }
     PageChanges.append(.commit(sent, time: commitTime), to: &changes)
-    named = sent
+    (named, expected) = (sent, nil)
   }
 
   // MARK: Pages that differ

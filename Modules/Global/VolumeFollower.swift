@@ -5,11 +5,15 @@ import BorealisWire
 
 /// A secondary's side of one session: it takes the primary's changes, and has its volume show them commit by commit.
 ///
-/// The volume goes from one state of the primary to a later one in a single mini-transaction, with its new position.
-/// Changes that are too many for one wait in a spool on the volume until the last has come, and are then applied from
-/// there, also after a crash. So a Region that has had all pages once can take over at every moment. Only its first
-/// copy goes straight to the pages.
+/// The log goes to a `LogMirror`. The pages of a comparison are in no log, so the volume takes them under LSNs of its
+/// own, and mirrors again from the first commit that lies above those. Meanwhile it goes from one state of the primary
+/// to a later one in a single mini-transaction, with its new position. Changes that are too many for one wait in a
+/// spool on the volume until the last has come, and are then applied from there, also after a crash. So a Region that
+/// has had all pages once can take over at every moment. Only its first copy goes straight to the pages.
 struct VolumeFollower {
+  /// A commit among the pending changes, with the offset of its end and the weight up to there.
+  private typealias Commit = (lsn: LSN, time: UInt64, end: Int, weight: Int)
+
   let session: UInt64
   let term: Term
   private let limits: ReplicationLimits
@@ -25,8 +29,12 @@ struct VolumeFollower {
   /// Changes that are not applied, with the bytes of log that they make.
   private var pending: [UInt8] = []
   private var weight = 0
-  /// The last commit among them, with the offset of its end and the weight up to there.
-  private var commit: (lsn: LSN, time: UInt64, end: Int, weight: Int)?
+  private var commits: [Commit] = []
+  private var isMirroring = false
+  /// When it has last asked for a gap.
+  private var wishedAt: Instant?
+  /// Whether the session cannot go on while the volume mirrors.
+  private(set) var needsOwnLSNs = false
   /// Bytes in the spool, which are whole pages; nil while the changes up to the next commit need not go there.
   private var spooled: UInt64?
   /// Whether a commit of this session was applied.
@@ -55,24 +63,23 @@ struct VolumeFollower {
     let offset = pending.count
     let end = try? PageChanges.forEach(in: changes, pageSize: pageSize) { entry, end in
       weight += PageChanges.weight(of: entry, pageSize: pageSize)
-      if case .commit(let lsn, let time) = entry { commit = (lsn, time, offset + end, weight) }
+      if case .commit(let lsn, let time) = entry { commits.append((lsn, time, offset + end, weight)) }
     }
     guard end == changes.count else { return giveUp() }
     pending += changes
-    if limits.plantedBug == .applyWithoutCommit, let last = commit {
-      commit = (last.lsn, last.time, pending.count, weight)
+    if limits.plantedBug == .applyWithoutCommit, let last = commits.popLast() {
+      commits.append((last.lsn, last.time, pending.count, weight))
     }
   }
   mutating func giveUp() { end = end ?? (wantsComparison && !hasCommit) }
   /// Whether it should apply what it has before it takes more in.
-  var isFull: Bool { weight >= limits.transactionBytes / 2 }
+  var isFull: Bool { end == nil && weight >= limits.transactionBytes / 2 && !(isMirroring && commits.isEmpty) }
 
   /// Applies what has come, and says what the primary has to hear; whether more work waits.
   mutating func step(
-    _ state: inout RegionState, _ volume: some RegionVolume, now: Instant, into out: inout [RegionMessage]
-  )
-    throws(VolumeError) -> Bool
-  {
+    _ state: inout RegionState, _ mirror: inout LogMirror?, _ volume: some RegionVolume, now: Instant,
+    into out: inout [RegionMessage]
+  ) throws(VolumeError) -> Bool {
     if now.nanoseconds(since: heardAt) > limits.silence { giveUp() }
     guard end == nil else { return false }
     guard parcels > 0 else {
@@ -81,7 +88,20 @@ struct VolumeFollower {
       out.append(RegionMessage(session, .hello(term, wantsComparison ? nil : state.position)))
       return false
     }
-    try apply(&state, volume)
+    if mirror == nil { mirror = try apply(&state, volume) }
+    isMirroring = mirror != nil
+    if let last = commits.last, !isComparing {
+      needsOwnLSNs = try mirror?.append(Array(pending[..<last.end]), &state, volume) == false
+      drop(through: last)
+    }
+    needsOwnLSNs = needsOwnLSNs || isMirroring && (isComparing || pending.count > volume.transactionBytesMax)
+    guard !needsOwnLSNs else { return true }
+    if mirror?.needsGap(volume) == true, wishedAt.map({ now.nanoseconds(since: $0) >= limits.heartbeat }) ?? true {
+      wishedAt = now
+      out.append(RegionMessage(session, .wish(above: nil)))
+    }
+    // The primary hears of its LSNs before it gets the last list.
+    if !isMirroring, told < parcels { out.append(RegionMessage(session, .wish(above: volume.nextLSN))) }
     let isBusy = try sendDigests(volume, into: &out)
     if told < parcels {
       told = parcels
@@ -90,30 +110,28 @@ struct VolumeFollower {
     return isBusy
   }
 
-  // MARK: Applying
-
-  private mutating func apply(_ state: inout RegionState, _ volume: some RegionVolume) throws(VolumeError) {
-    if let commit {
-      // What readers have in memory may be of a history that the new pages are not.
-      if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
-      var next = state
-      next.position = GlobalPosition(
-        term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : state.position?.time ?? 0)
-      var changes = Array(pending[..<commit.end])
-      let isLarge = spooled != nil || commit.weight > limits.transactionBytes
-      if isLarge, state.position != nil {
-        next.unapplied = (spooled ?? 0) + UInt64(changes.count)
-        try spool(changes, with: next, volume)
-      } else if next != state || commit.weight > PageChanges.weight(of: .commit(.zero, time: 0), pageSize: 0) {
-        if isLarge { try Self.applyInParts(&changes, volume, limits) }
-        try Self.apply(changes, with: next, volume)
-      }
-      (state, spooled) = (next, nil)
-      pending.removeFirst(commit.end)
-      (weight, self.commit, hasCommit) = (weight - commit.weight, nil, true)
-      try Self.applySpool(&state, volume, limits)
+  private mutating func drop(through commit: Commit) {
+    pending.removeFirst(commit.end)
+    commits = commits.filter { $0.end > commit.end }.map {
+      ($0.lsn, $0.time, $0.end - commit.end, $0.weight - commit.weight)
     }
-    guard isFull else { return }
+    (weight, hasCommit) = (weight - commit.weight, true)
+  }
+
+  // MARK: Under LSNs of its own
+
+  /// Applies what has come, up to a commit from which the volume can mirror the log; nil where there is none.
+  private mutating func apply(_ state: inout RegionState, _ volume: some RegionVolume) throws(VolumeError) -> LogMirror?
+  {
+    while let last = commits.last {
+      let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
+      // A backup is to name that commit by the primary's LSN alone.
+      try apply(through: ahead ?? last, isNamed: ahead == nil, &state, volume)
+      if ahead != nil, let position = state.position, let mirror = try LogMirror.begin(at: position, volume, limits) {
+        return mirror
+      }
+    }
+    guard isFull else { return nil }
     if state.position == nil {
       try Self.applyInParts(&pending, volume, limits)
     } else {
@@ -124,11 +142,35 @@ struct VolumeFollower {
       spooled = (spooled ?? 0) + UInt64(count)
     }
     weight = 0
+    return nil
+  }
+  private mutating func apply(
+    through commit: Commit, isNamed: Bool, _ state: inout RegionState, _ volume: some RegionVolume
+  )
+    throws(VolumeError)
+  {
+    // What readers have in memory may be of a history that the new pages are not.
+    if !hasCommit, comparison != nil || state.position?.term != term { volume.stopReaders() }
+    var next = state
+    next.position = GlobalPosition(
+      term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : state.position?.time ?? 0)
+    var changes = Array(pending[..<commit.end])
+    let isLarge = spooled != nil || commit.weight > limits.transactionBytes
+    if isLarge, state.position != nil {
+      next.unapplied = (spooled ?? 0) + UInt64(changes.count)
+      try spool(changes, with: next, volume)
+    } else if next != state || commit.weight > PageChanges.weight(of: .commit(.zero, time: 0), pageSize: 0) {
+      if isLarge { try Self.applyInParts(&changes, volume, limits) }
+      try Self.apply(changes, with: next, isNamed: isNamed, volume)
+    }
+    (state, spooled) = (next, nil)
+    drop(through: commit)
+    try Self.applySpool(&state, isNamed: isNamed, volume, limits)
   }
   /// Applies whole entries as one mini-transaction, with the state that the pages show then where they show one.
   ///
   /// Then it gives back the room that the primary has given back.
-  private static func apply(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume)
+  private static func apply(_ changes: [UInt8], with state: RegionState?, isNamed: Bool, _ volume: some RegionVolume)
     throws(VolumeError)
   {
     var transaction = MiniTransaction(pageSize: volume.pageSize)
@@ -143,12 +185,12 @@ struct VolumeFollower {
         // An extent that is written again keeps its room.
         case .change(let page, let kind, _):
           if kind != .discard { releases.removeAll { $0.object == page.object && $0.pages.contains(page.index) } }
-        case .commit: break
+        case .commit, .next: break
         }
       }
     } catch { throw damaged(error) }
     state?.write(into: &transaction)
-    if !transaction.isEmpty { try volume.commit(transaction, isWhole: state != nil) }
+    if !transaction.isEmpty { try volume.commit(transaction, afterGap: 0, isWhole: isNamed) }
     for (object, pages) in releases { try volume.release(object, within: pages) }
   }
   private static func damaged(_ error: DecodeError) -> VolumeError {
@@ -167,10 +209,12 @@ struct VolumeFollower {
       }
     }
     state?.write(into: &transaction)
-    try volume.commit(transaction, isWhole: true)
+    try volume.commit(transaction, afterGap: 0, isWhole: true)
   }
   /// Applies the spool of a state that has one, from its beginning, and gives its room back.
-  static func applySpool(_ state: inout RegionState, _ volume: some RegionVolume, _ limits: ReplicationLimits)
+  static func applySpool(
+    _ state: inout RegionState, isNamed: Bool = true, _ volume: some RegionVolume, _ limits: ReplicationLimits
+  )
     throws(VolumeError)
   {
     guard state.unapplied > 0 else { return }
@@ -190,7 +234,7 @@ struct VolumeFollower {
     }
     var next = state
     next.unapplied = 0
-    try apply([], with: next, volume)
+    try apply([], with: next, isNamed: isNamed, volume)
     state = next
     try volume.release(RegionState.spool, within: 0..<UInt64.max)
   }
@@ -209,7 +253,9 @@ struct VolumeFollower {
       }
       ends.append(last)
     } catch { throw damaged(error) }
-    for (start, end) in zip(ends, ends.dropFirst()) { try apply(Array(bytes[start..<end]), with: nil, volume) }
+    for (start, end) in zip(ends, ends.dropFirst()) {
+      try apply(Array(bytes[start..<end]), with: nil, isNamed: false, volume)
+    }
     bytes.removeFirst(ends[ends.count - 1])
   }
 

@@ -41,6 +41,8 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
     public var address: String
     /// What it does.
     public var state: State
+    /// How far its volume is durable; a secondary that follows has the primary's commits under the same LSNs.
+    public var lsn: UInt64?
     /// A secondary: for how long the primary has had commits that it does not know to be there; nil where unknown.
     public var lagMilliseconds: Double?
     /// Bytes of changes that the primary has sent to it since its writer has begun.

@@ -177,6 +177,7 @@ extension TruncationList {
   /// above the higher of VDL and that range's end, or its LSNs could be given again (I16).
   func extended(above vdl: LSN, allocationLimit: UInt64, epoch: VolumeEpoch) -> TruncationList {
     var result = TruncationList(epoch: epoch, ranges: ranges)
+    guard allocationLimit > 0 else { return result }
     let through = max(vdl, ranges.last?.through ?? .zero).advanced(by: allocationLimit)
     if let last = ranges.last, vdl <= last.through {
       // Nothing was kept above the last range: the two touch.

@@ -31,6 +31,8 @@ struct VolumeCatalog: Sendable {
     /// The next entry of the object + 1; 0 at the end.
     var nextOfObject: UInt32 = 0
     var state = State.free
+    /// Whether this writer has written to a page of it, since other Regions were last known to have given it room.
+    var hasRecords = false
   }
   let pageSize: Int
   private(set) var layout: ExtentLayout
@@ -78,7 +80,9 @@ struct VolumeCatalog: Sendable {
   mutating func touch(_ page: PageID, entry: Int) {
     let place = UInt32(truncatingIfNeeded: place(of: page, entry))
     if place >= entries[entry].touched { entries[entry].touched = place + 1 }
+    entries[entry].hasRecords = true
   }
+  mutating func forgetRecords() { for number in entries.indices { entries[number].hasRecords = false } }
   /// The objects that have extents, in ascending order.
   var objects: [ObjectID] { heads.keys.sorted().map { ObjectID($0) } }
   /// The first entry of an object; follow `nextOfObject`.
@@ -171,6 +175,7 @@ struct VolumeCatalog: Sendable {
     precondition(entries[number].state == .live)
     entries[number].state = .dying
     entries[number].diedAt = lsn
+    entries[number].hasRecords = false
     dying.append(UInt32(number))
   }
   /// Forgets entries that ended at or below `readPoint`, the lowest one in use.

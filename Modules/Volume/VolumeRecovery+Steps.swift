@@ -309,7 +309,7 @@ extension VolumeRecovery {
       }
       opened.append(OpenedGroup(configuration: configuration, tail: chain.tails[id], scls: scls))
     }
-    var next = (list.ranges.last?.through ?? chain.vdl).advanced(by: 1)
+    var next = max(list.ranges.last?.through ?? .zero, chain.vdl).advanced(by: 1)
     if plantedBug == .reuseLSNAfterRecovery { next = chain.vdl.advanced(by: 1) }
     outcome = OpenedVolume(
       volume: volume, epoch: epoch, vdl: chain.vdl, nextLSN: next, lastRecord: chain.vdl, groups: opened,

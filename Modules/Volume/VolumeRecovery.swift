@@ -121,7 +121,8 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   ///     the metadata store give the epoch out twice, one of the two gets nowhere.
   ///   - instance: who asks: answers go there.
   ///   - nodes: all storage nodes that may hold segments.
-  ///   - allocationLimit: LAL; not below that of any writer that ever had the volume open.
+  ///   - allocationLimit: the LSNs to be voided: LAL, not below that of any writer that ever had the volume open. Only
+  ///     a secondary Region gives less, which issues the same records again and no others.
   ///   - rebuild: nodes whose disks are gone for good, to go on without where a write quorum cannot be had with them.
   public init(
     volume: VolumeID, epoch: VolumeEpoch, instance: PeerID, nodes: [NodeID], allocationLimit: UInt64,

@@ -18,28 +18,47 @@ extension VolumeWriter {
     _ mtr: borrowing MiniTransaction, isAwaited: Bool = true, timestamp: UInt64, now: Instant,
     into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN {
-    guard try admit(mtr) > 0 else { return lastRecord }
+    try commit(mtr, afterGap: 0, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
+  }
+  /// The same, with so many LSNs left out before it at least; half of LAL at most.
+  package mutating func commit(
+    _ mtr: borrowing MiniTransaction, afterGap wanted: UInt64, isAwaited: Bool, timestamp: UInt64, now: Instant,
+    into e: inout VolumeEffects
+  ) throws(VolumeError) -> LSN {
+    try checkIsNotMirroring("commit")
+    guard try admit(mtr, gap: wanted) > 0 else { return lastRecord }
+    nextLSN = nextLSN.advanced(by: max(wanted, gap(before: mtr, isNewSecond: timestamp / 1_000_000_000 != lastSecond)))
+    lastSecond = timestamp / 1_000_000_000
+    issue(mtr, mapsOnly: false, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
+    return lastRecord
+  }
+  /// Makes the records of the mini-transaction that was admitted last.
+  mutating func issue(
+    _ mtr: borrowing MiniTransaction, mapsOnly: Bool, isAwaited: Bool, timestamp: UInt64, now: Instant,
+    into e: inout VolumeEffects
+  ) {
     emitCatalog(now: now, into: &e)
-    let before = nextLSN
-    emit(mtr, now: now, into: &e)
-    if nextLSN == before, newEntries.isEmpty { emitMinimal(mtr, now: now, into: &e) }
+    if !mapsOnly {
+      let before = nextLSN
+      emit(mtr, now: now, into: &e)
+      if nextLSN == before, newEntries.isEmpty { emitMinimal(mtr, now: now, into: &e) }
+    }
     newEntries.removeAll(keepingCapacity: true)
     finishTransaction(isAwaited: isAwaited, timestamp: timestamp, now: now, into: &e)
     completeLanded(now: now, into: &e)
     counters.commits += 1
     considerGrowth(now: now, into: &e)
-    return lastRecord
   }
 
   // MARK: Planning: nothing changes that cannot be taken back
 
   /// Throws what `commit` would throw now, such as `.wouldBlock`; applies nothing.
   public mutating func checkRoom(for mtr: borrowing MiniTransaction) throws(VolumeError) {
-    _ = try admit(mtr)
+    _ = try admit(mtr, gap: 0)
     unplan()
   }
   /// Plans a mini-transaction that may be issued now; the most records that it makes.
-  private mutating func admit(_ mtr: borrowing MiniTransaction) throws(VolumeError) -> Int {
+  mutating func admit(_ mtr: borrowing MiniTransaction, gap wanted: UInt64) throws(VolumeError) -> Int {
     try checkUsable("commit")
     guard mtr.pageSize == configuration.pageSize, !mtr.isEmpty else {
       throw VolumeError(.invalidArgument, operation: "commit", detail: "empty, or another page size")
@@ -47,7 +66,7 @@ extension VolumeWriter {
     let bound = try plan(mtr)
     do throws(VolumeError) {
       if bound.records > VolumeWriter.recordsMax { try checkNames() }
-      try checkRoom(records: bound.records, bytes: bound.bytes)
+      try checkRoom(records: bound.records + Int(max(wanted, gap(before: mtr, isNewSecond: true))), bytes: bound.bytes)
     } catch {
       unplan()
       throw error
@@ -107,7 +126,7 @@ extension VolumeWriter {
     }
     return (records, bytes)
   }
-  private mutating func unplan() {
+  mutating func unplan() {
     for number in newEntries.reversed() where catalog.entries[number].state == .planned { catalog.unplan(number) }
     newEntries.removeAll(keepingCapacity: true)
   }
@@ -134,7 +153,7 @@ extension VolumeWriter {
       throw VolumeError(
         .tooLarge, operation: "commit", detail: "\(records) records, LAL \(configuration.allocationLimit)")
     }
-    guard bytes <= max(configuration.bytesInFlightMax, configuration.transactionBytesMax) else {
+    guard bytes <= transactionBytesMax else {
       throw VolumeError(
         .tooLarge, operation: "commit",
         detail: "\(bytes) bytes, at most \(configuration.transactionBytesMax) in one mini-transaction")
@@ -165,18 +184,17 @@ extension VolumeWriter {
     emitSuperblock(now: now, into: &e)
   }
   mutating func emitEntry(_ number: Int, now: Instant, into e: inout VolumeEffects) {
-    let page = catalog.page(ofEntry: number)
-    if wholePages {
-      let start = beginRecord(page, group: 0, kind: .image, previous: .zero, now: now, into: &e)
-      let first = number - number % catalog.entriesPerPage
-      for n in first..<(first + catalog.entriesPerPage) { catalog.encodeEntry(n, into: &groups[0].open) }
-      trimPayload(from: start)
-    } else {
-      _ = beginRecord(page, group: 0, kind: .delta, previous: .zero, now: now, into: &e)
-      groups[0].open.appendInteger(UInt32(catalog.offset(ofEntry: number)))
-      groups[0].open.appendInteger(UInt32(VolumeCatalog.entrySize))
-      catalog.encodeEntry(number, into: &groups[0].open)
-    }
+    guard wholePages else { return emitEntryAlone(number, now: now, into: &e) }
+    let start = beginRecord(catalog.page(ofEntry: number), group: 0, kind: .image, previous: .zero, now: now, into: &e)
+    let first = number - number % catalog.entriesPerPage
+    for n in first..<(first + catalog.entriesPerPage) { catalog.encodeEntry(n, into: &groups[0].open) }
+    trimPayload(from: start)
+  }
+  mutating func emitEntryAlone(_ number: Int, now: Instant, into e: inout VolumeEffects) {
+    _ = beginRecord(catalog.page(ofEntry: number), group: 0, kind: .delta, previous: .zero, now: now, into: &e)
+    groups[0].open.appendInteger(UInt32(catalog.offset(ofEntry: number)))
+    groups[0].open.appendInteger(UInt32(VolumeCatalog.entrySize))
+    catalog.encodeEntry(number, into: &groups[0].open)
   }
   mutating func emitSuperblock(now: Instant, into e: inout VolumeEffects) {
     let page = PageID(object: .catalog, index: 0)
@@ -327,7 +345,7 @@ extension VolumeWriter {
 
   /// The page was changed without being in the cache: it is read from storage only once VDL has come so far, and an
   /// image on its way must get the change.
-  private mutating func noteBlind(_ page: PageID, group: Int, kind: RecordKind, start: Int) {
+  mutating func noteBlind(_ page: PageID, group: Int, kind: RecordKind, start: Int) {
     counters.blindWrites += 1
     if pages.pending.contains(page) {
       let payload = Array(groups[group].open[(start + RecordHeader.encodedSize)...])

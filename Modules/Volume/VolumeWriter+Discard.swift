@@ -19,6 +19,7 @@ extension VolumeWriter {
     of object: ObjectID, within pages: Range<UInt64>, timestamp: UInt64, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN? {
     try checkUsable("discard")
+    try checkIsNotMirroring("discard")
     guard object != .catalog else {
       throw VolumeError(.invalidArgument, operation: "discard", detail: "object 0 is the volume's own")
     }

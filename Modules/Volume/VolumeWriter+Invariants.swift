@@ -68,7 +68,9 @@ extension VolumeWriter {
       let record = outstanding[i]
       bytes += record.size
       if record.lsn <= previous { problems.append("queue: LSN \(record.lsn) after \(previous)") }
-      if i > 0, record.lsn.value != previous.value + 1 { problems.append("queue: LSN \(record.lsn) after \(previous)") }
+      if i > 0, record.lsn.value != previous.value + 1, configuration.gap == 0, !isMirroring {
+        problems.append("queue: LSN \(record.lsn) after \(previous)")
+      }
       previous = record.lsn
       isEndOfTransaction = record.isConsistencyPoint
       let isCovered = record.lsn <= groups[Int(record.group)].pgcl

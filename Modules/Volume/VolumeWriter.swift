@@ -52,7 +52,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// The LSN that the next record will have.
   public internal(set) var nextLSN: LSN
   /// The last record issued (or kept at opening): where the volume chain goes on.
-  var lastRecord: LSN
+  package internal(set) var lastRecord: LSN
   /// Volume complete LSN.
   public internal(set) var vcl: LSN
   /// Volume durable LSN.
@@ -65,6 +65,10 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var coveredCount = 0
   var bytesInFlight = 0
   var unsealed: Unsealed?
+  /// Whether LSNs are another volume's to give.
+  package internal(set) var isMirroring: Bool
+  /// The second of the wall clock in which the last commit was made.
+  var lastSecond: UInt64 = 0
 
   // State
   var fenced = false
@@ -125,6 +129,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     opening = opened.opening
     openedIsNew = opened.isNew
     wholePages = configuration.payload == .pageImages
+    isMirroring = configuration.isMirroring
     firstLSN = opened.nextLSN
     nextLSN = opened.nextLSN
     lastRecord = opened.lastRecord

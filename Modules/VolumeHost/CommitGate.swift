@@ -12,6 +12,7 @@ package final class CommitGate: Sendable {
   }
   private let state = Guarded(State())
   private let isBetweenStates = Atomic(false)
+  private let isOrdinary = Atomic(false)
 
   package init() {}
 
@@ -19,6 +20,11 @@ package final class CommitGate: Sendable {
   package var hidesCommits: Bool {
     get { isBetweenStates.load(ordering: .acquiring) }
     set { isBetweenStates.store(newValue, ordering: .releasing) }
+  }
+  /// Whether the next opening voids all that may be in flight, without a look at whether the volume mirrors a log.
+  var voidsAll: Bool {
+    get { isOrdinary.load(ordering: .acquiring) }
+    set { isOrdinary.store(newValue, ordering: .releasing) }
   }
   /// Whether commits wait for a secondary.
   package var isHolding: Bool { state.withLock { !$0.waiting.isEmpty } }

@@ -1,6 +1,7 @@
 import BorealisArchive
 import BorealisCore
 import BorealisGlobal
+import BorealisMetadataStore
 import BorealisSystem
 import BorealisTransport
 import BorealisVolume
@@ -11,16 +12,20 @@ package final class ReplicatedVolume: RegionVolume {
   /// A reader of its own keeps comparisons out of the writer's cache.
   private static let cacheBytes = ByteCount.mebibytes(16)
 
-  private let volume: Volume
+  private var volume: Volume
   private let onStopReaders: () -> Void
+  private let onOpenAnew: () throws(VolumeError) -> Volume
   /// The reader, and when it was used last.
   private var reader: (host: VolumeReaderHost, usedAt: Instant)?
   private var logs: [() -> Log?] = []
   /// The shared objects that had pages when the last comparison began.
   private var objects: [ObjectID]?
 
-  package init(_ volume: Volume, stoppingReadersBy stop: @escaping () -> Void) {
-    (self.volume, onStopReaders) = (volume, stop)
+  package init(
+    _ volume: Volume, stoppingReadersBy stop: @escaping () -> Void,
+    openingAnewBy open: @escaping () throws(VolumeError) -> Volume
+  ) {
+    (self.volume, onStopReaders, onOpenAnew) = (volume, stop, open)
   }
 
   package var pageSize: Int { volume.pageSize }
@@ -69,13 +74,52 @@ package final class ReplicatedVolume: RegionVolume {
     }
   }
 
-  package func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError) {
+  package func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
+  {
     volume.gate?.hidesCommits = !isWhole
-    try volume.waitUntilStored(try volume.commit(transaction))
+    let lsn = try volume.issue { [timestamp = volume.timestamp] writer, now, effects throws(VolumeError) in
+      try writer.commit(transaction, afterGap: gap, isAwaited: true, timestamp: timestamp, now: now, into: &effects)
+    }
+    try volume.waitUntilStored(lsn)
   }
+  package func leaveGapsAnew() { volume.writer.withLock { $0.leaveGapsAnew() } }
   package func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
     _ = try volume.discardRaw(object, within: pages)
   }
+
+  // MARK: Mirroring
+
+  package var lastRecord: LSN { volume.writer.withLock { $0.lastRecord } }
+  package var nextLSN: LSN { volume.writer.withLock { $0.nextLSN } }
+  package var allocationLimit: UInt64 { volume.metadata.allocationLimit }
+  package var transactionBytesMax: Int { volume.writer.withLock { $0.transactionBytesMax } }
+  package func isMapped(_ page: PageID) -> Bool { volume.writer.withLock { $0.isMapped(page) } }
+  package var waitingWrite: PageWrite? { volume.waitingWrite.withLock { $0 } }
+  package func noteWritten(_ write: PageWrite) { volume.waitingWrite.withLock { if $0 == write { $0 = nil } } }
+
+  package func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool {
+    let isIssued = try volume.issue { writer, now, effects throws(VolumeError) in
+      try writer.mirror(transaction, now: now, into: &effects)
+    }
+    if isIssued, let gate = volume.gate { (gate.hidesCommits, gate.voidsAll) = (false, false) }
+    return isIssued
+  }
+  package func flush() throws(VolumeError) { try volume.waitUntilStored(lastRecord) }
+  package func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool)
+    throws(VolumeError)
+  {
+    let lsn = try volume.issue { writer, now, effects throws(VolumeError) in
+      try writer.commitInGap(transaction, recordsMax: recordsMax, mapsOnly: mapsOnly, now: now, into: &effects)
+    }
+    try volume.waitUntilStored(lsn)
+  }
+  package func openAnew() throws(VolumeError) {
+    volume.gate?.voidsAll = true
+    (reader, logs) = (nil, [])
+    volume = try onOpenAnew()
+  }
+
+  // MARK: The log
 
   package func log(after lsn: LSN) -> (any RegionLog)? {
     guard lsn <= vdl, !volume.truncation.isVoid(lsn), !inherits else { return nil }
@@ -127,22 +171,5 @@ package final class ReplicatedVolume: RegionVolume {
       log.pull(upTo: vdl, from: log.reached < vdl ? volume.configurations : [], now: SystemClock.now, into: &out)
       if !out.isEmpty { volume.access.transport.send(out) }
     }
-  }
-}
-
-extension VolumeWriterHost {
-  /// Keeps everybody but its Region from writing to a secondary's volume, which would no longer be the primary's.
-  func refuseSecondary() throws(VolumeError) {
-    guard gate == nil, rawPagesInUse(of: RegionState.object, from: 0) != nil else { return }
-    let state = try RegionState.load { page throws(VolumeError) in
-      try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
-        try readRaw(page, at: nil, into: buffer)
-      }.bytes
-    }
-    guard let state, !state.isPrimary else { return }
-    throw VolumeError(
-      .invalidArgument, operation: "open",
-      detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
-      advice: "start it as that Region; `borealis global detach` makes it a database of its own")
   }
 }

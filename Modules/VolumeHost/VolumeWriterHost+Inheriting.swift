@@ -95,7 +95,7 @@ extension VolumeWriterHost {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
     try waitUntilStored(lsn)
-    for object in objects where object > Inheritance.firstReserved && object < RegionState.spool {
+    for object in objects where object > Inheritance.firstReserved && object < MirrorMark.page.object {
       _ = try discardRaw(object)
     }
   }

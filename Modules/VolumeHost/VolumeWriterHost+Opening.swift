@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisGlobal
 import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisSystem
@@ -160,6 +161,29 @@ extension VolumeWriterHost {
       throw VolumeError(
         .invalidArgument, operation: "open", detail: "\(node) is said to be lost for good, but it runs; stop it first")
     }
+    // Only its pages say whether a Region's volume mirrors a log, so the first opening voids nothing.
+    var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
+    while true {
+      guard let volume = try open(voiding: voided, on: access, options, succeeding: former, lost: lost, until: deadline)
+      else {
+        voided = nil
+        continue
+      }
+      guard let count = voided else {
+        try volume.endMirroring()
+        return volume
+      }
+      voided = try volume.lsnsToVoid()
+      if let voided, voided <= count { return volume }
+      volume.close()
+      former = volume
+    }
+  }
+  /// One opening, which voids so many LSNs, or LAL; nil where that is not LAL and the volume has no record.
+  private static func open(
+    voiding count: UInt64?, on access: VolumeAccess, _ options: VolumeOptions, succeeding former: Volume?,
+    lost: [NodeID], until deadline: Instant
+  ) throws(VolumeError) -> Volume? {
     var metadata: VolumeMetadata
     var epoch: VolumeEpoch
     while true {
@@ -193,7 +217,7 @@ extension VolumeWriterHost {
         .invalidArgument, operation: "open",
         detail: "the volume has pages of \(metadata.pageSize) bytes, the nodes \(access.limits.pageSize)")
     }
-    let limit = metadata.allocationLimit
+    let limit = count ?? metadata.allocationLimit
     let opened = try run(on: access, from: epoch, until: deadline) { epoch, opening in
       VolumeRecovery(
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
@@ -201,9 +225,12 @@ extension VolumeWriterHost {
         rebuild: lost.isEmpty ? nil : VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
         now: SystemClock.now)
     }
+    guard count == nil || !opened.isNew else { return nil }
     metadata.epoch = opened.epoch
+    var configuration = writerConfiguration(metadata, options, access)
+    configuration.isMirroring = count != nil
     return try Volume(
-      metadata: metadata, opened: opened, configuration: writerConfiguration(metadata, options, access),
+      metadata: metadata, opened: opened, configuration: configuration,
       instance: .instance(opened.epoch.value), access: access, deadline: deadline, options: options,
       former: former?.access.peers === access.peers ? former : nil)
   }
@@ -227,6 +254,7 @@ extension VolumeWriterHost {
     configuration.policy = options.policy
     configuration.topology = access.topology
     configuration.repair = options.repair
+    configuration.gap = options.gate == nil ? 0 : ReplicationLimits().gap
     return configuration
   }
 }

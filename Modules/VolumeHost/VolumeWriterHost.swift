@@ -1,5 +1,6 @@
 import BorealisArchive
 import BorealisCore
+import BorealisGlobal
 import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisSystem
@@ -31,7 +32,7 @@ public final class VolumeWriterHost: MessageReceiver {
   package let truncation: TruncationList
   let heirs = HeirSlot()
   let instance: PeerID
-  private let writer: Guarded<VolumeWriter>
+  let writer: Guarded<VolumeWriter>
   private let reads = PendingReads()
   private let readAhead = ReadAheadThread()
   private let trimmer = CacheTrimmer()
@@ -48,6 +49,8 @@ public final class VolumeWriterHost: MessageReceiver {
   private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
   private let cacheSurvives: Bool
   let gate: CommitGate?
+  /// What waits for a gap while the volume mirrors a log.
+  let waitingWrite = Guarded<PageWrite?>(nil)
 
   /// - Parameter former: a writer whose cache this one goes on with.
   init(
@@ -199,23 +202,30 @@ public final class VolumeWriterHost: MessageReceiver {
   {
     var last: LSN?
     while true {
-      var effects = VolumeEffects()
-      let (timestamp, now) = (timestamp, SystemClock.now)
-      let lsn: LSN?
-      do throws(VolumeError) {
-        lsn = try writer.withLock { writer throws(VolumeError) in
-          try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
-        }
-      } catch {
-        guard error.code == .wouldBlock else { throw error }
-        try waitForRoom()
-        continue
+      let lsn = try issue { [timestamp] writer, now, effects throws(VolumeError) in
+        try writer.discardExtent(of: object, within: pages, timestamp: timestamp, now: now, into: &effects)
       }
-      perform(effects)
       guard let lsn else { return last }
       // Commits of others wait for all that is before them in the log: that must not be a whole object's discards.
       if let last { try waitUntilStored(last) }
       last = lsn
+    }
+  }
+  /// Has the writer issue records, as soon as there is room for them.
+  func issue<T: Sendable>(_ body: (inout VolumeWriter, Instant, inout VolumeEffects) throws(VolumeError) -> T)
+    throws(VolumeError) -> T
+  {
+    while true {
+      var effects = VolumeEffects()
+      let now = SystemClock.now
+      do throws(VolumeError) {
+        let result = try writer.withLock { writer throws(VolumeError) in try body(&writer, now, &effects) }
+        perform(effects)
+        return result
+      } catch {
+        guard error.code == .wouldBlock else { throw error }
+      }
+      try waitForRoom()
     }
   }
 
@@ -239,7 +249,7 @@ public final class VolumeWriterHost: MessageReceiver {
     gate?.admit(lsn) { [waiters] in waiters.finish(id, .durable) } ?? true
   }
   /// The time of a commit that is made now, in nanoseconds since 1970.
-  private var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
+  var timestamp: UInt64 { gate?.hidesCommits == true ? 0 : SystemClock.wallClock }
 
   /// Enters a waiter; true where there is nothing to wait for.
   private func beginWait(_ lsn: LSN, _ id: WaiterID) throws(VolumeError) -> Bool {

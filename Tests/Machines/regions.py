@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs three Regions under load, as `borealis up` on three addresses. Exit code 1 where a ledger does not hold.
 
-It moves the writer by switchovers, and kills all of the primary ROUNDS times. A switchover may lose nothing. A failover may
+It moves the writer by switchovers, kills secondaries, and kills all of the primary ROUNDS times. A switchover may lose nothing. A failover may
 lose what was acknowledged within one recovery point, and the old primary's snapshot must have that.
 """
 import argparse, glob, json, os, re, signal, sys, time
@@ -63,6 +63,25 @@ def numbers_at(fleet, command):
     return {int(word) for word in re.findall(r"^\s*(\d+)\s*$", said, re.M)}
 
 
+def restart(fleet, regions, ledger):
+    """Kills a secondary under load. What the primary commits meanwhile has the same LSNs there."""
+    primary = settled(fleet, regions)
+    other = next(region for region in regions if region is not primary)
+    other.kill()
+    time.sleep(1)
+    missed = ask(primary, "status")["regions"][0]["lsn"]
+    fleet.unmount(other.directory)
+    other.up()
+    settled(fleet, regions)
+    ledger.pause()
+    fleet.until("all volumes end at one LSN", lambda: len({one["lsn"] for one in ask(primary, "status")["regions"]}) == 1)
+    if fleet.has_backup:
+        wanted, found = [numbers_at(fleet, f"at {region.directory} lsn:{missed}") for region in (primary, other)]
+        expect(wanted and found == wanted, f"at LSN {missed} {other.name} has {len(found)} rows, and the primary {len(wanted)}")
+    ledger.resume()
+    return f"{other.name} has the log of {primary.name}"
+
+
 def failover(fleet, regions, ledger, is_cut_off_first):
     """Where the others stand still first, the primary has commits that nobody else has."""
     old = settled(fleet, regions)
@@ -121,6 +140,7 @@ def run(engine):
             if round % 4 == 0:
                 print(f"{engine}, switchover:", switchover(fleet, regions, ledger), flush=True)
                 ledger.check()
+                print(f"{engine}, kill -9 of a secondary:", restart(fleet, regions, ledger), flush=True)
             print(f"{engine}, failover {round + 1}:", failover(fleet, regions, ledger, round % 2 == 0), flush=True)
             ledger.check()
         ledger.pause()

@@ -172,6 +172,81 @@ import Testing
     }
   }
 
+  /// The LSN of the last change of each page of the database, as a Region's storage has it.
+  private func changes(in cluster: Cluster) async throws -> [PageID: LSN] {
+    let volume = try #require(cluster.openedVolume)
+    var found: [PageID: LSN] = [:]
+    for object in volume.objects where object.isShared {
+      var index: UInt64 = 0
+      while let range = try volume.pagesInUse(of: object, from: index) {
+        for page in range.map({ PageID(object: object, index: $0) }) {
+          let image = try await volume.read(page)
+          if image.bytes.contains(where: { $0 != 0 }) { found[page] = image.lsn }
+        }
+        index = range.upperBound
+      }
+    }
+    return found
+  }
+
+  @Test func allRegionsHaveTheSameLogAtTheSameLSNs() async throws {
+    try await withRegions(["eu", "us", "ap"]) { database, _ in
+      func rest() async throws {
+        try await eventually("all volumes end at one LSN") {
+          Set(try database.regions.map { try database.region($0).openedVolume?.vdl }).count == 1
+        }
+      }
+      var commits: [UInt64] = []
+      func insert() async throws {
+        let primary = try database.region(try #require(database.primary))
+        try await primary.writer.execute("CREATE TABLE bulk\(commits.count) AS SELECT randomblob(300000)")
+        try await primary.insert(commits.count)
+        commits.append(try #require(primary.openedVolume).vdl.value)
+      }
+      try await rest()
+      for region in database.regions { _ = try await database.region(region).snapshot("first") }
+      let start = try #require(try database.region("eu").openedVolume).vdl
+      try await insert()
+      try await database.lose("us")
+      try await insert()
+      try await eventually("eu has a reader") { (try? await database.region("eu").failover()) != nil }
+      try await insert()
+      try await database.restore("us")
+      try await database.writer.execute("DROP TABLE bulk0")
+      try await insert()
+      try await rest()
+      try await database.switchover(to: "ap")
+      try await insert()
+      try await rest()
+      let wanted = try await changes(in: database.region("ap")).filter { $0.value > start }
+      #expect(wanted.count > 100)
+      for region in database.regions {
+        #expect(try await changes(in: database.region(region)).filter { $0.value > start } == wanted, "\(region)")
+        for (id, lsn) in commits.enumerated() {
+          let past = try await database.region(region).at(.lsn(lsn))
+          #expect(try await ids(on: past.endpoint) == Array(0...id), "\(region) at \(lsn)")
+          await past.close()
+        }
+      }
+    }
+  }
+
+  @Test func aSecondaryThatStartsAloneSaysWhyItHasNoBackupYet() async throws {
+    try await withRegions { database, _ in
+      try await database.region("eu").insert(1)
+      try await expect([1], in: "us", of: database)
+      try await follows("us", database)
+      for region in ["eu", "us"] { try await database.lose(region) }
+      try await database.restore("us")
+      #expect(
+        await refusal { _ = try await database.region("us").snapshot("alone") }.contains("caught up with the primary"))
+      try await database.failover(allowingLoss: true)
+      try await database.region("us").insert(2)
+      _ = try await database.region("us").snapshot("alone")
+      #expect(try await database.region("us").ids() == [1, 2])
+    }
+  }
+
   @Test func aDetachedRegionIsADatabaseOfItsOwn() async throws {
     try await withRegions { database, _ in
       try await database.region("eu").insert(1)

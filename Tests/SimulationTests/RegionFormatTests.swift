@@ -13,7 +13,9 @@ import Testing
   private static let directory = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Fixtures")
   private static let term = Term(generation: 3, nonce: 0x1122_3344_5566_7788)
   private static let position = GlobalPosition(term, lsn: LSN(4711), time: 1_700_000_000_000_000_000)
-  private static let messages = ["1-hello", "2-digests", "3-progress", "4-parcel", "5-reset"].map { "message-\($0)" }
+  private static let messages = ["1-hello", "2-digests", "3-progress", "4-parcel", "5-reset", "6-wish"].map {
+    "message-\($0)"
+  }
   private static let pageSize = 64
 
   private func fixture(_ name: String) throws -> [UInt8] {
@@ -56,6 +58,15 @@ import Testing
     let members = record.members.map { "\($0.name) \($0.address) \($0.isCounted)" }
     #expect(members == ["us-east-1 east:7000 false", "eu-west-1 west:7000 true"])
   }
+  @Test func theMirrorMarkIsReadAndWrittenAsAtFirst() throws {
+    var bytes = try fixture("mirror-mark")
+    let mark = try #require(try MirrorMark.load { _ in bytes })
+    #expect(
+      mark.ownRecords == 32 && mark.lsn == LSN(4712) && mark.commit == LSN(4711) && mark.time == Self.position.time)
+    #expect(bytes.starts(with: mark.head))
+    bytes[8] = 2
+    #expect(throws: VolumeError.self) { try MirrorMark.load { _ in bytes } }
+  }
   @Test func laterVersionsAreRefused() throws {
     var (stored, message) = (try fixture("state"), try fixture("message-5-reset"))
     (stored[8], message[0]) = (2, 2)
@@ -73,9 +84,10 @@ import Testing
     #expect(read[1].body == .digests(number: 6, list))
     #expect(read[2].body == .progress(parcels: 12, lists: 7, Self.position))
     #expect(read[4].body == .reset(needsComparison: true))
+    #expect(read[5].body == .wish(above: LSN(9000)))
   }
   @Test func changesAreReadAndWrittenAsAtFirst() throws {
-    let bytes = try changes()
+    let bytes = try fixture("changes-next") + changes()
     var (entries, again): ([String], [UInt8]) = ([], [])
     try PageChanges.forEach(in: bytes, pageSize: Self.pageSize) { entry, _ in
       PageChanges.append(entry, to: &again)
@@ -83,12 +95,13 @@ import Testing
       case .change(let page, let kind, let payload): entries.append("\(kind) \(page.index) \(Array(payload))")
       case .release(let page, let count): entries.append("release \(page.index) \(count)")
       case .commit(let lsn, let time): entries.append("commit \(lsn.value) \(time)")
+      case .next(let lsn): entries.append("next \(lsn.value)")
       }
     }
     #expect(again == bytes)
     #expect(
       entries == [
-        "delta 2 [8, 0, 0, 0, 2, 0, 0, 0, 5, 6]", "image 3 [1, 2, 3]", "discard 0 []", "release 0 4",
+        "next 4700", "delta 2 [8, 0, 0, 0, 2, 0, 0, 0, 5, 6]", "image 3 [1, 2, 3]", "discard 0 []", "release 0 4",
         "commit 4711 1700000000000000000",
       ])
   }
@@ -110,7 +123,7 @@ import Testing
   }
   @Test("any bytes are changes of shared pages that can be applied, or are refused")
   func changesAreFuzzed() throws {
-    let stored = try changes()
+    let stored = try fixture("changes-next") + changes()
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.pageSize, alignment: 16)
     defer { scratch.deallocate() }
     var (chance, refused) = (DeterministicGenerator(seed: 2), 0)

@@ -17,6 +17,7 @@ import Testing
     #expect(counts.switchovers > 0 && counts.failovers > 0 && counts.detachments > 0)
     #expect(counts.gateWaits > 0 && counts.boundedLosses > 0)
     #expect(counts.copies > 0 && counts.rejoins > 0)
+    #expect(counts.recordsCompared > 0 && counts.restarts > 0 && counts.repeats > 0 && counts.openingsInGaps > 0)
   }
 
   @Test("the checkers find each planted bug", arguments: GlobalBug.allCases)
@@ -28,9 +29,22 @@ import Testing
       case .promoteWithoutTerm: "two writers"
       case .promoteWithSpool: "wrong beginning"
       case .gateForgetsEarliest: "lost too much"
+      case .openGapAtWill, .voidNothingInGap: "two logs"
+      case .voidAllWhileMirroring: "another log"
       }
     var campaign = RegionCampaign(bug: bug)
     #expect((1...400 as ClosedRange<UInt64>).contains { campaign.run(seed: $0).violation?.hasPrefix(finding) == true })
+  }
+
+  @Test("storage nodes take the same records from a secondary's next opening, and the checkers see others")
+  func mirroringOnNodes() {
+    var campaign = RegionCampaign()
+    for seed in 1...8 as ClosedRange<UInt64> { #expect(campaign.runOnNodes(seed: seed) == nil, "seed \(seed)") }
+    #expect(campaign.counts.crashesOnNodes > 0 && campaign.counts.repeatsOnNodes > 0)
+    for bug in [GlobalBug.openGapAtWill, .voidNothingInGap] {
+      var planted = RegionCampaign(bug: bug)
+      #expect((1...100 as ClosedRange<UInt64>).contains { planted.runOnNodes(seed: $0)?.hasPrefix("two logs") == true })
+    }
   }
 
   @Test("the same seed gives the same run")

@@ -20,6 +20,18 @@ package struct RegionCampaign {
     package var boundedLosses = 0
     /// First copies and rejoins whose pages were counted.
     package var (copies, rejoins) = (0, 0)
+    /// Records of secondaries that were compared with the primary's, and episodes of restarts after which all were.
+    package var (recordsCompared, restarts) = (0, 0)
+    /// Mini-transactions that were issued once more, and openings that found a gap open.
+    package var (repeats, openingsInGaps) = (0, 0)
+    /// Ends of a secondary on real storage nodes, and records that these were sent by two openings.
+    package var (crashesOnNodes, repeatsOnNodes) = (0, 0)
+
+    mutating func add(_ volume: SimulatedRegionVolume.Counts) {
+      releases += volume.releases
+      repeats += volume.repeats
+      openingsInGaps += volume.openingsInGaps
+    }
   }
   /// What came of one run.
   package struct Report: Sendable {
@@ -48,7 +60,7 @@ package struct RegionCampaign {
     world.counts = counts
     world.run()
     counts = world.counts
-    for region in world.regions { counts.releases += region.volume.released }
+    for region in world.regions { counts.add(region.volume.counts) }
     runs += 1
     if world.violation != nil { failed += 1 }
     digest = (digest ^ world.digest.value) &* 0x9E37_79B9_7F4A_7C15
@@ -59,11 +71,23 @@ package struct RegionCampaign {
     return Report(digest: world.digest.value, violation: world.violation, explanation: lines.joined(separator: "\n"))
   }
 
+  /// Makes one run more, of a secondary on real storage nodes; gives the promise that it has broken, and how.
+  package mutating func runOnNodes(seed: UInt64) -> String? {
+    let world = MirrorWorld(seed: seed, bug: bug)
+    world.run()
+    counts.crashesOnNodes += world.crashes
+    counts.repeatsOnNodes += world.repeats
+    if world.violation != nil { failed += 1 }
+    return world.violation
+  }
+
   /// One line for people.
   package var description: String {
     "\(runs) runs, \(failed) failed; \(counts.switchovers) switchovers, \(counts.failovers) failovers,"
       + " \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"
       + " \(counts.acknowledged) commits acknowledged, \(counts.statesCompared) states compared,"
+      + " \(counts.recordsCompared) records compared, \(counts.repeats) mini-transactions issued again,"
+      + " \(counts.crashesOnNodes) crashes on real nodes, \(counts.repeatsOnNodes) records sent to them again,"
       + " \(nanoseconds / 1_000_000_000) s of virtual time, digest \(hexadecimal(digest, digits: 16))"
   }
 }

@@ -1,6 +1,7 @@
 import BorealisCore
 import BorealisGlobal
 import BorealisVolume
+import BorealisWire
 
 // The checkers. They go by what the volumes hold, and by what clients were told.
 extension RegionWorld {
@@ -24,6 +25,7 @@ extension RegionWorld {
       if let transaction { checkSize(of: transaction, region) }
       judge(region, isSaidWhole: isWhole)
     }
+    region.volume.onViolation = { [unowned self, unowned region] in fail("\($0), in \(region.name)") }
   }
   private func judge(_ region: SimulatedRegion, isSaidWhole: Bool) {
     let (before, pages) = (region.stored, region.volume.durable.pages)
@@ -48,7 +50,13 @@ extension RegionWorld {
     if let i = truth(of: position.term), terms[i].volume !== region.volume {
       terms[i].replicated = max(terms[i].replicated, position.lsn)
     }
-    if state.isWhole { return checkPages(of: region, at: position, "no prefix") }
+    if state.isWhole {
+      checkPages(of: region, at: position, "no prefix")
+      guard region.volume.isMirroring, let last = before?.position, last.term == position.term,
+        let i = truth(of: position.term)
+      else { return }
+      return checkLog(of: region, against: terms[i].volume, after: LSN(last.lsn))
+    }
     if before?.unapplied == 0 { spoolBegins(in: region) }
     if pages != region.pages, isSaidWhole || region.volume.hasReaders {
       fail("not whole: the pages of \(region.name) are read while its spool is applied")
@@ -64,6 +72,22 @@ extension RegionWorld {
     let pages = region.volume.durable.pages
     guard let wrong = pages.indices.first(where: { pages[$0] != wanted[$0] }) else { return }
     fail("\(finding): page \(SimulatedRegionVolume.sharedPages[wrong]) of \(region.name) is not as at \(place)")
+  }
+  /// A secondary has the primary's records of shared pages up to its position, under their LSNs, and no others.
+  ///
+  /// It may leave out the discard of a page whose extent has no room there.
+  func checkLog(of region: SimulatedRegion, against primary: SimulatedRegionVolume, after start: LSN) {
+    guard let end = region.volume.stored?.position.map({ LSN($0.lsn) }) else { return }
+    var own = region.volume.sharedRecords(after: start, through: .max)[...]
+    for record in primary.sharedRecords(after: start, through: end) {
+      if let first = own.first, (first.lsn, first.time) == (record.lsn, record.time), first.change == record.change {
+        own.removeFirst()
+        counts.recordsCompared += 1
+      } else if record.change.kind != .discard {
+        return fail("another log: \(region.name) lacks the record with LSN \(record.lsn)")
+      }
+    }
+    if let first = own.first { fail("another log: the primary has no such record as \(region.name) at \(first.lsn)") }
   }
   private func checkSize(of transaction: MiniTransaction, _ region: SimulatedRegion) {
     var bytes = 0

@@ -14,11 +14,12 @@ extension RegionWorld {
     for _ in 0..<Self.episodes {
       guard violation == nil, let primary else { return }
       let secondary = regions.filter { $0 !== primary }[chance.index(regions.count - 1)]
-      switch chance.below(10) {
+      switch chance.below(12) {
       case 0: copyAnew(secondary, from: primary)
       case 1: rejoin(primary, with: secondary)
       case 2: switchOver(from: primary, to: secondary)
       case 3: lose(primary)
+      case 4, 5: restart(secondary, following: primary)
       default: storm()
       }
       settle()
@@ -52,8 +53,8 @@ extension RegionWorld {
   private func wipe(_ region: SimulatedRegion, milliseconds: UInt64) {
     note("\(region.name) loses its volume")
     crash(region, milliseconds: milliseconds)
-    counts.releases += region.volume.released
-    region.volume = SimulatedRegionVolume(pageSize: pageSize, seed: chance.next())
+    counts.add(region.volume.counts)
+    region.volume = makeVolume()
     (region.stored, region.pages) = (nil, region.volume.head.pages)
     watch(region)
   }
@@ -98,7 +99,9 @@ extension RegionWorld {
   private func rest() {
     isLoaded = false
     let isAtRest = pass(milliseconds: Self.patience) {
-      primary.map { $0.waiters.isEmpty && areAll(at: $0.volume.head.lsn, of: $0) } == true
+      guard let primary, primary.waiters.isEmpty, areAll(at: primary.volume.head.lsn, of: primary) else { return false }
+      // All volumes end at the same LSN, and nothing waits for a gap.
+      return regions.allSatisfy { $0.volume.vdl == primary.volume.vdl && $0.volume.waitingWrite == nil }
     }
     guard isAtRest, let primary else { return fail("no progress: the Regions do not come to rest") }
     for region in regions where region.volume.head.pages != primary.volume.head.pages {
@@ -113,6 +116,19 @@ extension RegionWorld {
     wipe(region, milliseconds: 100)
     expectOnlyDifferences(for: region, from: primary)
     counts.copies += 1
+  }
+  /// A secondary ends twice in the middle of its work, and has all of the log under the same LSNs nevertheless.
+  private func restart(_ region: SimulatedRegion, following primary: SimulatedRegion) {
+    let (start, comparisons) = (primary.volume.vdl, counts.comparisons)
+    for _ in 0..<2 {
+      region.volume.callsLeft = chance.index(40)
+      pass(milliseconds: 1000) { region.volume.callsLeft == nil }
+    }
+    region.volume.callsLeft = nil
+    rest()
+    guard isRoomy, counts.comparisons == comparisons else { return }
+    counts.restarts += 1
+    checkLog(of: region, against: primary.volume, after: start)
   }
   /// The primary goes on alone while another Region takes over, and comes back.
   private func rejoin(_ old: SimulatedRegion, with new: SimulatedRegion) {

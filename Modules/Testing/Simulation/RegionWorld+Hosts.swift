@@ -151,7 +151,7 @@ extension RegionWorld {
         if case .change = entry { region.pagesSent += 1 }
       }
     case .reset(let needsComparison): if needsComparison { counts.logsLost += 1 }
-    case .hello, .digests, .progress: break
+    case .hello, .digests, .progress, .wish: break
     }
   }
 
@@ -175,32 +175,6 @@ extension RegionWorld {
     }
     for other in regions where machine.secondary(other.name).isWindowFull { counts.fullWindows += 1 }
     guard isLoaded, region.waiters.count < Self.waitersMax, chance.chance(1, in: 4) else { return }
-    switch chance.below(400) {
-    case 0: volume.issueBacktrack()
-    case 1..<40: volume.issueRelease(ofExtent: chance.index(volume.head.isMapped.count))
-    case let kind:
-      let count = 1 + chance.index(kind < 55 ? 60 : 4)
-      region.waiters.append(volume.issue((0..<count).map { _ in drawChange() }))
-    }
-  }
-  private func drawChange() -> SimulatedRegionVolume.Change {
-    let pages = SimulatedRegionVolume.sharedPages
-    var change = SimulatedRegionVolume.Change(page: pages[chance.index(pages.count)], kind: .discard)
-    // Few different bytes make pages come back to what they were.
-    func bytes(_ count: Int) -> [UInt8] { Array(repeating: UInt8(chance.below(4)), count: count) }
-    switch chance.below(10) {
-    case 0: break
-    case 1..<4:
-      (change.kind, change.payload) = (.image, bytes(chance.index(chance.chance(1, in: 2) ? 8 : pageSize + 1)))
-    default:
-      change.kind = .delta
-      for half in 0...chance.index(2) {
-        let offset = half * pageSize / 2 + chance.index(pageSize / 2 - 8)
-        bytes(1 + chance.index(8)).withUnsafeBytes {
-          RecordPayload.appendRange(offset: offset, bytes: $0, to: &change.payload)
-        }
-      }
-    }
-    return change
+    if let lsn = volume.issueAtRandom() { region.waiters.append(lsn) }
   }
 }

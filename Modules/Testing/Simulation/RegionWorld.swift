@@ -18,6 +18,8 @@ final class RegionWorld {
 
   let limits: ReplicationLimits
   let pageSize: Int
+  /// Whether gaps are wide enough for two starts of a secondary, and it takes mini-transactions of any size.
+  let isRoomy: Bool
   let recoveryPoint: UInt64?
   /// Records that a volume keeps of its log in any case, and at most where it is asked to.
   let (logKept, logHeld): (Int, Int)
@@ -47,6 +49,8 @@ final class RegionWorld {
     limits.transactionBytes = 2048 << chance.index(6)
     (limits.listPages, limits.lists) = (4 << chance.index(4), 1 + UInt32(chance.below(3)))
     (limits.heartbeat, limits.silence, limits.plantedBug) = (25_000_000, 300_000_000, bug)
+    isRoomy = chance.chance(3, in: 4)
+    (limits.gap, limits.gapRecords) = (isRoomy ? 96 : 24, 8)
     self.limits = limits
     pageSize = 64 << chance.index(3)
     recoveryPoint = [nil, 0, 30_000_000, 100_000_000, 200_000_000][chance.index(5)]
@@ -54,10 +58,13 @@ final class RegionWorld {
     latency = chance.within(1_000_000...40_000_000)
     (self.chance, digest, story) = (chance, TraceDigest(seed: seed), Story(capacity: 40, isVerbose: isVerbose))
     for name in ["a", "b", "c"].prefix(2 + self.chance.index(2)) {
-      let region = SimulatedRegion(name, on: SimulatedRegionVolume(pageSize: pageSize, seed: self.chance.next()))
+      let region = SimulatedRegion(name, on: makeVolume())
       watch(region)
       regions.append(region)
     }
+  }
+  func makeVolume() -> SimulatedRegionVolume {
+    SimulatedRegionVolume(pageSize: pageSize, limits, transactionBytesMax: isRoomy ? .max : 1024, seed: chance.next())
   }
   /// One line on what the seed has drawn.
   var summary: String {

@@ -18,12 +18,28 @@ final class SimulatedRegionVolume: RegionVolume {
     var pages: [[UInt8]]
     /// Whether each extent has room.
     var isMapped: [Bool]
+    /// The pages of the Region's own objects.
+    var ownPages: [PageID: [UInt8]] = [:]
   }
   /// A record before it has an LSN.
-  struct Change {
+  struct Change: Equatable {
     var page: PageID
     var kind: RecordKind
     var payload: [UInt8] = []
+  }
+  struct Record: Equatable {
+    let lsn: LSN
+    let previous: LSN
+    let change: Change
+    /// Nil where it is no consistency point.
+    let time: UInt64?
+  }
+  /// How often things happened to it.
+  struct Counts {
+    /// Extents that the Region's machine has given back, and mini-transactions that it has issued once more.
+    var (releases, repeats) = (0, 0)
+    /// Openings that found a gap open.
+    var openingsInGaps = 0
   }
   static let (extentPages, objectPages) = (4, 24)
   private static let objects = [1, 2, 7].map(ObjectID.init(_:))
@@ -31,39 +47,52 @@ final class SimulatedRegionVolume: RegionVolume {
   static let sharedPages = objects.flatMap { object in
     (0..<objectPages).map { PageID(object: object, index: UInt64($0)) }
   }
-  private static let (superblock, catalogEntry) = (
+  static let (superblock, catalogEntry) = (
     PageID(object: .catalog, index: 0), PageID(object: .catalog, index: 1)
   )
 
+  /// The page that a Region's backup writes when it begins.
+  static let lineage = PageID(object: ObjectID(.max), index: 0)
+
   let pageSize: Int
   let zeros: [UInt8]
+  let limits: ReplicationLimits
+  let allocationLimit: UInt64 = 8000
+  let transactionBytesMax: Int
   /// The time that commits are given.
   var now = Instant.zero
   /// Calls that succeed before one fails; nil: all of them.
   var callsLeft: Int?
-  /// Called after each mini-transaction of the Region's machine, with whether the pages are said to be whole.
+  /// Called as each mini-transaction of the Region's machine becomes durable, with whether the pages are said to be
+  /// whole.
   var onCommit: (_ transaction: MiniTransaction?, _ isWhole: Bool) -> Void = { _, _ in }
+  /// Called where a rule of the log is broken.
+  var onViolation: (String) -> Void = { _ in }
   /// Whether instances read it.
   var hasReaders = false
-  /// Extents of shared objects that the Region's machine has given back.
-  private(set) var released = 0
-  private var chance: DeterministicGenerator
-  private var records: [(header: RecordHeader, payload: [UInt8])] = []
-  private var points: [Point]
-  private var durablePlace = 0
-  private var nextLSN: UInt64 = 1
-  /// The pages of the Region's own objects, by index.
-  private var (statePages, spoolPages): ([[UInt8]], [[UInt8]]) = ([], [])
+  var counts = Counts()
+  var chance: DeterministicGenerator
+  var records: [Record] = []
+  var points: [Point]
+  var durablePlace = 0
+  var nextLSN = LSN(1)
+  /// The end of the last void range.
+  var voidThrough = LSN.zero
+  /// Mini-transactions of former openings that are neither durable nor void: some nodes have them.
+  var leftovers: [(point: Point, records: [Record])] = []
+  var isMirroring = false
+  var waitingWrite: PageWrite?
+  /// Whether each extent was written to, since gaps were left anew.
+  private var hasRecords: [Bool]
   /// The first record that the log still has, and the first one that it was asked to keep.
   private var (floor, hold): (Int, Int?) = (0, nil)
 
-  init(pageSize: Int, seed: UInt64) {
-    (self.pageSize, chance, zeros) = (
-      pageSize, DeterministicGenerator(seed: seed), Array(repeating: 0, count: pageSize)
-    )
+  init(pageSize: Int, _ limits: ReplicationLimits, transactionBytesMax: Int, seed: UInt64) {
+    (self.pageSize, self.limits, self.transactionBytesMax) = (pageSize, limits, transactionBytesMax)
+    (chance, zeros) = (DeterministicGenerator(seed: seed), Array(repeating: 0, count: pageSize))
     let count = Self.sharedPages.count
-    let isMapped = Array(repeating: false, count: count / Self.extentPages)
-    points = [Point(lsn: .zero, records: 0, pages: Array(repeating: zeros, count: count), isMapped: isMapped)]
+    hasRecords = Array(repeating: false, count: count / Self.extentPages)
+    points = [Point(lsn: .zero, records: 0, pages: Array(repeating: zeros, count: count), isMapped: hasRecords)]
   }
   var head: Point { points[points.count - 1] }
   var durable: Point { points[durablePlace] }
@@ -73,52 +102,61 @@ final class SimulatedRegionVolume: RegionVolume {
     return place <= durablePlace && points[place].lsn == lsn ? points[place] : nil
   }
   private func place(from lsn: LSN) -> Int { firstPlace(points.count) { points[$0].lsn >= lsn } }
-  private static func place(of page: PageID) -> Int? {
+  static func place(of page: PageID) -> Int? {
     objects.firstIndex(of: page.object).flatMap { page.index < objectPages ? $0 * objectPages + Int(page.index) : nil }
   }
   /// What the next opening would read of the Region.
-  var stored: RegionState? { try? RegionState.load(ownPage) }
-  private func ownPage(_ page: PageID) -> [UInt8] {
-    let pages = page.object == RegionState.object ? statePages : spoolPages
-    return page.index < pages.count ? pages[Int(page.index)] : zeros
+  var stored: RegionState? { try? RegionState.load(at: vdl, durablePage) }
+  func durablePage(_ page: PageID) -> [UInt8] { durable.ownPages[page] ?? zeros }
+  /// The durable records of shared pages above one LSN and up to another.
+  func sharedRecords(after: LSN, through: LSN) -> [Record] {
+    let first = firstPlace(durable.records) { records[$0].lsn > after }
+    return records[first..<durable.records].prefix { $0.lsn <= through }.filter(\.change.page.object.isShared)
   }
 
   // MARK: The writer
 
   /// Appends a mini-transaction, which is not durable yet; as the real writer does, it gives room to extents first.
+  ///
+  /// - Parameters:
+  ///   - gap: the LSNs that are left out at least; nil in a gap of the primary's log, where none are.
+  ///   - mapsOnly: the changes make no records, as those that write zeros to new pages.
   @discardableResult
-  func issue(_ changes: [Change]) -> LSN {
-    var (point, catalog) = (head, [Change]())
+  func issue(_ changes: [Change], afterGap gap: UInt64? = 0, mapsOnly: Bool = false) -> LSN {
+    var (point, catalog, extents) = (head, [Change](), UInt64(0))
     for change in changes {
-      guard let place = Self.place(of: change.page) else { continue }
-      point.pages[place].withUnsafeMutableBytes { page in
+      if !mapsOnly { apply(change, to: &point) }
+      guard change.kind != .discard, let place = Self.place(of: change.page) else { continue }
+      let extent = place / Self.extentPages
+      if !hasRecords[extent] { (hasRecords[extent], extents) = (!mapsOnly, extents + 1) }
+      if !point.isMapped[extent] { catalog.append(Change(page: Self.catalogEntry, kind: .image)) }
+      point.isMapped[extent] = true
+    }
+    if !catalog.isEmpty || mapsOnly { catalog.append(Change(page: Self.superblock, kind: .image)) }
+    if let gap { nextLSN = nextLSN.advanced(by: max(gap, extents > 0 ? limits.gap + 2 * extents : chance.below(2))) }
+    return append(catalog + (mapsOnly ? [] : changes), showing: point)
+  }
+  func apply(_ change: Change, to point: inout Point) {
+    func apply(to page: inout [UInt8]) {
+      page.withUnsafeMutableBytes { page in
         change.payload.withUnsafeBytes { try? RecordPayload.apply(kind: change.kind, payload: $0, to: page) }
       }
-      guard change.kind != .discard, !point.isMapped[place / Self.extentPages] else { continue }
-      point.isMapped[place / Self.extentPages] = true
-      catalog = [Change(page: Self.catalogEntry, kind: .image), Change(page: Self.superblock, kind: .image)]
     }
-    return append(catalog + changes, showing: point)
+    guard let place = Self.place(of: change.page) else {
+      return apply(to: &point.ownPages[change.page, default: zeros])
+    }
+    apply(to: &point.pages[place])
   }
   private func append(_ changes: [Change], showing point: Point) -> LSN {
-    for (number, change) in changes.enumerated() {
-      let isLast = number == changes.count - 1
-      let header = RecordHeader(
-        lsn: LSN(nextLSN), previousInVolume: .zero, previousInGroup: .zero, previousOfPage: .zero, page: change.page,
-        group: ProtectionGroupID(0), epoch: VolumeEpoch(1), kind: change.kind, isConsistencyPoint: isLast,
-        timestamp: isLast ? now.nanoseconds : 0, payloadSize: change.payload.count)
-      records.append((header, change.payload))
-      nextLSN += 1
-    }
-    points.append(Point(lsn: LSN(nextLSN - 1), records: records.count, pages: point.pages, isMapped: point.isMapped))
-    return head.lsn
+    let numbered = changes.enumerated().map { (nextLSN.advanced(by: UInt64($0)), $1) }
+    return append(numbered, at: now.nanoseconds, showing: point)
   }
   /// Gives an extent back, in a mini-transaction that ends with its entry of the catalog; whether it had room.
   @discardableResult
   func issueRelease(ofExtent extent: Int) -> Bool {
     guard head.isMapped[extent] else { return false }
     var (point, places) = (head, extent * Self.extentPages..<(extent + 1) * Self.extentPages)
-    point.isMapped[extent] = false
+    (point.isMapped[extent], hasRecords[extent]) = (false, false)
     // Only the pages up to the last one that was written get a record.
     while places.count > 1, point.pages[places.upperBound - 1] == zeros { places = places.dropLast() }
     for place in places { point.pages[place] = zeros }
@@ -128,7 +166,10 @@ final class SimulatedRegionVolume: RegionVolume {
   }
   /// Shows the pages of an earlier point again, with a single record.
   func issueBacktrack() {
-    _ = append([Change(page: Inheritance.headerPage, kind: .image)], showing: points[chance.index(points.count)])
+    var point = points[chance.index(points.count)]
+    point.ownPages = head.ownPages
+    leaveGapsAnew()
+    _ = append([Change(page: Inheritance.headerPage, kind: .image)], showing: point)
   }
   /// Makes some more mini-transactions durable, or none.
   func flushSome() { durablePlace += chance.index(points.count - durablePlace) }
@@ -136,13 +177,6 @@ final class SimulatedRegionVolume: RegionVolume {
   func trimLog(kept: Int, held: Int) {
     let end = durable.records
     floor = max(floor, min(end - kept, hold.map { max($0, end - held) } ?? end))
-  }
-  /// Ends an opening: of what was not durable a prefix is kept, and the LSNs after it are void.
-  func recover() {
-    flushSome()
-    points.removeLast(points.count - 1 - durablePlace)
-    records.removeLast(records.count - head.records)
-    (nextLSN, hold, callsLeft, hasReaders) = (nextLSN + 100, nil, nil, false)
   }
 
   // MARK: RegionVolume
@@ -168,47 +202,49 @@ final class SimulatedRegionVolume: RegionVolume {
     precondition(lowest <= durablePlace, "a read is asked for at an LSN that is not durable")
     for page in span.pages {
       let pages = points[lowest + chance.index(durablePlace - lowest + 1)].pages
-      let bytes = page.object.isShared ? Self.place(of: page).map { pages[$0] } ?? zeros : ownPage(page)
+      let bytes = page.object.isShared ? Self.place(of: page).map { pages[$0] } ?? zeros : head.ownPages[page] ?? zeros
       bytes.withUnsafeBytes { body(page, $0) }
     }
   }
   func log(after lsn: LSN) -> (any RegionLog)? { point(at: lsn).map { Log(self, next: $0.records) } }
   func holdLog(after lsns: [LSN]) {
-    hold = lsns.map { lsn in firstPlace(records.count) { records[$0].header.lsn > lsn } }.filter { $0 >= floor }.min()
+    hold = lsns.map { lsn in firstPlace(records.count) { records[$0].lsn > lsn } }.filter { $0 >= floor }.min()
   }
   func stopReaders() { hasReaders = false }
 
-  func commit(_ transaction: borrowing MiniTransaction, isWhole: Bool) throws(VolumeError) {
+  func leaveGapsAnew() { hasRecords = hasRecords.map { _ in false } }
+
+  func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError) {
+    if isMirroring { onViolation("two logs: a commit of its own outside a gap") }
     try countCall()
+    issue(Self.changes(of: transaction), afterGap: gap)
+    try countCall()
+    durablePlace = points.count - 1
+    onCommit(copy transaction, isWhole)
+    try countCall()
+  }
+  static func changes(of transaction: borrowing MiniTransaction) -> [Change] {
     var changes: [Change] = []
     transaction.forEach { page, offset, bytes in
       guard let bytes else { return changes.append(Change(page: page, kind: .discard)) }
       changes.append(Change(page: page, kind: .delta))
       RecordPayload.appendRange(offset: offset, bytes: bytes, to: &changes[changes.count - 1].payload)
-      if page.object == RegionState.object { write(bytes, at: offset, ofPage: Int(page.index), in: &statePages) }
-      if page.object == RegionState.spool { write(bytes, at: offset, ofPage: Int(page.index), in: &spoolPages) }
     }
-    issue(changes)
-    durablePlace = points.count - 1
-    onCommit(copy transaction, isWhole)
-    try countCall()
-  }
-  private func write(_ bytes: UnsafeRawBufferPointer, at offset: Int, ofPage index: Int, in pages: inout [[UInt8]]) {
-    while pages.count <= index { pages.append(zeros) }
-    pages[index].replaceSubrange(offset..<offset + bytes.count, with: bytes)
+    return changes
   }
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
+    if isMirroring { onViolation("two logs: a release of its own") }
     try countCall()
-    if object == RegionState.spool { spoolPages = [] }
+    points[points.count - 1].ownPages = head.ownPages.filter { $0.key.object != object }
     for number in head.isMapped.indices {
       let first = Self.sharedPages[number * Self.extentPages]
       guard first.object == object, extent(of: first).clamped(to: pages) == extent(of: first) else { continue }
       guard issueRelease(ofExtent: number) else { continue }
-      (durablePlace, released) = (points.count - 1, released + 1)
+      (durablePlace, counts.releases) = (points.count - 1, counts.releases + 1)
       onCommit(nil, false)
     }
   }
-  private func countCall() throws(VolumeError) {
+  func countCall() throws(VolumeError) {
     guard let left = callsLeft else { return }
     guard left > 0 else { throw VolumeError(.unavailable, operation: "simulate", outcome: .unknown) }
     callsLeft = left - 1
@@ -231,9 +267,13 @@ final class SimulatedRegionVolume: RegionVolume {
       let atHand = volume.chance.chance(1, in: 2) ? volume.chance.index(4) : volume.records.count
       let end = min(volume.durable.records, next + atHand)
       while next < end, !isLost {
-        let (header, payload) = volume.records[next]
+        let record = volume.records[next]
+        let header = RecordHeader(
+          lsn: record.lsn, previousInVolume: record.previous, previousInGroup: .zero, previousOfPage: .zero,
+          page: record.change.page, group: ProtectionGroupID(0), epoch: VolumeEpoch(1), kind: record.change.kind,
+          isConsistencyPoint: record.time != nil, timestamp: record.time ?? 0, payloadSize: record.change.payload.count)
         next += 1
-        guard payload.withUnsafeBytes({ body(header, $0) }) else { return }
+        guard record.change.payload.withUnsafeBytes({ body(header, $0) }) else { return }
       }
     }
   }

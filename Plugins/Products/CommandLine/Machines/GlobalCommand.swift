@@ -94,6 +94,7 @@ extension GlobalStatus {
     let rows = regions.map { region in
       [
         region.name, region.name == primary ? "primary" : "secondary", region.state.rawValue,
+        region.lsn.map(String.init) ?? "",
         region.lagMilliseconds.map { String(format: "%.0f ms", $0) } ?? "",
         region.name == primary ? "" : "\(ByteCount(region.bytesSent))", region.address,
       ]
@@ -101,7 +102,7 @@ extension GlobalStatus {
     let waiting = areCommitsWaiting ? ["  commits wait for a secondary"] : []
     let lines =
       ["global database \(identifier)   generation \(generation)   recovery point \(bound)   as \(region) sees it", ""]
-      + table(["region", "role", "state", "lag", "sent", "address"], rows) + waiting
+      + table(["region", "role", "state", "lsn", "lag", "sent", "address"], rows) + waiting
       + regions.compactMap { region in region.trouble.map { "  \(region.name): \($0)" } }
     return lines.joined(separator: "\n")
   }

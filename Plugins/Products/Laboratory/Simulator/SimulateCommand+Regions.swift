@@ -10,8 +10,10 @@ extension SimulateCommand {
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
     var campaign = RegionCampaign()
     while deadline.map({ ContinuousClock.now < $0 }) ?? (campaign.runs < seeds) {
-      let report = campaign.run(seed: seed &+ campaign.runs, isVerbose: verbose && seeds == 1)
+      let next = seed &+ campaign.runs
+      let report = campaign.run(seed: next, isVerbose: verbose && seeds == 1)
       if report.violation != nil || verbose && seeds == 1 { print(report.explanation) }
+      if let violation = campaign.runOnNodes(seed: next) { print("seed \(next), on real nodes: FAILED \(violation)") }
     }
     print(campaign.description)
     if campaign.failed > 0 { throw ExitCode.failure }

@@ -161,6 +161,9 @@ actor RegionDuty {
     guard (own.engine, own.pageSize) == (other.engine, other.pageSize) else {
       return "\(other.name) has \(other.engine) with pages of \(other.pageSize) bytes; give this Region the same"
     }
+    if let pages = other.extentPages, pages != view.extentPages, let first = pages.first, let full = pages.last {
+      return "\(other.name) has firstExtentPages \(first) and extentPages \(full); make this Region anew with the same"
+    }
     guard !all.contains(where: { $0.report.name == own.name && $0.report.record?.identity == other.record?.identity })
     else {
       return "another Region is called '\(own.name)'; give this one another name"

@@ -6,6 +6,10 @@ import BorealisSystem
 extension RegionHost {
   /// Takes in the record of another Region; commits that the new history lacks are kept in a snapshot first.
   func adopt(_ record: GlobalRecord) async throws {
+    // That settles the position, and lets the backup write without a word from the old primary.
+    if record.term != replicator.view.state?.record.term {
+      try await replicator.perform { machine throws(VolumeError) in try machine.stopMirroring() }
+    }
     let view = replicator.view
     if let state = view.state, let position = state.position, record.term != state.record.term {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn

@@ -24,7 +24,7 @@ extension RegionHost {
       let seen = primary?.secondaries[member.name]
       (region.lagMilliseconds, region.bytesSent) = (seen?.lagMilliseconds, seen?.bytesSent ?? 0)
       guard let other = report(of: member.name, record) else { return region }
-      region.trouble = other.trouble
+      (region.trouble, region.lsn) = (other.trouble, other.position == nil ? nil : other.vdl)
       region.state =
         if member.name == record.primary {
           other.writer?.isAvailable == true ? .writing : .changing

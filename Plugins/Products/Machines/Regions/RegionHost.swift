@@ -172,7 +172,7 @@ public final class RegionHost: Sendable {
     let (view, now) = (replicator.view, SystemClock.wallClock)
     var report = state.withLock { $0.report }
     (report.record, report.position) = (view.state?.record, view.state?.position)
-    (report.epoch, report.vdl) = (view.epoch?.value ?? 0, view.vdl.value)
+    (report.epoch, report.vdl, report.extentPages) = (view.epoch?.value ?? 0, view.vdl.value, view.extentPages)
     report.secondaries = view.secondaries.reduce(into: [:]) { all, one in
       let (position, since) = (one.value.position, view.caughtUpAt[one.key] ?? 0)
       let lag = position.map { $0.lsn >= view.vdl.value ? 0 : now - min(now, max($0.time, since)) }

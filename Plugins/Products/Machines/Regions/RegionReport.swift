@@ -17,6 +17,7 @@ struct RegionReport: Sendable, Codable {
   let cluster: String
   let engine: String
   let pageSize: Int
+  var extentPages: [Int]?
   /// Counted up, since reports may overtake each other.
   var number: UInt64 = 0
   /// What its volume says; nil until it has joined.

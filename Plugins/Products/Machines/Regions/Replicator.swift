@@ -15,6 +15,8 @@ final class Replicator: Sendable {
     var isReadable = false
     /// Whether the volume has no pages of a database.
     var isEmpty = false
+    /// The pages of an object's first extent, and of a full one.
+    var extentPages: [Int]?
     var secondaries: [String: Machine.Secondary] = [:]
     /// When each of them was last seen to have all that was durable, in nanoseconds since 1970.
     var caughtUpAt: [String: UInt64] = [:]
@@ -112,11 +114,20 @@ final class Replicator: Sendable {
     let replicated = ReplicatedVolume(volume) { [self] in
       published.withLock { $0.isReadable = false }
       blocking { [cluster] in await cluster.stopReaders() }
+    } openingAnewBy: { [cluster] () throws(VolumeError) in
+      // The machine ends its step on the new opening, and `run` makes another one for that.
+      try blocking { () async throws(VolumeError) in
+        do throws(ClusterError) { return try await cluster.openAnew() } catch {
+          throw VolumeError(.unavailable, operation: "open", detail: "\(error)")
+        }
+      }
     }
     let machine = try Machine(name, on: replicated, seed: .random(in: 0...UInt64.max))
     gate.hidesCommits = machine.state?.isWhole == false
     let isEmpty = machine.state == nil && replicated.span(from: PageID(object: ObjectID(1), index: 0)) == nil
     published.withLock { ($0.isEmpty, $0.vdl, $0.trouble) = (isEmpty && !replicated.inherits, volume.vdl, nil) }
+    let extentPages = [replicated.extent(of: MirrorMark.page).count, volume.metadata.extentPages]
+    published.withLock { $0.extentPages = extentPages }
     publish(machine, volume.epoch)
     return (replicated, machine)
   }

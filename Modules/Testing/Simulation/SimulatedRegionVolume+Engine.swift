@@ -1,0 +1,36 @@
+import BorealisCore
+import BorealisWire
+
+// What an engine writes to a primary's volume.
+extension SimulatedRegionVolume {
+  /// Issues one mini-transaction; its LSN where a client waits for it.
+  func issueAtRandom() -> LSN? {
+    switch chance.below(400) {
+    case 0: issueBacktrack()
+    case 1..<40: issueRelease(ofExtent: chance.index(head.isMapped.count))
+    case 390...: issue([drawChange()], mapsOnly: true)
+    case let kind: return issue((0...chance.index(kind < 55 ? 60 : 4)).map { _ in drawChange() })
+    }
+    return nil
+  }
+  private func drawChange() -> Change {
+    let pages = Self.sharedPages
+    var change = Change(page: pages[chance.index(pages.count)], kind: .discard)
+    // Few different bytes make pages come back to what they were.
+    func bytes(_ count: Int) -> [UInt8] { Array(repeating: UInt8(chance.below(4)), count: count) }
+    switch chance.below(10) {
+    case 0: break
+    case 1..<4:
+      (change.kind, change.payload) = (.image, bytes(chance.index(chance.chance(1, in: 2) ? 8 : pageSize + 1)))
+    default:
+      change.kind = .delta
+      for half in 0...chance.index(2) {
+        let offset = half * pageSize / 2 + chance.index(pageSize / 2 - 8)
+        bytes(1 + chance.index(8)).withUnsafeBytes {
+          RecordPayload.appendRange(offset: offset, bytes: $0, to: &change.payload)
+        }
+      }
+    }
+    return change
+  }
+}

@@ -1,0 +1,140 @@
+import BorealisCore
+import BorealisGlobal
+import BorealisVolume
+import BorealisWire
+
+// The LSNs of a simulated volume: what openings void, what nodes may still have, and mirroring.
+extension SimulatedRegionVolume {
+  /// Appends records as a mini-transaction, and holds them against those that some nodes have (I3, I5, I24).
+  func append(_ changes: [(lsn: LSN, change: Change)], at time: UInt64, showing shown: Point) -> LSN {
+    var (point, previous) = (shown, head.lsn)
+    let new = changes.enumerated().map { i, one in
+      defer { previous = one.lsn }
+      return Record(lsn: one.lsn, previous: previous, change: one.change, time: i == changes.count - 1 ? time : nil)
+    }
+    // The real writer waits for room.
+    if previous > allocationBound, isMirroring { makeDurable() }
+    if previous > allocationBound { durablePlace = points.count - 1 }
+    if previous > allocationBound { onViolation("two logs: LSN \(previous) is beyond what an opening voids") }
+    if !leftovers.isEmpty {
+      counts.repeats += 1
+      if leftovers.removeFirst().records != new { onViolation("two logs: nodes have other records after \(head.lsn)") }
+    }
+    records += new
+    (point.lsn, point.records, nextLSN) = (previous, records.count, previous.advanced(by: 1))
+    points.append(point)
+    return previous
+  }
+  private var allocationBound: LSN { max(vdl, voidThrough).advanced(by: allocationLimit) }
+  /// Makes mini-transactions durable one by one, each of which is judged.
+  private func makeDurable(_ count: Int = .max) {
+    for _ in 0..<min(count, points.count - 1 - durablePlace) {
+      durablePlace += 1
+      onCommit(nil, false)
+    }
+  }
+
+  // MARK: Openings
+
+  /// Ends an opening, and makes the next one as `Volume.open` does.
+  func recover() {
+    callsLeft = nil
+    var voided: UInt64? = 0
+    while let count = voided {
+      open(voiding: count)
+      voided = (try? MirrorMark.load(durablePage))?.lsnsToVoid(
+        vdl: vdl, next: nextLSN, allocationLimit: allocationLimit)
+      if count == 0, voided ?? 0 > 0 { counts.openingsInGaps += 1 }
+      if limits.plantedBug == .voidNothingInGap, voided != nil { voided = 0 }
+      if limits.plantedBug == .voidAllWhileMirroring { voided = nil }
+      if let voided, voided <= count { return beginBackup() }
+    }
+    open(voiding: nil)
+    endMirroring()
+  }
+  /// One recovery: of what is not durable it keeps a prefix, and it voids so many LSNs after that, or LAL.
+  private func open(voiding count: UInt64?) {
+    holdLog(after: [])
+    leaveGapsAnew()
+    (hasReaders, waitingWrite, isMirroring) = (false, nil, count != nil)
+    for (point, issued) in leftovers {
+      points.append(point)
+      records += issued
+    }
+    if chance.chance(1, in: 2) { makeDurable(chance.index(points.count - durablePlace)) }
+    leftovers = (durablePlace + 1..<points.count).map {
+      (points[$0], Array(records[points[$0 - 1].records..<points[$0].records]))
+    }
+    points.removeLast(leftovers.count)
+    records.removeLast(records.count - head.records)
+    nextLSN = max(vdl, voidThrough).advanced(by: 1)
+    guard count != 0 else { return }
+    voidThrough = max(vdl, voidThrough).advanced(by: count ?? allocationLimit)
+    if let last = leftovers.last?.point.lsn, last > voidThrough {
+      onViolation("two logs: LSN \(last) outlives an opening")
+    }
+    (leftovers, nextLSN) = ([], voidThrough.advanced(by: 1))
+  }
+  private func endMirroring() {
+    if let ending = try? MirrorMark.ending(at: vdl, pageSize: pageSize, durablePage) {
+      issue(Self.changes(of: ending))
+      makeDurable()
+    }
+    beginBackup()
+  }
+  /// Writes a page of the volume's own, as the backup does after each opening, or has it wait for a gap.
+  private func beginBackup() {
+    guard stored != nil, chance.chance(1, in: 2) else { return }
+    let bytes = [UInt8(chance.below(256))]
+    guard !isMirroring else { return waitingWrite = PageWrite(Self.lineage, bytes) }
+    issue([Change(page: Self.lineage, kind: .image, payload: bytes)])
+    makeDurable()
+  }
+
+  // MARK: RegionVolume
+
+  var lastRecord: LSN { head.lsn }
+  func isMapped(_ page: PageID) -> Bool { Self.place(of: page).map { head.isMapped[$0 / Self.extentPages] } ?? true }
+  func noteWritten(_ write: PageWrite) { if waitingWrite == write { waitingWrite = nil } }
+
+  func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool {
+    try countCall()
+    var (point, next, changes) = (head, nextLSN, [(lsn: LSN, change: Change)]())
+    for record in transaction.records {
+      guard record.lsn >= next, isMapped(record.page) else { return false }
+      next = record.lsn.advanced(by: 1)
+      if let kind = record.kind {
+        let change = Change(page: record.page, kind: kind, payload: Array(transaction.contents[record.payload]))
+        apply(change, to: &point)
+        changes.append((record.lsn, change))
+      } else if let place = Self.place(of: record.page) {
+        point.isMapped[place / Self.extentPages] = false
+        changes.append((record.lsn, Change(page: Self.catalogEntry, kind: .image)))
+        counts.releases += 1
+      }
+    }
+    guard next.value - nextLSN.value <= allocationLimit else { return false }
+    isMirroring = true
+    _ = append(changes, at: transaction.timestamp, showing: point)
+    if chance.chance(1, in: 8) { makeDurable(1) }
+    return true
+  }
+  func flush() throws(VolumeError) {
+    try countCall()
+    makeDurable()
+    try countCall()
+  }
+  func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool) throws(VolumeError) {
+    makeDurable()
+    let first = nextLSN
+    let last = issue(Self.changes(of: transaction), afterGap: nil, mapsOnly: mapsOnly)
+    if last >= first.advanced(by: UInt64(recordsMax)) { onViolation("too large: a mini-transaction in a gap") }
+    try flush()
+  }
+  func openAnew() throws(VolumeError) {
+    try countCall()
+    open(voiding: nil)
+    try countCall()
+    endMirroring()
+  }
+}

@@ -1,0 +1,228 @@
+import BorealisArchive
+import BorealisCore
+import BorealisGlobal
+import BorealisReplicationPolicy
+import BorealisVolume
+import BorealisWire
+
+/// A secondary's volume on the real writer, recovery and storage nodes; its process may end in any wait.
+final class SteppedRegionVolume: RegionVolume {
+  let fleet: SteppedFleet
+  let pageSize: Int
+  let allocationLimit: UInt64 = 8000
+  /// Milliseconds of waiting after which the process ends; nil: it does not.
+  var lifetime: UInt64?
+  /// The nodes that hear nothing of its last milliseconds, a bit for each; so some have records that others lack.
+  var unreached: UInt64 = 0
+  var waitingWrite: PageWrite?
+  /// Is shown each record that is sent to a node, with its payload.
+  var onRecord: (RecordHeader, UnsafeRawBufferPointer) -> Void = { _, _ in }
+  private let limits: ReplicationLimits
+  private var epoch = VolumeEpoch.zero
+  private var isCreated = false
+  private var process: WriterProcess?
+  private var reads: [CompletedRead] = []
+
+  init(pageSize: Int, _ limits: ReplicationLimits, seed: UInt64) {
+    (self.pageSize, self.limits, fleet) = (pageSize, limits, SteppedFleet(pageSize: pageSize, seed: seed))
+  }
+  private var writer: WriterProcess {
+    guard let process else { preconditionFailure("the volume is used while it is not open") }
+    return process
+  }
+
+  // MARK: Waiting
+
+  /// Steps the fleet until `isDone`, which is given what has come for this opening.
+  private func wait(_ isDone: (_ messages: [[UInt8]]) throws(VolumeError) -> Bool) throws(VolumeError) {
+    for _ in 0..<60_000 {
+      let messages = fleet.inbox.filter { $0.to == .instance(epoch.value) }.map(\.bytes)
+      fleet.inbox = []
+      if try isDone(messages) { return }
+      guard lifetime != 0 else { throw VolumeError(.unavailable, operation: "simulate", outcome: .unknown) }
+      lifetime? -= 1
+      fleet.step()
+    }
+    throw VolumeError(.damaged, operation: "simulate", detail: "no progress for a minute")
+  }
+  /// Runs the writer until `isDone`, which may issue records; it is asked again where there is no room for them.
+  private func run(_ isDone: (inout VolumeWriter, inout VolumeEffects) throws(VolumeError) -> Bool) throws(VolumeError)
+  {
+    try wait { messages throws(VolumeError) in
+      var effects = VolumeEffects()
+      defer { perform(effects) }
+      for bytes in messages { writer.machine.receive(bytes, now: fleet.now, into: &effects) }
+      if fleet.now.nanoseconds % 5_000_000 == 0 { writer.machine.tick(now: fleet.now, into: &effects) }
+      do throws(VolumeError) { return try isDone(&writer.machine, &effects) } catch {
+        guard error.code == .wouldBlock else { throw error }
+        return false
+      }
+    }
+  }
+  private func perform(_ effects: VolumeEffects) {
+    reads += effects.reads
+    for message in effects.sends where message.to.node == fleet.topology[0].node {
+      guard case .append(_, _, let batch)? = (try? Message.decode(message.bytes))?.message else { continue }
+      try? batch.forEach { onRecord($0, .init(rebasing: $1[RecordHeader.encodedSize...])) }
+    }
+    send(effects.sends)
+  }
+  private func send(_ messages: [Outgoing]) {
+    guard let lifetime, lifetime < 12 else { return fleet.send(messages) }
+    fleet.send(messages.filter { unreached >> ($0.to.node?.value ?? 0) & 1 == 0 })
+  }
+
+  // MARK: Openings
+
+  /// Opens the volume as `Volume.open` does.
+  func open() throws(VolumeError) {
+    var voided: UInt64? = isCreated ? 0 : nil
+    while let count = voided {
+      try open(voiding: count)
+      voided = try MirrorMark.load(page)?.lsnsToVoid(vdl: vdl, next: nextLSN, allocationLimit: allocationLimit)
+      if limits.plantedBug == .voidNothingInGap, voided != nil { voided = 0 }
+      if let voided, voided <= count { return }
+    }
+    try openAnew()
+  }
+  func openAnew() throws(VolumeError) {
+    try open(voiding: nil)
+    if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, page) {
+      try commit(ending, afterGap: 0, isWhole: true)
+    }
+    try flush()
+    isCreated = true
+  }
+  private func open(voiding count: UInt64?) throws(VolumeError) {
+    (process, waitingWrite, reads, epoch) = (nil, nil, [], epoch.next)
+    var c = VolumeWriterConfiguration()
+    (c.pageSize, c.extentPages, c.groupPages) = (pageSize, UInt64(SimulatedRegionVolume.extentPages), 32)
+    (c.cacheBytes, c.batchBytesMax, c.bytesInFlightMax, c.transactionBytesMax) = (
+      8 * pageSize, 4 << 10, 32 << 10, 1 << 20
+    )
+    (c.resendAfter, c.readHedgeAfter, c.heartbeatInterval, c.readTimeout) = (
+      30_000_000, 10_000_000, 20_000_000, 1 << 36
+    )
+    (c.allocationLimit, c.topology, c.gap, c.isMirroring) = (allocationLimit, fleet.topology, limits.gap, count != nil)
+    guard let opened = isCreated ? try recover(voiding: count ?? allocationLimit) : try create() else {
+      throw VolumeError(.damaged, operation: "simulate", detail: "the opening has failed")
+    }
+    process = WriterProcess(
+      VolumeWriter(opened: opened, configuration: c, instance: .instance(epoch.value), now: fleet.now))
+    try run { writer, effects in
+      writer.start(now: fleet.now, into: &effects)
+      return writer.isOpen
+    }
+  }
+  private func recover(voiding count: UInt64) throws(VolumeError) -> OpenedVolume? {
+    let recovery = RecoveryProcess(
+      VolumeRecovery(
+        volume: SteppedFleet.volume, epoch: epoch, instance: .instance(epoch.value), nodes: fleet.topology.map(\.node),
+        allocationLimit: count, now: fleet.now))
+    var out: [Outgoing] = []
+    recovery.machine.start(now: fleet.now, into: &out)
+    try wait { messages in
+      for bytes in messages { recovery.machine.receive(bytes, now: fleet.now, into: &out) }
+      if fleet.now.nanoseconds % 5_000_000 == 0 { recovery.machine.tick(now: fleet.now, into: &out) }
+      send(out)
+      out = []
+      return recovery.machine.outcome != nil || recovery.machine.failure != nil
+    }
+    return recovery.machine.outcome
+  }
+  private func create() throws(VolumeError) -> OpenedVolume? {
+    let group = ProtectionGroupID(0)
+    guard
+      let first = try? AuroraPolicy().firstConfiguration(
+        group: group, over: fleet.topology, geometry: 1, proposedBy: epoch)
+    else { return nil }
+    let creation = CreationProcess(
+      VolumeCreation(
+        volume: SteppedFleet.volume, epoch: epoch, instance: .instance(epoch.value), groups: [first], now: fleet.now))
+    var out: [Outgoing] = []
+    creation.machine.start(now: fleet.now, into: &out)
+    try wait { messages in
+      for bytes in messages { creation.machine.receive(bytes, now: fleet.now, into: &out) }
+      creation.machine.tick(now: fleet.now, into: &out)
+      fleet.send(out)
+      out = []
+      return creation.machine.outcome != nil || creation.machine.failure != nil
+    }
+    return creation.machine.outcome
+  }
+
+  // MARK: RegionVolume
+
+  var vdl: LSN { writer.machine.vdl }
+  var lastRecord: LSN { writer.machine.lastRecord }
+  var nextLSN: LSN { writer.machine.nextLSN }
+  var isMirroring: Bool { writer.machine.isMirroring }
+  var transactionBytesMax: Int { writer.machine.transactionBytesMax }
+  func isMapped(_ page: PageID) -> Bool { writer.machine.isMapped(page) }
+  func extent(of page: PageID) -> Range<UInt64> { writer.machine.extent(of: page) }
+  func leaveGapsAnew() { writer.machine.leaveGapsAnew() }
+  func noteWritten(_ write: PageWrite) { if waitingWrite == write { waitingWrite = nil } }
+  // It has neither readers nor secondaries.
+  func stopReaders() {}
+  func log(after lsn: LSN) -> (any RegionLog)? { nil }
+  func holdLog(after lsns: [LSN]) {}
+
+  func span(from page: PageID) -> PageSpan? {
+    for object in writer.machine.objects where object.isShared && object >= page.object {
+      guard let range = writer.machine.pagesInUse(of: object, from: object == page.object ? page.index : 0) else {
+        continue
+      }
+      return PageSpan(first: PageID(object: object, index: range.lowerBound), count: range.count)
+    }
+    return nil
+  }
+  func read(_ span: PageSpan, notBefore lsn: LSN, _ body: (PageID, UnsafeRawBufferPointer) -> Void) throws(VolumeError)
+  {
+    for (page, bytes) in zip(span.pages, try pages(Array(span.pages))) { bytes.withUnsafeBytes { body(page, $0) } }
+  }
+  private func page(_ page: PageID) throws(VolumeError) -> [UInt8] { try pages([page])[0] }
+  /// Reads pages at the head, all at once.
+  func pages(_ pages: [PageID]) throws(VolumeError) -> [[UInt8]] {
+    var effects = VolumeEffects()
+    reads = []
+    for (id, page) in pages.enumerated() {
+      writer.machine.read(page, at: nil, id: ReadID(id), now: fleet.now, into: &effects)
+    }
+    perform(effects)
+    try run { _, _ in reads.count == pages.count }
+    return try reads.sorted { $0.id < $1.id }.map { read throws(VolumeError) in try read.result.get().bytes }
+  }
+
+  func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError) {
+    try run { writer, effects throws(VolumeError) in
+      try writer.commit(transaction, afterGap: gap, isAwaited: true, timestamp: 0, now: fleet.now, into: &effects)
+        > .zero
+    }
+    try flush()
+  }
+  func commitInGap(_ transaction: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool) throws(VolumeError) {
+    try run { writer, effects throws(VolumeError) in
+      try writer.commitInGap(transaction, recordsMax: recordsMax, mapsOnly: mapsOnly, now: fleet.now, into: &effects)
+        > .zero
+    }
+    try flush()
+  }
+  func mirror(_ transaction: borrowing MirroredTransaction) throws(VolumeError) -> Bool {
+    var isIssued = false
+    try run { writer, effects throws(VolumeError) in
+      isIssued = try writer.mirror(transaction, now: fleet.now, into: &effects)
+      return true
+    }
+    return isIssued
+  }
+  func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
+    try run { writer, effects throws(VolumeError) in
+      try writer.discardExtent(of: object, within: pages, timestamp: 0, now: fleet.now, into: &effects) == nil
+    }
+    try flush()
+  }
+  func flush() throws(VolumeError) {
+    try run { writer, _ in writer.vdl == writer.lastRecord }
+    if let problem = writer.machine.checkInvariants().first { fleet.onViolation("error: the writer: \(problem)") }
+  }
+}

@@ -1,0 +1,66 @@
+import BorealisArchive
+import BorealisCore
+import BorealisGlobal
+import BorealisMetadataStore
+import BorealisSystem
+import BorealisVolume
+
+// The volume of a secondary Region. All of these block.
+extension VolumeWriterHost {
+  /// How long a write waits for a gap, in milliseconds.
+  private static let gapPatience: UInt64 = 2000
+
+  private func ownPage(_ page: PageID) throws(VolumeError) -> [UInt8] {
+    try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
+      try readRaw(page, at: nil, into: buffer)
+    }.bytes
+  }
+  /// Keeps everybody but its Region from writing to a secondary's volume, which would no longer be the primary's.
+  func refuseSecondary() throws(VolumeError) {
+    guard gate == nil, rawPagesInUse(of: RegionState.object, from: 0) != nil else { return }
+    guard let state = try RegionState.load(ownPage), !state.isPrimary else { return }
+    throw VolumeError(
+      .invalidArgument, operation: "open",
+      detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
+      advice: "start it as that Region; `borealis global detach` makes it a database of its own")
+  }
+
+  /// How many LSNs an opening has to void, by what this one has found; nil: LAL.
+  func lsnsToVoid() throws(VolumeError) -> UInt64? {
+    let next = writer.withLock { $0.nextLSN }
+    return try MirrorMark.load(ownPage)?.lsnsToVoid(vdl: vdl, next: next, allocationLimit: metadata.allocationLimit)
+  }
+  /// Makes a Region's volume an ordinary one, after an opening that has voided LAL and before anybody else writes.
+  func endMirroring() throws(VolumeError) {
+    guard let gate else { return }
+    if let ending = try MirrorMark.ending(at: vdl, pageSize: pageSize, ownPage) {
+      try waitUntilStored(try commit(ending))
+    }
+    gate.voidsAll = true
+  }
+
+  /// Writes the beginning of a page that is each volume's own matter; it is durable on return.
+  ///
+  /// - Throws: as `commit`; `.unavailable` where the volume mirrors a log, and no gap of that has come in time.
+  package func writeOwn(_ bytes: [UInt8], to page: PageID) throws(VolumeError) {
+    do throws(VolumeError) { return try waitUntilStored(try write { $0.write(page, at: 0, bytes) }) } catch {
+      guard writer.withLock({ $0.isMirroring }) else { throw error }
+    }
+    // A call that has given up has left its write for the next gap.
+    guard !(try ownPage(page).starts(with: bytes)) else {
+      return try waitUntilStored(writer.withLock { $0.lastRecord })
+    }
+    waitingWrite.withLock { $0 = PageWrite(page, bytes) }
+    let (deadline, pause) = (SystemClock.now.advanced(byMilliseconds: Self.gapPatience), ThreadSignal())
+    while waitingWrite.withLock({ $0 != nil }) {
+      guard !hasEnded, !isFenced else { throw VolumeError(.closed, operation: "commit", outcome: .unknown) }
+      guard SystemClock.now < deadline else {
+        throw VolumeError(
+          .unavailable, operation: "commit", outcome: .unknown,
+          detail: "a secondary Region begins its backup when it has caught up with the primary, or has taken over",
+          advice: "`borealis global status` shows how it is")
+      }
+      pause.wait(milliseconds: 5)
+    }
+  }
+}
