@@ -18,11 +18,20 @@ package struct RegionMachine<Volume: RegionVolume> {
     /// Bytes of changes that it was sent on this opening.
     package var bytesSent: UInt64 = 0
   }
+  /// Why a secondary has stopped mirroring the log of its term.
+  package enum Interruption: Sendable {
+    /// The primary's nodes no longer have the records that it lacks.
+    case logIsGone
+    /// A mini-transaction is too large for its volume, or a gap was used up.
+    case logDoesNotFit
+  }
   package typealias Outgoing = (to: String, message: RegionMessage)
 
   package let name: String
   /// Nil until it has founded a global database, or has heard of one.
   package private(set) var state: RegionState?
+  /// For its host, who tells people and clears it.
+  package var interruption: Interruption?
   private let volume: Volume
   private let limits: ReplicationLimits
   private var generator: DeterministicGenerator
@@ -129,7 +138,10 @@ package struct RegionMachine<Volume: RegionVolume> {
     let isBusy = try follower?.step(&current, &mirror, volume, now: now, into: &messages)
     state = current
     out += messages.map { (current.record.primary, $0) }
-    if follower?.needsOwnLSNs == true { try stopMirroring() }
+    if let follower, follower.needsOwnLSNs {
+      interruption = follower.isComparing ? .logIsGone : .logDoesNotFit
+      try stopMirroring()
+    }
     return isBusy == true
   }
   /// Has a secondary's volume give LSNs itself, until the primary's are above them; its position may move on by that.

@@ -235,8 +235,9 @@ actor RegionDuty {
     if let report = other?.report, report.isPrimary, report.epoch > 0,
       primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
     {
+      // The first opening that it hears of is the one that it has said hello to, and pages may be on their way.
+      if primaryOpening != nil { Task { try? await host.replicator.perform { $0.beginSessionAnew() } } }
       primaryOpening = (term, report.epoch)
-      Task { try? await host.replicator.perform { $0.beginSessionAnew() } }
     }
     if let other { copySecrets(host, of: other, term) }
     // The readers of a server take its log from the writer itself.

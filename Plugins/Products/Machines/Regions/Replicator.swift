@@ -154,6 +154,7 @@ final class Replicator: Sendable {
     if !messages.isEmpty { mail.withLock { $0.messages.insert(contentsOf: messages, at: 0) } }
     volume.tick()
     let isBusy = try machine.step(now: SystemClock.now, into: &out)
+    if let interruption = machine.interruption.take() { tell(interruption, at: machine.state?.position) }
     let trouble = volume.inherits ? "it sends nothing while it reads pages from a backup, as a clone does" : nil
     published.withLock { ($0.vdl, $0.trouble) = (volume.vdl, trouble) }
     publish(machine)
@@ -165,6 +166,14 @@ final class Replicator: Sendable {
     return machine.isPrimary && machine.state?.record.members.count != 1 ? Self.sending : Self.idling
   }
 
+  private func tell(_ interruption: Machine.Interruption, at position: GlobalPosition?) {
+    let reason =
+      switch interruption {
+      case .logIsGone: "the primary no longer has it, so the pages are compared"
+      case .logDoesNotFit: "the next commits do not fit its volume one by one, so it takes them together"
+      }
+    cluster.tell("Region \(name) leaves out some log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
+  }
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view
     let (state, before) = (machine.state, next.state)
