@@ -31,7 +31,11 @@ struct LogMirror {
   init(at mark: MirrorMark, _ limits: ReplicationLimits) { (self.limits, isInGap) = (limits, mark.ownRecords > 0) }
 
   /// Has a volume whose pages show a commit of the primary go on from the LSN of that; nil where its own are too high.
-  static func begin(at position: GlobalPosition, _ volume: some RegionVolume, _ limits: ReplicationLimits)
+  ///
+  /// - Parameter timestamp: when that commit was made; 0 where the primary has not said so, and no backup names it.
+  static func begin(
+    at position: GlobalPosition, timestamp: UInt64, _ volume: some RegionVolume, _ limits: ReplicationLimits
+  )
     throws(VolumeError) -> LogMirror?
   {
     guard position.lsn > volume.nextLSN.value + 2 * limits.gap else { return nil }
@@ -43,7 +47,9 @@ struct LogMirror {
       try volume.commit(filler, afterGap: isFar ? volume.stride : 0, isWhole: false)
     }
     let mark = MirrorMark(ownRecords: 0, lsn: LSN(position.lsn), commit: LSN(position.lsn), time: position.time)
-    guard try volume.mirror(mark.transaction) else { return nil }
+    var transaction = mark.transaction
+    transaction.timestamp = timestamp
+    guard try volume.mirror(transaction) else { return nil }
     try volume.flush()
     return LogMirror(at: mark, limits)
   }

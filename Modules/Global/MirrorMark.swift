@@ -62,7 +62,6 @@ package struct MirrorMark: Hashable, Sendable {
     var (bytes, transaction) = (head, MirroredTransaction())
     if time > 0 { bytes.appendInteger(time) }
     transaction.records = [Self.record(at: lsn, writing: bytes, from: 0, into: &transaction.contents)]
-    transaction.timestamp = time
     return transaction
   }
   /// A record that notes the time alone.

@@ -176,7 +176,7 @@ package struct RegionMachine<Volume: RegionVolume> {
       secondaries[i].known.isWindowFull = source.end == nil && source.isWindowFull
       if source.end == nil { secondaries[i].source = source }
     }
-    volume.holdLog(after: logNeeded)
+    if limits.plantedBug != .foldAboveFloor { volume.holdLog(after: logNeeded) }
     for secondary in secondaries where secondary.known.position != nil {
       guard let i = state?.record.members.firstIndex(where: { $0.name == secondary.name && !$0.isCounted }) else {
         continue

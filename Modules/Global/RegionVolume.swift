@@ -132,5 +132,13 @@ package enum GlobalBug: String, CaseIterable, Sendable {
   /// An opening within a gap voids nothing.
   case voidNothingInGap
   /// Each opening of a secondary voids all that it can.
-  case voidAllWhileMirroring
+  case followerVoidsAboveVDL
+  /// The opening with which a secondary ends its mirroring voids nothing.
+  case promoteWithoutJump
+  /// An opening that voids nothing leaves the ranges of earlier ones out of its list.
+  case rejoinWithoutOwnRanges
+  /// The primary sends records that are not durable yet.
+  case shipAboveVDL
+  /// The primary does not have its nodes keep the log that a secondary lacks.
+  case foldAboveFloor
 }

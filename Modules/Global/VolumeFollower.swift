@@ -127,9 +127,8 @@ struct VolumeFollower {
       let ahead = commits.first { $0.lsn > volume.nextLSN.advanced(by: volume.stride / 4) }
       // A backup is to name that commit by the primary's LSN alone.
       try apply(through: ahead ?? last, isNamed: ahead == nil, &state, volume)
-      if ahead != nil, let position = state.position, let mirror = try LogMirror.begin(at: position, volume, limits) {
-        return mirror
-      }
+      guard let ahead, let position = state.position else { continue }
+      if let mirror = try LogMirror.begin(at: position, timestamp: ahead.time, volume, limits) { return mirror }
     }
     guard isFull else { return nil }
     if state.position == nil {

@@ -284,7 +284,9 @@ extension VolumeWriter {
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
     if delta.spans.isEmpty {
       counters.identicalWrites += 1
-      return
+      // Until an extent has a record, each write to it comes after a gap.
+      guard configuration.gap > 0, !catalog.entries[entry].hasRecords else { return }
+      delta.set(offset: offset, count: 1)
     }
     // An image that is a third longer is still the better record: nodes need nothing else to know the page.
     if isWhole, 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes) {

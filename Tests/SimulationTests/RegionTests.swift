@@ -29,11 +29,19 @@ import Testing
       case .promoteWithoutTerm: "two writers"
       case .promoteWithSpool: "wrong beginning"
       case .gateForgetsEarliest: "lost too much"
-      case .openGapAtWill, .voidNothingInGap: "two logs"
-      case .voidAllWhileMirroring: "another log"
+      case .openGapAtWill, .voidNothingInGap, .promoteWithoutJump, .rejoinWithoutOwnRanges: "two logs"
+      case .shipAboveVDL: "no prefix"
+      case .foldAboveFloor: "log lost"
+      case .followerVoidsAboveVDL: "another log"
       }
     var campaign = RegionCampaign(bug: bug)
-    #expect((1...400 as ClosedRange<UInt64>).contains { campaign.run(seed: $0).violation?.hasPrefix(finding) == true })
+    let isFound = (1...400 as ClosedRange<UInt64>).contains { seed in
+      // Only real nodes have lists of ranges.
+      let violation =
+        bug == .rejoinWithoutOwnRanges ? campaign.runOnNodes(seed: seed) : campaign.run(seed: seed).violation
+      return violation?.hasPrefix(finding) == true
+    }
+    #expect(isFound)
   }
 
   @Test("storage nodes take the same records from a secondary's next opening, and the checkers see others")

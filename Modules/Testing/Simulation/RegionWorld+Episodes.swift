@@ -119,14 +119,17 @@ extension RegionWorld {
   }
   /// A secondary ends twice in the middle of its work, and has all of the log under the same LSNs nevertheless.
   private func restart(_ region: SimulatedRegion, following primary: SimulatedRegion) {
-    let (start, comparisons) = (primary.volume.vdl, counts.comparisons)
+    let (start, comparisons, breaks) = (primary.volume.vdl, counts.comparisons, primary.volume.counts.breaks)
     for _ in 0..<2 {
       region.volume.callsLeft = chance.index(40)
       pass(milliseconds: 1000) { region.volume.callsLeft == nil }
     }
     region.volume.callsLeft = nil
     rest()
-    guard isRoomy, counts.comparisons == comparisons else { return }
+    guard isRoomy, primary.volume.counts.breaks == breaks else { return }
+    guard counts.comparisons == comparisons else {
+      return fail("log lost: \(region.name) has had to compare its pages")
+    }
     counts.restarts += 1
     checkLog(of: region, against: primary.volume, after: start)
   }

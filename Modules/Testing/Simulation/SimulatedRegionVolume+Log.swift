@@ -46,7 +46,7 @@ extension SimulatedRegionVolume {
         vdl: vdl, next: nextLSN, allocationLimit: allocationLimit)
       if count == 0, voided ?? 0 > 0 { counts.openingsInGaps += 1 }
       if limits.plantedBug == .voidNothingInGap, voided != nil { voided = 0 }
-      if limits.plantedBug == .voidAllWhileMirroring { voided = nil }
+      if limits.plantedBug == .followerVoidsAboveVDL { voided = nil }
       if let voided, voided <= count { return beginBackup() }
     }
     open(voiding: nil)
@@ -133,7 +133,8 @@ extension SimulatedRegionVolume {
   }
   func openAnew() throws(VolumeError) {
     try countCall()
-    open(voiding: nil)
+    open(voiding: limits.plantedBug == .promoteWithoutJump ? 0 : nil)
+    isMirroring = false
     try countCall()
     endMirroring()
   }

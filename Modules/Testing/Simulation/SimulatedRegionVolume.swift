@@ -40,6 +40,8 @@ final class SimulatedRegionVolume: RegionVolume {
     var (releases, repeats) = (0, 0)
     /// Openings that found a gap open.
     var openingsInGaps = 0
+    /// Backtracks, and times at which more log was to be kept than it may; after either, pages have to be compared.
+    var breaks = 0
   }
   static let (extentPages, objectPages) = (4, 24)
   private static let objects = [1, 2, 7].map(ObjectID.init(_:))
@@ -167,7 +169,7 @@ final class SimulatedRegionVolume: RegionVolume {
   /// Shows the pages of an earlier point again, with a single record.
   func issueBacktrack() {
     var point = points[chance.index(points.count)]
-    point.ownPages = head.ownPages
+    (point.ownPages, counts.breaks) = (head.ownPages, counts.breaks + 1)
     leaveGapsAnew()
     _ = append([Change(page: Inheritance.headerPage, kind: .image)], showing: point)
   }
@@ -176,6 +178,7 @@ final class SimulatedRegionVolume: RegionVolume {
   /// Lets go of the log but for `kept` records, or for `held` of them at most where it was asked to.
   func trimLog(kept: Int, held: Int) {
     let end = durable.records
+    if let hold, hold < end - held { counts.breaks += 1 }
     floor = max(floor, min(end - kept, hold.map { max($0, end - held) } ?? end))
   }
 
@@ -199,7 +202,7 @@ final class SimulatedRegionVolume: RegionVolume {
   {
     try countCall()
     let lowest = place(from: lsn)
-    precondition(lowest <= durablePlace, "a read is asked for at an LSN that is not durable")
+    guard lowest <= durablePlace else { return onViolation("no prefix: LSN \(lsn) was sent, and is not durable") }
     for page in span.pages {
       let pages = points[lowest + chance.index(durablePlace - lowest + 1)].pages
       let bytes = page.object.isShared ? Self.place(of: page).map { pages[$0] } ?? zeros : head.ownPages[page] ?? zeros
@@ -265,7 +268,8 @@ final class SimulatedRegionVolume: RegionVolume {
         stalledUntil = volume.now.advanced(byMilliseconds: volume.chance.below(100))
       }
       let atHand = volume.chance.chance(1, in: 2) ? volume.chance.index(4) : volume.records.count
-      let end = min(volume.durable.records, next + atHand)
+      let last = volume.limits.plantedBug == .shipAboveVDL ? volume.head : volume.durable
+      let end = min(last.records, next + atHand)
       while next < end, !isLost {
         let record = volume.records[next]
         let header = RecordHeader(

@@ -124,11 +124,18 @@ final class SteppedRegionVolume: RegionVolume {
     try wait { messages in
       for bytes in messages { recovery.machine.receive(bytes, now: fleet.now, into: &out) }
       if fleet.now.nanoseconds % 5_000_000 == 0 { recovery.machine.tick(now: fleet.now, into: &out) }
-      send(out)
+      send(limits.plantedBug == .rejoinWithoutOwnRanges && count == 0 ? out.map(Self.withoutRanges) : out)
       out = []
       return recovery.machine.outcome != nil || recovery.machine.failure != nil
     }
     return recovery.machine.outcome
+  }
+  private static func withoutRanges(_ outgoing: Outgoing) -> Outgoing {
+    guard case (let header, .truncate(let list, let vdl, let tail))? = try? Message.decode(outgoing.bytes) else {
+      return outgoing
+    }
+    let message = Message.truncate(TruncationList(epoch: list.epoch), vdl: vdl, tail: tail)
+    return Outgoing(to: outgoing.to, bytes: message.encoded(header))
   }
   private func create() throws(VolumeError) -> OpenedVolume? {
     let group = ProtectionGroupID(0)
