@@ -2,7 +2,7 @@ import BorealisCore
 
 /// One Region's time as the primary.
 ///
-/// LSNs are that Region's own, and mean something only together with their term.
+/// That Region gives the LSNs. A primary that was cut off may have given the same ones, so a position names the term.
 package struct Term: Hashable, Comparable, Sendable, Codable {
   /// Counted up with each switchover and failover, from 1.
   package var generation: UInt32

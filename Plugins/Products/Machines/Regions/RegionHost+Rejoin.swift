@@ -15,7 +15,7 @@ extension RegionHost {
       let lsn = state.isPrimary ? view.vdl.value : position.lsn
       let shared = record.fork.flatMap { $0.term == position.term ? $0.lsns.upperBound : nil }
       if shared.map({ lsn > $0 }) ?? true {
-        // Only in the primary's volume are the positions of a term its own LSNs.
+        // Only the primary's backup is sure to have that commit: a secondary may have left it out.
         try await keepLostCommits(before: record, after: state.isPrimary ? shared : nil)
       }
       await cluster.stopReaders()
