@@ -46,7 +46,10 @@ import Testing
       try await second.cluster.insert(1)
       try await eventually("the third host follows") { try await third.cluster.ids() == [1] }
       let error = await #expect(throws: SQLError.self) { try await reading.rows("SELECT hex(v) FROM unread") }
-      #expect(error?.isRetryable == true && error?.message.contains("begin it again") == true, "\(error as Any)")
+      // A reader that is slow to follow the new writer is started anew, which ends the connection, too.
+      let message = error?.message ?? ""
+      let isExplained = message.contains("begin it again") || message.contains("its writer; connect again")
+      #expect(error?.isRetryable == true && isExplained, "\(message)")
     }
   }
 
