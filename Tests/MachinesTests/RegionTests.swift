@@ -216,6 +216,8 @@ import Testing
       try await insert()
       try await rest()
       try await database.switchover(to: "ap")
+      // A switchover waits only briefly for the third Region, which compares pages where it is late.
+      try await rest()
       try await insert()
       try await rest()
       let wanted = try await changes(in: database.region("ap")).filter { $0.value > start }
