@@ -15,7 +15,7 @@ BUILD := -c release --traits $(TRAITS) --scratch-path .build
 TEST_BUILD := --traits CommandLine,Etcd,GRDB,Observability,RADOS,Router,S3,ServiceLifecycle --scratch-path .build-tests -debug-info-format none
 SEEDS ?= 3000
 SIM_MINUTES ?=
-PACKAGE := Plugins/Products/CommandLine/Package
+PACKAGE := Modules/Server/Debian
 EXAMPLES := $(sort $(notdir $(wildcard Examples/*)))
 
 .PHONY: fleet-test test-hosts package test-package setup-package setup setup-server setup-s3 setup-rados setup-ceph setup-etcd tool test test-only sim examples lint format demo bench bench-ceph bench-postgresql planted-bugs mount-stress clean

@@ -71,89 +71,89 @@ let package = Package(
   targets: [
     // MARK: Foundations, and the seams
 
-    .target(name: "CBorealisSystem", path: "Modules/System/C"),
-    .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/System", exclude: ["C"]),
-    .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Core"),
-    .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Wire"),
+    .target(name: "CBorealisSystem", path: "Modules/Base/System/C"),
+    .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/Base/System", exclude: ["C"]),
+    .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
+    .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
     .target(
-      name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/StorageBackend"),
+      name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/Protocols/StorageBackend"),
     .target(
       name: "BorealisReplicationPolicy", dependencies: ["BorealisCore", "BorealisWire"],
-      path: "Modules/ReplicationPolicy"),
+      path: "Modules/Protocols/ReplicationPolicy"),
     .target(
       name: "BorealisTransport",
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
-      path: "Modules/Transport"),
-    .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/MetadataStore"),
-    .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/Leadership"),
-    .target(name: "BorealisBackupSink", path: "Modules/BackupSink"),
-    .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/ClusterModel"),
+      path: "Modules/Protocols/Transport"),
+    .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/Protocols/MetadataStore"),
+    .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/ControlPlane/Leadership"),
+    .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
+    .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
     .target(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
-      path: "Modules/EndpointResolver"),
+      path: "Modules/Protocols/EndpointResolver"),
     .target(
       name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore"],
-      path: "Modules/CapacityScaler"),
+      path: "Modules/Protocols/CapacityScaler"),
     .target(
       name: "BorealisCost", dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore"],
-      path: "Modules/Cost"),
+      path: "Modules/ControlPlane/Cost"),
 
     // MARK: Pure logic, and the hosts that run it
 
     .target(
       name: "BorealisStorageNode", dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisWire"],
-      path: "Modules/StorageNode"),
+      path: "Modules/Storage/StorageNode"),
     .target(
       name: "BorealisStorageNodeHost",
       dependencies: [
         "BorealisCore", "BorealisStorageBackend", "BorealisStorageNode", "BorealisSystem", "BorealisTransport",
         "BorealisWire",
-      ], path: "Modules/StorageNodeHost"),
+      ], path: "Modules/Storage/StorageNodeHost"),
     .target(
       name: "BorealisVolume", dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisWire"],
-      path: "Modules/Volume"),
+      path: "Modules/Storage/Volume"),
     .target(
       name: "BorealisVolumeHost",
       dependencies: [
         "BorealisArchive", "BorealisCore", "BorealisGlobal", "BorealisMetadataStore", "BorealisReplicationPolicy",
         "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisWire",
-      ], path: "Modules/VolumeHost"),
+      ], path: "Modules/Storage/VolumeHost"),
     .target(
       name: "BorealisStorageFleet",
       dependencies: [
         "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
         "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/StorageFleet"),
+      ], path: "Modules/Storage/StorageFleet"),
     .target(
-      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Archive"
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Storage/Archive"
     ),
     .target(
       name: "BorealisGlobal", dependencies: ["BorealisArchive", "BorealisCore", "BorealisVolume", "BorealisWire"],
-      path: "Modules/Global"),
+      path: "Modules/Storage/Global"),
     .target(
       name: "BorealisBackup",
       dependencies: [
         "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisSystem",
         "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/Backup"),
+      ], path: "Modules/Storage/Backup"),
     .target(
       name: "BorealisFileSystem",
       dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
-      path: "Modules/FileSystem"),
+      path: "Modules/Storage/FileSystem"),
 
     // MARK: Instances, the cluster that orders them, and its desk
 
     .target(
       name: "BorealisComputeEngine",
       dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem", "BorealisVolumeHost"],
-      path: "Modules/ComputeEngine"),
+      path: "Modules/Protocols/ComputeEngine"),
     .target(
       name: "BorealisInstanceHost",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
         "BorealisMetadataStore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/InstanceHost"),
+      ], path: "Modules/ControlPlane/InstanceHost"),
     .target(
       name: "BorealisCluster",
       dependencies: [
@@ -161,13 +161,13 @@ let package = Package(
         "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
         "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/Cluster"),
+      ], path: "Modules/ControlPlane/Cluster"),
     .target(
       name: "BorealisManagement",
       dependencies: [
         "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
         "BorealisEndpointResolver",
-      ], path: "Modules/Management"),
+      ], path: "Modules/ControlPlane/Management"),
 
     // MARK: What tests are built of
 
@@ -252,7 +252,7 @@ let package = Package(
       dependencies: [
         "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "CBorealisFUSE", "CBorealisSystem",
       ], path: "Plugins/FileSystemMounter/FUSE", exclude: ["C"]),
-    .target(name: "CBorealisSocketLookup", path: "Plugins/EndpointResolver/Router/C"),
+    .target(name: "CBorealisSocketLookup", path: "Plugins/Frontends/Router/C"),
     .target(
       name: "BorealisRouter",
       dependencies: [
@@ -260,7 +260,7 @@ let package = Package(
         "BorealisSystem", "CBorealisSocketLookup",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
-      ], path: "Plugins/EndpointResolver/Router", exclude: ["C"]),
+      ], path: "Plugins/Frontends/Router", exclude: ["C"]),
 
     // MARK: Integrations with other libraries
 
@@ -298,43 +298,43 @@ let package = Package(
         "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite",
         "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost",
         "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Plugins/Products/Borealis"),
+      ], path: "Modules/Library/Borealis"),
     .target(
       name: "BorealisRuntime",
       dependencies: [
         "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
         "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisVolumeHost",
-      ], path: "Plugins/Products/Deprecated/Runtime"),
+      ], path: "Modules/Library/Deprecated/Runtime"),
     .target(
       name: "BorealisCoordinator", dependencies: ["BorealisFileMetadataStore", "BorealisMetadataStore"],
-      path: "Plugins/Products/Deprecated/Coordinator"),
+      path: "Modules/Library/Deprecated/Coordinator"),
     .target(
       name: "BorealisMachines",
       dependencies: ["Borealis", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
-      path: "Plugins/Products/Machines"),
+      path: "Modules/Library/Machines"),
     .target(
-      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Plugins/Products/SQLShell"),
+      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Server/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
         "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell",
         "BorealisSystem",
       ],
-      path: "Plugins/Products/ClusterDirectory"),
+      path: "Modules/Server/ClusterDirectory"),
     .target(
       name: "BorealisControl",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisComputeEngine", "BorealisSQLShell", "BorealisSystem",
-      ], path: "Plugins/Products/Control"),
+      ], path: "Modules/Server/Control"),
     .target(
       name: "BorealisService",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
         "BorealisMount",
         "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
-      ], path: "Plugins/Products/Service"),
-    .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Plugins/Products/Demo"),
-    .target(name: "CBorealisBench", path: "Plugins/Products/Laboratory/C"),
+      ], path: "Modules/Server/Service"),
+    .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
+    .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
     .target(
       name: "BorealisLaboratory",
       dependencies: [
@@ -343,8 +343,8 @@ let package = Package(
         "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem",
         "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
-      ], path: "Plugins/Products/Laboratory", exclude: ["C"]),
-    .target(name: "CBorealisStandardFiles", path: "Plugins/Products/CommandLine/C"),
+      ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
+    .target(name: "CBorealisStandardFiles", path: "Modules/Server/CommandLine/C"),
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
@@ -353,7 +353,7 @@ let package = Package(
         "BorealisService",
         "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
-      ], path: "Plugins/Products/CommandLine", exclude: ["C", "Package"]),
+      ], path: "Modules/Server/CommandLine", exclude: ["C", "Package"]),
 
     // MARK: Examples
 

@@ -1,7 +1,7 @@
 """Three machines on this one, set up as a user does: `borealis certs`, `borealis join`, and the command lines of the units."""
 import json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, time
 
-UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Plugins/Products/CommandLine/Package")
+UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Modules/Server/Debian")
 SERVICES = ["etcd", "node", "host", "control"]
 PATIENCE = 120  # Seconds for anything; no scenario asserts a speed.
 

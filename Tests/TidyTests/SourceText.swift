@@ -1,6 +1,6 @@
 /// A source file as the rules see it: lines with comments and string literals blanked, so that only code is left.
 struct SourceText {
-  /// Path from the root of the package: `Modules/Core/CRC32C.swift`.
+  /// Path from the root of the package: `Modules/Base/Core/CRC32C.swift`.
   let path: String
   /// Lines as written.
   let lines: [Substring]

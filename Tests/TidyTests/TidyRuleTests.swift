@@ -5,17 +5,17 @@ import Testing
   private let manifest = Manifest(
     text: """
       let package = Package(targets: [
-        .target(name: "BorealisCore", dependencies: ["CBorealisSystem"], path: "Modules/Core"),
+        .target(name: "BorealisCore", dependencies: ["CBorealisSystem"], path: "Modules/Base/Core"),
         .target(
           name: "BorealisWire",
           dependencies: ["BorealisCore", .product(name: "Other", package: "other-package")],
-          path: "Modules/Wire"),
+          path: "Modules/Base/Wire"),
         .target(name: "FilePlugin", dependencies: ["BorealisCore"], path: "Plugins/File"),
-        .target(name: "Borealis", dependencies: ["FilePlugin"], path: "Plugins/Products/Borealis"),
+        .target(name: "Borealis", dependencies: ["FilePlugin"], path: "Modules/Library/Borealis"),
         .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests", resources: [.copy("X")]),
       ])
       """)
-  private func determinism(_ code: String, at path: String = "Modules/Core/X.swift") -> [String] {
+  private func determinism(_ code: String, at path: String = "Modules/Base/Core/X.swift") -> [String] {
     TidyRules.determinism(SourceText(path: path, text: code)).map(\.message)
   }
   private func layering(_ code: String, at path: String) -> [String] {
@@ -26,8 +26,8 @@ import Testing
     func lines(_ count: Int, _ path: String) -> [Violation] {
       TidyRules.length(SourceText(path: path, text: String(repeating: "x\n", count: count)))
     }
-    #expect(lines(600, "Modules/Core/X.swift").isEmpty)
-    #expect(lines(601, "Modules/Core/X.swift").map(\.line) == [601])
+    #expect(lines(600, "Modules/Base/Core/X.swift").isEmpty)
+    #expect(lines(601, "Modules/Base/Core/X.swift").map(\.line) == [601])
     #expect(lines(601, "Plugins/X.swift").first?.message.contains("split it by aspect") == true)
     #expect(lines(800, "Tests/X.swift").isEmpty)
     #expect(lines(801, "Tests/X.swift").count == 1)
@@ -51,7 +51,7 @@ import Testing
     #expect(determinism(code).count == 1, "\(code)")
     for folder in TidyRules.machineFolders { #expect(determinism("\n" + code, at: folder + "X.swift").count == 1) }
     // A shell may.
-    #expect(determinism(code, at: "Modules/VolumeHost/X.swift").isEmpty)
+    #expect(determinism(code, at: "Modules/Storage/VolumeHost/X.swift").isEmpty)
     #expect(determinism(code, at: "Tests/CoreTests/X.swift").isEmpty)
   }
 
@@ -69,7 +69,7 @@ import Testing
     #expect(determinism("let a = \"x\"; let d = Date()").count == 1)
     #expect(determinism("/* x */ let d = Date() // y").count == 1)
     #expect(determinism("let a = \"\"\"\n  \"x\"\n  \"\"\"\nlet d = Date()").count == 1)
-    #expect(TidyRules.determinism(SourceText(path: "Modules/Core/X.swift", text: "\n\nDate()")).map(\.line) == [3])
+    #expect(TidyRules.determinism(SourceText(path: "Modules/Base/Core/X.swift", text: "\n\nDate()")).map(\.line) == [3])
   }
 
   @Test func messagesNameTheReplacement() {
@@ -78,19 +78,19 @@ import Testing
   }
 
   @Test func importsAgainstTheArrowsAreSeen() {
-    #expect(layering("import BorealisCore\npublic import Synchronization", at: "Modules/Wire/X.swift") == [])
-    #expect(layering("import Other", at: "Modules/Wire/X.swift") == [])
-    #expect(layering("private import CBorealisSystem", at: "Modules/Core/X.swift") == [])
+    #expect(layering("import BorealisCore\npublic import Synchronization", at: "Modules/Base/Wire/X.swift") == [])
+    #expect(layering("import Other", at: "Modules/Base/Wire/X.swift") == [])
+    #expect(layering("private import CBorealisSystem", at: "Modules/Base/Core/X.swift") == [])
     #expect(
-      layering("// import Foundation\nlet s = \"\"\"\nimport Foundation\n\"\"\"", at: "Modules/Core/X.swift") == [])
+      layering("// import Foundation\nlet s = \"\"\"\nimport Foundation\n\"\"\"", at: "Modules/Base/Core/X.swift") == [])
     for code in ["import Foundation", "@preconcurrency import Foundation", "package import struct Foundation.Date"] {
       #expect(
-        layering(code, at: "Modules/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)")
+        layering(code, at: "Modules/Base/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)")
     }
-    #expect(layering("import BorealisWire", at: "Modules/Core/X.swift").first?.contains("does not depend on") == true)
+    #expect(layering("import BorealisWire", at: "Modules/Base/Core/X.swift").first?.contains("does not depend on") == true)
     #expect(layering("import Glibc", at: "Plugins/File/X.swift") == ["import BorealisSystem: it has the C library"])
-    #expect(layering("import BorealisSystem", at: "Modules/Wire/X.swift").first?.contains("a machine") == true)
-    #expect(layering("@_exported public import FilePlugin", at: "Plugins/Products/Borealis/X.swift") == [])
+    #expect(layering("import BorealisSystem", at: "Modules/Base/Wire/X.swift").first?.contains("a machine") == true)
+    #expect(layering("@_exported public import FilePlugin", at: "Modules/Library/Borealis/X.swift") == [])
     #expect(layering("import Foundation", at: "Plugins/File/X.swift") == [])
     #expect(layering("import Foundation\nimport Testing\nimport BorealisCore", at: "Tests/CoreTests/X.swift") == [])
     #expect(layering("import BorealisWire", at: "Tests/CoreTests/X.swift").count == 1)
@@ -115,15 +115,15 @@ import Testing
         .target(name: "B", path: "Plugins/Seam/B"),
         .target(name: "Suite", path: "Modules/Testing/Suite"),
         .target(name: "Tool", dependencies: ["A", "B"], path: "Plugins/Products/Tool"),
-        .target(name: "BorealisSystem", dependencies: ["Middle"], path: "Modules/System"),
-        .target(name: "BorealisVolumeHost", dependencies: ["Middle"], path: "Modules/VolumeHost"),
+        .target(name: "BorealisSystem", dependencies: ["Middle"], path: "Modules/Base/System"),
+        .target(name: "BorealisVolumeHost", dependencies: ["Middle"], path: "Modules/Storage/VolumeHost"),
         .target(name: "Middle", dependencies: ["BorealisStorageNode"], path: "Modules/Middle"),
-        .target(name: "BorealisStorageNode", path: "Modules/StorageNode"),
+        .target(name: "BorealisStorageNode", path: "Modules/Storage/StorageNode"),
         """)
     #expect(
       TidyRules.arrows(crossed).map(\.message) == [
         "A must not depend on B, outside Modules/", "A must not depend on Suite, which is for tests",
-        "BorealisSystem must not depend on Middle, outside Modules/System/",
+        "BorealisSystem must not depend on Middle, outside Modules/Base/System/",
         "BorealisVolumeHost must not depend on BorealisStorageNode: messages and orders cross that line",
       ])
   }
@@ -167,7 +167,7 @@ import Testing
   @Test func manifestsAreRead() {
     #expect(
       manifest.targets.map(\.name).sorted() == ["Borealis", "BorealisCore", "BorealisWire", "CoreTests", "FilePlugin"])
-    #expect(manifest.target(owning: "Modules/Wire/Sub/X.swift")?.dependencies == ["BorealisCore", "Other"])
+    #expect(manifest.target(owning: "Modules/Base/Wire/Sub/X.swift")?.dependencies == ["BorealisCore", "Other"])
     #expect(manifest.target(owning: "Modules/Wireless/X.swift") == nil)
   }
 }

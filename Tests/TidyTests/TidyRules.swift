@@ -84,8 +84,8 @@ enum TidyRules {
 
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [
-    "Modules/Core/", "Modules/Wire/", "Modules/StorageNode/", "Modules/Volume/", "Modules/Testing/Simulation/",
-    "Modules/Global/", "Modules/Leadership/",
+    "Modules/Base/Core/", "Modules/Base/Wire/", "Modules/Storage/StorageNode/", "Modules/Storage/Volume/", "Modules/Testing/Simulation/",
+    "Modules/Storage/Global/", "Modules/ControlPlane/Leadership/",
   ]
 
   /// What would make a machine depend on the process, the clock or the scheduler, and what to use instead.
@@ -147,7 +147,7 @@ enum TidyRules {
   /// What plugins and tests may import besides.
   static let outerModules = ["Foundation", "Testing", "XCTest", "Dispatch", "PackageDescription"]
   /// The one file that imports the C library by its name.
-  static let cLibrary = "Modules/System/CLibrary.swift"
+  static let cLibrary = "Modules/Base/System/CLibrary.swift"
 
   /// Imports go along the arrows of `Package.swift`, and Modules/ needs the toolchain only.
   static func layering(_ file: SourceText, _ manifest: Manifest) -> [Violation] {
@@ -162,7 +162,7 @@ enum TidyRules {
         guard file.path.hasPrefix("Modules/") else { return nil }
         return broken("Modules/ must not import \(module): use the standard library, Synchronization or BorealisSystem")
       }
-      if module == "BorealisSystem", isMachine(file.path), file.path != "Modules/Core/Instant+System.swift" {
+      if module == "BorealisSystem", isMachine(file.path), file.path != "Modules/Base/Core/Instant+System.swift" {
         return broken("a machine must not import BorealisSystem: its host has the threads, clocks and files")
       }
       if target.dependencies.contains(module) { return nil }
@@ -175,7 +175,7 @@ enum TidyRules {
   ///
   /// The first line that fits counts.
   private static let folders: [(folder: String, mayUse: [String])] = [
-    ("Modules/System", ["Modules/System/"]),
+    ("Modules/Base/System", ["Modules/Base/System/"]),
     ("Modules/", ["Modules/"]),
     ("Plugins/Products/", ["Modules/", "Plugins/"]),
     ("Plugins/Integrations/", ["Modules/", "Plugins/ComputeEngine/"]),

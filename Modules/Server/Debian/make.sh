@@ -19,7 +19,7 @@ chmod 711 "$root/var/lib/borealis" # PostgreSQL's servers, which run as another 
 strip -o "$root/usr/bin/borealis" "$binary"
 chmod 755 "$root/usr/bin/borealis"
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
-cp "$here/../../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
+cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 "$binary" --generate-completion-script bash >"$root/usr/share/bash-completion/completions/borealis"
 "$binary" --generate-completion-script zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
 "$binary" --generate-completion-script fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"

@@ -1,0 +1,26 @@
+public import BorealisWire
+
+/// Six copies, two in each of three zones; writes 4/6, reads 3/6; 3/4 and 2/4 while a zone is lost.
+///
+/// Survives the loss of a zone for writes, of a zone and one more copy for reads. Source: P17 §2.1, P18 §4.1.
+public struct AuroraPolicy: ReplicationPolicy {
+  /// Makes the policy.
+  public init() {}
+  /// `aurora`.
+  public var name: String { "aurora" }
+  /// Two full copies in each of three zones.
+  public var slots: [CopySlot] { CopySlot.full(copiesPerZone: 2, zones: 3) }
+  /// Writes 4 of 6, reads 3 of 6.
+  public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
+    QuorumRule(write: [[Threshold(4, of: active)]], read: [[Threshold(3, of: active)]])
+  }
+  /// Writes 3 of 4, reads 2 of 4; nil unless four copies are left.
+  public func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule? {
+    survivors.count == 4 ? ZoneLostPolicy().rule(for: survivors, of: members) : nil
+  }
+}
+
+extension ReplicationPolicy where Self == AuroraPolicy {
+  /// Six copies, 4/6 and 3/6: the default.
+  public static var aurora: AuroraPolicy { AuroraPolicy() }
+}

@@ -1,0 +1,22 @@
+public import BorealisWire
+
+/// Four copies, two in each of two zones; writes 3/4, reads 2/4: what a group of six becomes while a zone is lost.
+///
+/// Source: P18 §4.1 (the write quorum; the read quorum follows).
+public struct ZoneLostPolicy: ReplicationPolicy {
+  /// Makes the policy.
+  public init() {}
+  /// `zone-lost`.
+  public var name: String { "zone-lost" }
+  /// Two full copies in each of two zones.
+  public var slots: [CopySlot] { CopySlot.full(copiesPerZone: 2, zones: 2) }
+  /// Writes 3 of 4, reads 2 of 4.
+  public func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule {
+    QuorumRule(write: [[Threshold(3, of: active)]], read: [[Threshold(2, of: active)]])
+  }
+}
+
+extension ReplicationPolicy where Self == ZoneLostPolicy {
+  /// Four copies in two zones, 3/4 and 2/4.
+  public static var zoneLost: ZoneLostPolicy { ZoneLostPolicy() }
+}
