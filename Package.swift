@@ -12,8 +12,9 @@ import PackageDescription
 /// Modules that programs could import with each of these products when they were released.
 let formerModules = ["BorealisRuntime", "BorealisCoordinator"]
 
-// Arrows point upwards in the list of targets. Modules/ depends on nothing but the toolchain, a plugin on modules
-// alone, and only products put plugins together. Documentation/Architecture.md has the plan of the house.
+// A target depends only on targets that are listed before it. The core modules need nothing but the toolchain, and a
+// plugin needs only core modules. Modules/Library, Modules/Server and the laboratory combine modules with plugins.
+// Modules/README.md describes each folder.
 let package = Package(
   name: "borealis",
   products: [
@@ -33,6 +34,7 @@ let package = Package(
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
     .executable(name: "borealis", targets: ["BorealisCommandLine"]),
+    .executable(name: "borealis-lab", targets: ["BorealisLaboratory"]),
   ],
   traits: [
     // Who depends on the library alone says `traits: []`, and fetches nothing.
@@ -69,7 +71,7 @@ let package = Package(
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.8.0"),
   ],
   targets: [
-    // MARK: Foundations, and the seams
+    // MARK: Base modules and protocols
 
     .target(name: "CBorealisSystem", path: "Modules/Base/System/C"),
     .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/Base/System", exclude: ["C"]),
@@ -98,7 +100,7 @@ let package = Package(
       name: "BorealisCost", dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore"],
       path: "Modules/ControlPlane/Cost"),
 
-    // MARK: Pure logic, and the hosts that run it
+    // MARK: Storage: state machines and their drivers
 
     .target(
       name: "BorealisStorageNode", dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisWire"],
@@ -142,7 +144,7 @@ let package = Package(
       dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
       path: "Modules/Storage/FileSystem"),
 
-    // MARK: Instances, the cluster that orders them, and its desk
+    // MARK: Control plane
 
     .target(
       name: "BorealisComputeEngine",
@@ -169,7 +171,7 @@ let package = Package(
         "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
 
-    // MARK: What tests are built of
+    // MARK: Test support
 
     .target(
       name: "BorealisSimulation",
@@ -186,7 +188,7 @@ let package = Package(
         "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
 
-    // MARK: Plugins, by the seam that they serve
+    // MARK: Plugins, by the protocol that they implement
 
     .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
     .target(
@@ -287,7 +289,7 @@ let package = Package(
           name: "ServiceLifecycle", package: "swift-service-lifecycle", condition: .when(traits: ["ServiceLifecycle"])),
       ], path: "Plugins/Integrations/ServiceLifecycle"),
 
-    // MARK: Products: what people get, put together from modules and plugins
+    // MARK: The library, the server and the laboratory, which combine modules with plugins
 
     .target(
       name: "Borealis",
@@ -335,7 +337,7 @@ let package = Package(
       ], path: "Modules/Server/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
-    .target(
+    .executableTarget(
       name: "BorealisLaboratory",
       dependencies: [
         "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMachines", "BorealisMount",
@@ -348,12 +350,11 @@ let package = Package(
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisLaboratory",
-        "BorealisMachines", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
-        "BorealisService",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
+        "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
         "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
-      ], path: "Modules/Server/CommandLine", exclude: ["C", "Package"]),
+      ], path: "Modules/Server/CommandLine", exclude: ["C"]),
 
     // MARK: Examples
 
@@ -402,7 +403,7 @@ let package = Package(
       dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
-    .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine"], path: "Tests/CrashTests"),
+    .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory"], path: "Tests/CrashTests"),
     .testTarget(
       name: "EtcdTests",
       dependencies: [

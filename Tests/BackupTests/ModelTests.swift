@@ -35,7 +35,7 @@ import Testing
 
     init(seed: UInt64) async throws {
       generator = DeterministicGenerator(seed: seed)
-      let place = BackupPlace("faulty", sink: sink)
+      let place = BackupDestination("faulty", sink: sink)
       settings = ArchiverSettings(
         place: place, places: KnownPlaces([place]), cluster: "model", engine: "none", window: .days(1),
         interval: .milliseconds(10))

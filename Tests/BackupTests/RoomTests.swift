@@ -6,7 +6,7 @@ import Testing
 /// Places that are too small, and spools in front of places that are away.
 @Suite struct RoomTests {
   /// A cluster whose database has so many megabytes, all of them in a base.
-  private func shop(megabytes: Int, in place: BackupPlace) async throws -> Cluster {
+  private func shop(megabytes: Int, in place: BackupDestination) async throws -> Cluster {
     var backup = Backup(to: place)
     backup.interval = .milliseconds(20)
     backup.adjust = { $0.collectionInterval = .milliseconds(20) }
@@ -42,7 +42,7 @@ import Testing
   @Test("a place without room for two full copies goes on, and keeps its snapshots", arguments: [4, 5])
   func startingOver(megabytes: Int) async throws {
     let sink = InMemoryBackupSink(capacity: 8 << 20)
-    let cluster = try await shop(megabytes: megabytes, in: BackupPlace("small", sink: sink))
+    let cluster = try await shop(megabytes: megabytes, in: BackupDestination("small", sink: sink))
     for round in 0..<40 { try await rewrite(round % 16, of: cluster) }
     try await expectRestorable(cluster)
     #expect(await cluster.hasTold(.startedOver))
@@ -53,7 +53,7 @@ import Testing
   }
 
   @Test func anOldBackupStaysUntilANewOneWouldFit() async throws {
-    let place = BackupPlace("small", sink: InMemoryBackupSink(capacity: 4 << 20))
+    let place = BackupDestination("small", sink: InMemoryBackupSink(capacity: 4 << 20))
     let cluster = try await shop(megabytes: 1, in: place)
     try await cluster.archive()
     try await cluster.writer.execute("INSERT INTO t VALUES (100, randomblob(6000000))")
@@ -69,7 +69,7 @@ import Testing
 
   @Test func whatIsArchivedThroughASpoolIsInThePlaceBehindIt() async throws {
     let far = FaultyBackupSink(InMemoryBackupSink())
-    let place = BackupPlace("far", sink: far)
+    let place = BackupDestination("far", sink: far)
     let cluster = try await shop(megabytes: 1, in: place.spooled(in: InMemoryBackupSink()))
     far.fault = .away
     try await cluster.writer.execute("INSERT INTO t VALUES (100, 1)")

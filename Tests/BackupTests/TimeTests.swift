@@ -125,7 +125,7 @@ import Testing
     let sink = FaultyBackupSink(InMemoryBackupSink())
     var storage = Storage(.inMemory, replication: .single)
     storage.nodes.logLimit = 64 << 20
-    var backup = Backup(to: BackupPlace("faulty", sink: sink))
+    var backup = Backup(to: BackupDestination("faulty", sink: sink))
     backup.interval = .milliseconds(10)
     let cluster = try await shop(storage, backup)
     sink.fault = .away
@@ -156,7 +156,7 @@ import Testing
 
   @Test func aSmallSinkKeepsLessButItsSnapshotsAndClones() async throws {
     let sink = InMemoryBackupSink(capacity: 16 << 20)
-    var backup = Backup(to: BackupPlace("small", sink: sink))
+    var backup = Backup(to: BackupDestination("small", sink: sink))
     backup.adjust = { $0.collectionInterval = .milliseconds(20) }
     let cluster = try await shop(Storage(.inMemory, replication: .single), backup)
     try await fill(cluster, 100)
@@ -210,7 +210,7 @@ import Testing
 
   @Test func damageIsFoundAndNeverRestored() async throws {
     let sink = InMemoryBackupSink()
-    let cluster = try await shop(Backup(to: BackupPlace("memory", sink: sink)))
+    let cluster = try await shop(Backup(to: BackupDestination("memory", sink: sink)))
     try await fill(cluster, 500)
     let history = try await cluster.backups()
     await cluster.stop()

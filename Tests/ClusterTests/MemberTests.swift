@@ -95,7 +95,7 @@ struct MemberTests {
   @Test("what a reader fails at while the volume is opened for it does not keep it from being promoted the next time")
   func candidate() async throws {
     let metadataStore = HeldMetadataStore()
-    let place = StoragePlace("held") { storage throws(StorageBackendError) in
+    let place = StorageLocation("held") { storage throws(StorageBackendError) in
       try StorageFleet(
         volume: VolumeID(1), topology: StorageFleet.topology(for: storage.replication), metadataStore: metadataStore
       ) { _ in InMemoryStorageBackend() }

@@ -38,7 +38,7 @@ private final class SlowDisk: StorageBackend {
   func start() async throws {
     let (disks, metadataStore) = ((0..<6).map { _ in SlowDisk() }, InMemoryMetadataStore())
     func configuration(slowFor seconds: Double) -> ClusterConfiguration {
-      let place = StoragePlace("slow") { storage throws(StorageBackendError) in
+      let place = StorageLocation("slow") { storage throws(StorageBackendError) in
         let fleet = try StorageFleet(
           volume: VolumeID(1), topology: StorageFleet.topology(for: storage.replication), metadataStore: metadataStore
         ) { disks[Int($0.node.value)] }

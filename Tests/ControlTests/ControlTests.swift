@@ -13,7 +13,7 @@ struct ControlTests {
   /// A cluster with a server, in a directory that is removed.
   func withServer(
     readers: Int = 1, engine: any ComputeEngine = SQLiteEngine(),
-    onEndpoints: @escaping @Sendable ([String: UInt16]) async throws -> Void = ManagementDesk.Surroundings()
+    onEndpoints: @escaping @Sendable ([String: UInt16]) async throws -> Void = ManagementService.Hooks()
       .onEndpoints,
     onChange: @escaping @Sendable () async throws -> Void = {},
     _ body: (Cluster, String) async throws -> Void
@@ -34,9 +34,9 @@ struct ControlTests {
         Readers(readers)
         patient
       })
-    var surroundings = ManagementDesk.Surroundings()
+    var surroundings = ManagementService.Hooks()
     (surroundings.onChange, surroundings.onEndpoints) = (onChange, onEndpoints)
-    let server = try ControlServer(ManagementDesk(cluster, surroundings), directory: directory)
+    let server = try ControlServer(ManagementService(cluster, surroundings), directory: directory)
     try await body(cluster, directory)
     server.stop()
     await cluster.stop()
@@ -414,7 +414,7 @@ struct ControlTests {
   func oneServer() async throws {
     try await withServer { cluster, directory in
       #expect(ControlClient.isRunning(directory))
-      #expect(throws: ControlError.self) { try ControlServer(ManagementDesk(cluster), directory: directory) }
+      #expect(throws: ControlError.self) { try ControlServer(ManagementService(cluster), directory: directory) }
     }
     let directory = FileManager.default.temporaryDirectory.appendingPathComponent("b-\(UUID().uuidString)").path
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -422,7 +422,7 @@ struct ControlTests {
     #expect(FileManager.default.createFile(atPath: ClusterDirectory.socketPath(in: directory), contents: nil))
     #expect(!ControlClient.isRunning(directory))
     let cluster = try await Cluster.inMemory("orders", readers: 0)
-    let server = try ControlServer(ManagementDesk(cluster), directory: directory)
+    let server = try ControlServer(ManagementService(cluster), directory: directory)
     #expect(ControlClient.isRunning(directory))
     let attributes = try FileManager.default.attributesOfItem(atPath: ClusterDirectory.socketPath(in: directory))
     #expect((attributes[.posixPermissions] as? NSNumber)?.intValue == 0o600)

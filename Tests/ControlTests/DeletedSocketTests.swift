@@ -12,7 +12,7 @@ struct DeletedSocketTests {
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let cluster = try await Cluster.inMemory("socket", readers: 0)
-    let server = try ControlServer(ManagementDesk(cluster), directory: directory)
+    let server = try ControlServer(ManagementService(cluster), directory: directory)
     try FileManager.default.removeItem(atPath: ClusterDirectory.socketPath(in: directory))
     func isMade() -> Bool {
       cluster.recentEvents.contains { $0.description.contains("control.sock was gone, and was written anew") }

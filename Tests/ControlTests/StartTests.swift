@@ -118,7 +118,7 @@ struct StartTests {
       try client.ask(ControlRequest("stop"))
       #expect(isStopWanted.withLock { $0 })
 
-      server.serve(ManagementDesk(cluster))
+      server.serve(ManagementService(cluster))
       // Who came during the start goes on.
       try client.ask(ControlRequest("status"))
       #expect(refusal(directory) == nil)

@@ -19,10 +19,10 @@ import Testing
         .connectionLost, "gone", engineCode: "E1", sql: "SELECT ?", instance: "orders-1", isOutcomeUnknown: true)),
   ]
   private static let messages = ([call.encoded] + replies.map(\.encoded)).enumerated().map { i, body in
-    DeskMessage(
+    RPCMessage(
       kind: i == 0 ? .request : .reply, topic: .sql, sender: PeerID(rawValue: 3 << 62 | 5), number: 7, body: body)
   }
-  private static let appointment = Appointment(term: 4, host: "db2", predecessor: "db1", instance: "orders-db2-1")
+  private static let appointment = WriterAssignment(term: 4, host: "db2", predecessor: "db1", instance: "orders-db2-1")
 
   private func fixture(_ name: String) throws -> String {
     let path = try #require(Bundle.module.url(forResource: "Fixtures/" + name, withExtension: nil))
@@ -35,12 +35,12 @@ import Testing
       let digits = line.compactMap(\.hexDigitValue)
       return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
     }
-    #expect(lines == Self.messages.map(\.encoded) && lines.map(DeskMessage.init) == Self.messages)
+    #expect(lines == Self.messages.map(\.encoded) && lines.map(RPCMessage.init) == Self.messages)
     #expect(SQLCall(Self.messages[0].body) == Self.call)
     #expect(Self.messages[1...].map { reply($0.body) } == Self.replies)
-    #expect(DeskMessage([2] + lines[0].dropFirst()) == nil)
-    let kinds: [DeskMessage.Kind] = [.notice, .request, .reply, .probe, .cancel, .working, .unknown, .taken]
-    let topics: [DeskMessage.Topic] = [
+    #expect(RPCMessage([2] + lines[0].dropFirst()) == nil)
+    let kinds: [RPCMessage.Kind] = [.notice, .request, .reply, .probe, .cancel, .working, .unknown, .taken]
+    let topics: [RPCMessage.Topic] = [
       .machineState, .hostReport, .hostAddress, .controlReport, .machine, .host, .sql, .regionReport, .replication,
       .region,
     ]
@@ -113,7 +113,7 @@ import Testing
         }
       }
       // Bytes are compared, since a NaN equals nothing.
-      if let message = DeskMessage(bytes) { #expect(message.encoded == bytes) }
+      if let message = RPCMessage(bytes) { #expect(message.encoded == bytes) }
       if let again = SQLCall(bytes)?.encoded { #expect(SQLCall(again)?.encoded == again) }
       if let again = reply(bytes)?.encoded { #expect(reply(again)?.encoded == again) } else { refused += 1 }
     }

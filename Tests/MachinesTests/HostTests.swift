@@ -20,13 +20,13 @@ import Testing
 
       let report = try await second.failover()
       #expect(report.cause == .planned && report.newEpoch > report.oldEpoch)
-      #expect(machines.appointment == Appointment(term: 2, host: second.name, predecessor: first.name))
+      #expect(machines.appointment == WriterAssignment(term: 2, host: second.name, predecessor: first.name))
       try await first.cluster.insert(2)
       #expect(second.isWriting && !first.isWriting)
 
       second.vanish()
       try await first.cluster.insert(3)
-      #expect(machines.appointment == Appointment(term: 3, host: first.name))
+      #expect(machines.appointment == WriterAssignment(term: 3, host: first.name))
       #expect(try await first.cluster.ids() == [1, 2, 3])
     }
   }

@@ -77,20 +77,20 @@ final class TestMachines: Sendable {
   /// Starts a host; one that is no candidate only reads.
   func host(_ name: String, isCandidate: Bool = true, store: (any ClusterStore)? = nil) async throws -> ClusterHost {
     var options = ClusterHost.Options(name, nodes: addresses)
-    if isCandidate { options.candidacy = ClusterHost.Candidacy(listening: "127.0.0.1:0", store: store ?? self.store) }
+    if isCandidate { options.candidacy = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store) }
     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
     atEnd { await host.stop() }
     return host
   }
   func startControl() throws {
-    let control = try ClusterControl("orders", nodes: addresses, store: store)
+    let control = try FailoverController("orders", nodes: addresses, store: store)
     atEnd { control.stop() }
   }
   /// The appointment that the store has.
-  var appointment: Appointment? { try? ClusterKeys(store, cluster: "orders").appointment().value }
+  var appointment: WriterAssignment? { try? ClusterKeys(store, cluster: "orders").appointment().value }
   /// Starts a host that is appointed without any control, and makes the table `t`.
   func writingHost(_ name: String = "one") async throws -> ClusterHost {
-    _ = try ClusterKeys(store, cluster: "orders").appoint(Appointment(term: 1, host: name), after: nil)
+    _ = try ClusterKeys(store, cluster: "orders").appoint(WriterAssignment(term: 1, host: name), after: nil)
     let host = try await host(name)
     try await host.cluster.makeTable()
     return host

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisLeadership
 import Testing
 
-private func state(_ name: String, _ appointment: Appointment?, _ change: (inout HostState) -> Void = { _ in })
+private func state(_ name: String, _ appointment: WriterAssignment?, _ change: (inout HostState) -> Void = { _ in })
   -> HostState
 {
   var state = HostState(name: name)
@@ -11,11 +11,11 @@ private func state(_ name: String, _ appointment: Appointment?, _ change: (inout
   return state
 }
 private func at(_ milliseconds: UInt64) -> Instant { Instant.zero.advanced(byMilliseconds: milliseconds) }
-private let first = Appointment(term: 1, host: "a")
+private let first = WriterAssignment(term: 1, host: "a")
 
 /// A control that has heard hosts a, b and c for two seconds, of which a writes.
 private struct Control {
-  var arbiter = Arbiter(now: .zero)
+  var arbiter = FailoverPolicy(now: .zero)
   var time: UInt64 = 0
 
   init() {
@@ -23,7 +23,7 @@ private struct Control {
     #expect(hear(["a", "b", "c"].map { state($0, first) { $0.hearsWriter = true } }, for: 2000) == nil)
   }
   /// Hears these states ten times a second, until the time is over or the arbiter proposes something.
-  mutating func hear(_ states: [HostState], for milliseconds: UInt64) -> Arbiter.Proposal? {
+  mutating func hear(_ states: [HostState], for milliseconds: UInt64) -> FailoverPolicy.Proposal? {
     for _ in 0..<milliseconds / 100 {
       time += 100
       for state in states { arbiter.roll.hear(state, now: at(time)) }
@@ -40,13 +40,13 @@ private struct Control {
   @Test("the first host is the candidate of the best tier, once hosts have had time to name an appointment")
   func firstAppointment() {
     var control = Control()
-    control.arbiter = Arbiter(now: at(control.time))
+    control.arbiter = FailoverPolicy(now: at(control.time))
     control.arbiter.read(nil, now: at(control.time))
     let hosts = [
       state("a", nil), state("b", nil) { ($0.tier, $0.isCandidate) = (0, false) }, state("c", nil) { $0.tier = 0 },
     ]
     #expect(control.hear(hosts, for: 2000) == nil)
-    #expect(control.hear(hosts, for: 100)?.appointment == Appointment(term: 1, host: "c"))
+    #expect(control.hear(hosts, for: 100)?.appointment == WriterAssignment(term: 1, host: "c"))
   }
 
   @Test("a host that nobody hears is replaced after 1.2 s, and later where only a minority says so")
@@ -55,7 +55,7 @@ private struct Control {
     #expect(control.hear(orphans, for: 1100) == nil)
     let proposal = control.hear(orphans, for: 100)
     #expect(proposal?.reason == .silent && proposal?.expected == first)
-    #expect(proposal?.appointment == Appointment(term: 2, host: "b"))
+    #expect(proposal?.appointment == WriterAssignment(term: 2, host: "b"))
     #expect(minority.hear([orphans[0]], for: 1700) == nil)
     #expect(minority.hear([orphans[0]], for: 100)?.reason == .silent)
   }
@@ -110,7 +110,7 @@ private struct Control {
     #expect(control.hear(failed, for: 10_000) == nil)
     control.arbiter.read(first, now: at(control.time))
     #expect(control.hear(failed, for: 2900) == nil)
-    #expect(control.hear(failed, for: 100)?.appointment == Appointment(term: 2, host: "a"))
+    #expect(control.hear(failed, for: 100)?.appointment == WriterAssignment(term: 2, host: "a"))
   }
 
   @Test("a store that has forgotten gets the same appointment back")
@@ -125,8 +125,8 @@ private struct Control {
 @Suite struct HostRollTests {
   @Test("only a higher appointment is taken in")
   func highestAppointment() {
-    var roll = HostRoll(now: .zero)
-    roll.hear(state("b", Appointment(term: 2, host: "b")), now: at(1))
+    var roll = FailureDetector(now: .zero)
+    roll.hear(state("b", WriterAssignment(term: 2, host: "b")), now: at(1))
     roll.learn(first, now: at(2))
     roll.learn(nil, now: at(3))
     #expect(roll.appointment?.term == 2 && roll.appointedAt == at(1))
@@ -134,7 +134,7 @@ private struct Control {
 
   @Test("hosts are heard in the order of their names, until they are silent, end or are forgotten")
   func hearing() {
-    var roll = HostRoll(now: .zero)
+    var roll = FailureDetector(now: .zero)
     for name in ["d", "b", "a", "c"] { roll.hear(state(name, first), now: .zero) }
     roll.noteEnd(of: "b")
     for name in ["a", "c"] { roll.forget(name) }
@@ -145,8 +145,8 @@ private struct Control {
 
   @Test("a successor waits until its predecessor follows, is silent, or has had ten seconds")
   func handover() {
-    let next = Appointment(term: 2, host: "b", predecessor: "a")
-    var roll = HostRoll(now: .zero)
+    let next = WriterAssignment(term: 2, host: "b", predecessor: "a")
+    var roll = FailureDetector(now: .zero)
     roll.hear(state("a", next) { $0.duty = .changes }, now: .zero)
     #expect(!roll.isToWrite("b", now: at(1000)) && !roll.isToWrite("a", now: at(1000)))
     #expect(roll.isToWrite("b", now: at(1200)))

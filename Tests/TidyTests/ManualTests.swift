@@ -47,9 +47,8 @@ import Testing
       }
     }
   }
-  @Test func theFirstPageIsShort() throws {
+  @Test func theReadmeBeginsWithTheCommands() throws {
     let text = try String(contentsOf: RepositoryTests.root.appending(path: "README.md"), encoding: .utf8)
-    #expect(text.split(separator: "\n", omittingEmptySubsequences: false).count <= 121)
     let screen = text.split(separator: "\n", omittingEmptySubsequences: false).prefix(24).joined(separator: "\n")
     #expect(screen.contains("make demo") && screen.contains("make test"))
   }

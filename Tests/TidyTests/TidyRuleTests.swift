@@ -102,28 +102,29 @@ import Testing
     // "Other" is a package of somebody else's, and CBorealisSystem is not declared here.
     #expect(
       TidyRules.arrows(manifest).map(\.message) == [
-        "BorealisCore must not depend on CBorealisSystem, outside Modules/",
-        "BorealisWire must not depend on Other, outside Modules/",
+        "BorealisCore must not depend on CBorealisSystem, which is outside the folders that it may use",
+        "BorealisWire must not depend on Other, which is outside the folders that it may use",
       ])
   }
 
   @Test func dependenciesAgainstTheFoldersAreSeen() {
     let crossed = Manifest(
       text: """
-        .target(name: "A", dependencies: ["B", "CA", "Suite"], path: "Plugins/Seam/A"),
-        .target(name: "CA", path: "Plugins/Seam/A/C"),
-        .target(name: "B", path: "Plugins/Seam/B"),
+        .target(name: "A", dependencies: ["B", "CA", "Suite"], path: "Plugins/Protocol/A"),
+        .target(name: "CA", path: "Plugins/Protocol/A/C"),
+        .target(name: "B", path: "Plugins/Protocol/B"),
         .target(name: "Suite", path: "Modules/Testing/Suite"),
-        .target(name: "Tool", dependencies: ["A", "B"], path: "Plugins/Products/Tool"),
+        .target(name: "Tool", dependencies: ["A", "B"], path: "Modules/Server/Tool"),
         .target(name: "BorealisSystem", dependencies: ["Middle"], path: "Modules/Base/System"),
         .target(name: "BorealisVolumeHost", dependencies: ["Middle"], path: "Modules/Storage/VolumeHost"),
-        .target(name: "Middle", dependencies: ["BorealisStorageNode"], path: "Modules/Middle"),
+        .target(name: "Middle", dependencies: ["BorealisStorageNode"], path: "Modules/Storage/Middle"),
         .target(name: "BorealisStorageNode", path: "Modules/Storage/StorageNode"),
         """)
     #expect(
       TidyRules.arrows(crossed).map(\.message) == [
-        "A must not depend on B, outside Modules/", "A must not depend on Suite, which is for tests",
-        "BorealisSystem must not depend on Middle, outside Modules/Base/System/",
+        "A must not depend on B, which is outside the folders that it may use", "A must not depend on Suite, which is for tests",
+        "A must not depend on Suite, which is outside the folders that it may use",
+        "BorealisSystem must not depend on Middle, which is outside the folders that it may use",
         "BorealisVolumeHost must not depend on BorealisStorageNode: messages and orders cross that line",
       ])
   }

@@ -159,8 +159,8 @@ enum TidyRules {
       if systemModules.contains(module) || file.path == cLibrary { return nil }
       if ["Glibc", "Musl", "Darwin"].contains(module) { return broken("import BorealisSystem: it has the C library") }
       if outerModules.contains(module) {
-        guard file.path.hasPrefix("Modules/") else { return nil }
-        return broken("Modules/ must not import \(module): use the standard library, Synchronization or BorealisSystem")
+        guard !mayUseLibraries(file.path) else { return nil }
+        return broken("a core module must not import \(module): use the standard library or BorealisSystem")
       }
       if module == "BorealisSystem", isMachine(file.path), file.path != "Modules/Base/Core/Instant+System.swift" {
         return broken("a machine must not import BorealisSystem: its host has the threads, clocks and files")
@@ -176,11 +176,22 @@ enum TidyRules {
   /// The first line that fits counts.
   private static let folders: [(folder: String, mayUse: [String])] = [
     ("Modules/Base/System", ["Modules/Base/System/"]),
-    ("Modules/", ["Modules/"]),
-    ("Plugins/Products/", ["Modules/", "Plugins/"]),
-    ("Plugins/Integrations/", ["Modules/", "Plugins/ComputeEngine/"]),
-    ("Plugins/", ["Modules/"]),
+    ("Modules/Library/", coreFolders + ["Modules/Library/", "Plugins/"]),
+    ("Modules/Server/", coreFolders + ["Modules/Library/", "Modules/Server/", "Plugins/"]),
+    ("Modules/Testing/Laboratory", ["Modules/", "Plugins/"]),
+    ("Modules/Testing/Demo", ["Modules/"]),
+    ("Modules/Testing/", coreFolders + ["Modules/Testing/"]),
+    ("Modules/", coreFolders),
+    ("Plugins/Integrations/", coreFolders + ["Plugins/ComputeEngine/"]),
+    ("Plugins/", coreFolders),
   ]
+  /// The modules that need only the toolchain, and on which plugins are built.
+  private static let coreFolders = ["Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/ControlPlane/"]
+  /// Whether the code at `path` may use Foundation and other packages.
+  private static func mayUseLibraries(_ path: String) -> Bool {
+    let outer = ["Modules/Library/", "Modules/Server/", "Modules/Testing/Laboratory", "Modules/Testing/Demo"]
+    return !path.hasPrefix("Modules/") || outer.contains { path.hasPrefix($0) }
+  }
   /// Modules that must not know each other, by no detour: the lines at which the system comes apart.
   private static let strangers = [
     ("BorealisVolumeHost", "BorealisStorageNode"), ("BorealisInstanceHost", "BorealisStorageNode"),
@@ -197,12 +208,12 @@ enum TidyRules {
         // Other packages and the system's libraries have no path.
         let path = manifest.targets.first { $0.name == name }?.path
         let isForTests = path?.hasPrefix("Modules/Testing/") == true
-        if isForTests, !target.path.hasPrefix("Modules/Testing/"), target.name != "BorealisLaboratory" {
+        if isForTests, !target.path.hasPrefix("Modules/Testing/") {
           found.append("\(target.name) must not depend on \(name), which is for tests")
         }
         let isAllowed = path.map { path in (rule.mayUse + [target.path + "/"]).contains { path.hasPrefix($0) } }
-        guard !(isAllowed ?? target.path.hasPrefix("Plugins/")) else { continue }
-        found.append("\(target.name) must not depend on \(name), outside \(rule.mayUse.joined(separator: " and "))")
+        guard !(isAllowed ?? mayUseLibraries(target.path)) else { continue }
+        found.append("\(target.name) must not depend on \(name), which is outside the folders that it may use")
       }
     }
     for (name, other) in strangers where manifest.reached(from: name).contains(other) {

@@ -138,7 +138,7 @@ struct FoldingCourtesyTests {
 
   @Test("waits for a recovery, and not for a load that never ends")
   func yieldsForAWhile() {
-    var courtesy = FoldingCourtesy()
+    var courtesy = CoalescingThrottle()
     func yields(_ second: UInt64, _ othersWait: Bool = true) -> Bool {
       courtesy.yields(othersWait: othersWait, now: at(second))
     }

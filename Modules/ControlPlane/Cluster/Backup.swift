@@ -19,7 +19,7 @@ public struct Backup: ClusterPart {
   }
 
   /// Where it goes; nil: beside the volume, which is the folder `backup` of its directory, or 256 MiB of memory.
-  public var place: BackupPlace?
+  public var place: BackupDestination?
   /// How far back any commit can be restored, within `windows`.
   ///
   /// It shrinks where the place has no room for that.
@@ -27,14 +27,14 @@ public struct Backup: ClusterPart {
   /// The longest that a commit waits until it is sent to the place: what is lost with all copies of the volume.
   public var interval = Duration.seconds(5)
   /// Places of backups that the volume was cloned or restored from, where they are of another kind than `place`.
-  public var sources: [BackupPlace] = []
+  public var sources: [BackupDestination] = []
   /// Whether there is a backup.
   public var isOn = true
   /// Changes what nobody but a test changes.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
   /// Describes a backup.
-  public init(to place: BackupPlace? = nil, window: Duration = .days(1)) { (self.place, self.window) = (place, window) }
+  public init(to place: BackupDestination? = nil, window: Duration = .days(1)) { (self.place, self.window) = (place, window) }
   /// Is the cluster's backup.
   public func add(to configuration: inout ClusterConfiguration) { configuration.backup = self }
 }

@@ -33,7 +33,7 @@ extension Cluster {
         activities.end(old.identifier)
       }
     }
-    return try await alone("a failover that was asked for") { () async throws(ClusterError) in
+    return try await serialized("a failover that was asked for") { () async throws(ClusterError) in
       let now = members.first { $0.role == .writer }?.identifier
       if now != old?.identifier, target == nil || target == now, let report = failovers.last { return report }
       try checkSuccessor(target)
@@ -58,7 +58,7 @@ extension Cluster {
 
   /// Replaces a writer that has failed, unless that was done meanwhile.
   func replaceWriter() async throws(ClusterError) {
-    try await alone("the writer is replaced") { () async throws(ClusterError) in
+    try await serialized("the writer is replaced") { () async throws(ClusterError) in
       guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isTaken else { return }
       guard hosts?.isAppointed != false else { return }
       let cause: FailoverReport.Cause =

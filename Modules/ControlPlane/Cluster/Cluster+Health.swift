@@ -83,7 +83,7 @@ extension Cluster {
       $0.cause == .writerUnresponsive && $0.endpointMovedAt > lately
     }
     let restarted = members.first { $0.identifier == name }?.givenUpAt.count { $0 > lately } ?? 0
-    return min(Cluster.patienceMax, max(silent, Int(Machine.crowding().exponent)) + max(replaced, restarted))
+    return min(Cluster.patienceMax, max(silent, Int(SystemInfo.crowding().exponent)) + max(replaced, restarted))
   }
 
   /// An instance has failed: it leaves its endpoints at once.

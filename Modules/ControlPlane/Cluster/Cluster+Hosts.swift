@@ -116,7 +116,7 @@ extension Cluster {
   ) async throws(ClusterError) -> (writer: InstanceIdentifier, fencedAt: UInt64) {
     hosts = OtherHosts(isAppointed: true, whyNotAppointed: whyNot)
     cancelJoins()
-    return try await alone("this host takes the writer over") { () async throws(ClusterError) in
+    return try await serialized("this host takes the writer over") { () async throws(ClusterError) in
       let able = candidates + members.filter { !$0.isHeld }.map(\.identifier)
       guard let next = able.first(where: { $0 == wanted }) ?? able.first else {
         hosts?.hasFailed = true
@@ -160,7 +160,7 @@ extension Cluster {
   /// Ends the writer of this host, which becomes a reader, and closes the volume.
   package func standDown(isOrderly: Bool) async {
     dismiss(isOrderly: isOrderly)
-    try? await alone("this host gives the writer up") {
+    try? await serialized("this host gives the writer up") {
       if let old = members.first(where: { $0.role == .writer }) {
         if isOrderly, old.state == .available {
           await handOver(old)

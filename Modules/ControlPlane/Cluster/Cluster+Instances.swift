@@ -21,7 +21,7 @@ extension Cluster {
     _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard,
     identifier name: InstanceIdentifier? = nil, zone: String? = nil
   ) async throws(ClusterError) -> InstanceIdentifier {
-    let (identifier, arrival) = try await alone("a reader is added") { () async throws(ClusterError) in
+    let (identifier, arrival) = try await serialized("a reader is added") { () async throws(ClusterError) in
       let identifier = name ?? nextIdentifier()
       var described = InstanceConfiguration(.reader, capacity, tier: tier, identifier: identifier, zone: zone)
       if described.zone == nil { described.zone = configuration.zones[members.count % configuration.zones.count] }
@@ -74,7 +74,7 @@ extension Cluster {
     guard members.count > 1 else { throw .refused("'\(name)' is the last instance; stop the cluster instead") }
     _ = try customEndpoints(without: name)
     if members[i].role == .writer { try await failover() }
-    try await alone("\(name) is removed") { () async throws(ClusterError) in try await removeReader(name) }
+    try await serialized("\(name) is removed") { () async throws(ClusterError) in try await removeReader(name) }
   }
   /// Part of a change.
   func removeReader(_ name: InstanceIdentifier) async throws(ClusterError) {
@@ -115,7 +115,7 @@ extension Cluster {
   public func modify(
     _ name: InstanceIdentifier, tier: PromotionTier? = nil, capacity: (any CapacityScaler)? = nil
   ) async throws(ClusterError) {
-    try await alone("\(name) is changed") { () async throws(ClusterError) in
+    try await serialized("\(name) is changed") { () async throws(ClusterError) in
       let i = try index(of: name)
       if let capacity { try validate(InstanceConfiguration(.reader, capacity, identifier: name)) }
       if let tier {
@@ -138,7 +138,7 @@ extension Cluster {
   /// Connections that are open stay.
   public func setEndpoint(_ endpoint: CustomEndpoint) async throws(ClusterError) {
     // Among the other changes: an instance that is being added may want the same name.
-    try await alone("endpoint '\(endpoint.name)' is changed") { () async throws(ClusterError) in
+    try await serialized("endpoint '\(endpoint.name)' is changed") { () async throws(ClusterError) in
       var described = ClusterConfiguration(identifier)
       described.zones = configuration.zones
       described.storage.replication = configuration.storage.replication

@@ -17,7 +17,7 @@ extension Cluster {
   public func resume() async throws(ClusterError) {
     directory.noteWanted()
     guard directory.isDormant else { return }
-    try await alone("the cluster wakes") {}
+    try await serialized("the cluster wakes") {}
   }
   /// Tells that a client has come of whom the cluster would not know, as one that the kernel has led.
   package nonisolated func noteClient() { directory.noteWanted() }
@@ -29,7 +29,7 @@ extension Cluster {
 
   /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
-    try await alone("the cluster pauses", waking: false) {
+    try await serialized("the cluster pauses", waking: false) {
       // Clients of other hosts could not wake it.
       guard hosts == nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }

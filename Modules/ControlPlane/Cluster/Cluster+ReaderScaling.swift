@@ -17,7 +17,7 @@ struct ReaderScalingState: Sendable {
   /// The processors that had nothing to do then; nil where the system does not tell.
   var processorsFree: Double? {
     guard let old = ticks.first, let new = ticks.last, old.all < new.all else { return nil }
-    return max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(Machine.processors)
+    return max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(SystemInfo.processors)
   }
 }
 
@@ -29,7 +29,7 @@ extension Cluster {
   /// Asks the scaler, once a second, and begins what follows from its answer.
   func scaleReaders(_ load: ClusterLoad, _ now: Instant) {
     guard let settings = configuration.readerScaling else { return }
-    if let ticks = Machine.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
+    if let ticks = SystemInfo.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
     guard hasWriter, !isChanging, let wanted = readerScaling.scaler?.readers(for: load, now: now) else { return }
     let count = load.readers.count
     if wanted > count { scaleOut(from: count, to: wanted, settings, now) } else { readerScaling.refusal = nil }
@@ -65,10 +65,10 @@ extension Cluster {
     let readers = Double(added + 1)
     if let free = readerScaling.processorsFree, free < settings.processorsFree * readers {
       return
-        "this machine has \(fixed(free, 1)) of \(Machine.processors) processors free, and a reader would bring none"
+        "this machine has \(fixed(free, 1)) of \(SystemInfo.processors) processors free, and a reader would bring none"
     }
     let memory = scalerOfNewReaders.initial.memory
-    guard let free = Machine.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else { return nil }
+    guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else { return nil }
     return "this machine has \(ByteCount(free)) of memory free, and a reader wants \(memory)"
   }
   private func noteUnstartedReader(_ error: ClusterError) {
@@ -103,7 +103,7 @@ extension Cluster {
   }
   private func removeIfLeft(_ name: InstanceIdentifier) async throws(ClusterError) {
     guard !isChanging else { return }
-    try await alone("\(name) is removed", waking: false) { () async throws(ClusterError) in
+    try await serialized("\(name) is removed", waking: false) { () async throws(ClusterError) in
       await directory.awaitFollowers()
       let leaving = members.filter { $0.identifier == name && $0.leavingSince != nil }
       guard !leaving.isEmpty, await !hasClients(leaving.filter { $0.state == .available }) else { return }

@@ -17,7 +17,7 @@ extension Cluster {
   ///
   /// More of them than processors, since each waits for most of its time: for a checkpoint, for storage, for its
   /// server.
-  static let joinsMax = max(4, 2 * Machine.processors)
+  static let joinsMax = max(4, 2 * SystemInfo.processors)
 
   /// Has readers that do not follow the writer of now begin to, as many as may at a time.
   ///

@@ -18,7 +18,7 @@ extension Cluster {
 
   /// Opens the volume, or creates it, for no engine.
   package func openForFollowing() async throws(ClusterError) {
-    try await alone("the volume is opened") { () async throws(ClusterError) in
+    try await serialized("the volume is opened") { () async throws(ClusterError) in
       hosts?.whyNotAppointed = { nil }
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
       _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
@@ -56,7 +56,7 @@ extension Cluster {
   /// Copies the volume of a cluster whose backup is off to an empty place, as a backup that has this one snapshot.
   ///
   /// The volume may be written meanwhile. Durable in that place on return.
-  package nonisolated func snapshot(_ name: String, copiedTo place: BackupPlace) async throws(BackupError)
+  package nonisolated func snapshot(_ name: String, copiedTo place: BackupDestination) async throws(BackupError)
     -> RestorePoint
   {
     guard let volume = openedVolume, !archiving.isOn else {

@@ -152,7 +152,7 @@ public actor Cluster {
 
   /// A change like others: the end waits for it.
   private func begin(_ taking: VolumeTaking?) async throws(ClusterError) {
-    try await alone("the start of the cluster") { () async throws(ClusterError) in
+    try await serialized("the start of the cluster") { () async throws(ClusterError) in
       reportUnopenedNodes()
       beginning.enter("opening the volume")
       if let taking { try await startInstances(taking) } else { enterAsReaders() }
@@ -302,7 +302,7 @@ public actor Cluster {
   /// - Parameters:
   ///   - what: the change, for those who wait for it.
   ///   - waking: it counts as a use of the cluster, and wakes one that is paused first.
-  func alone<T: Sendable>(
+  func serialized<T: Sendable>(
     _ what: String, waking: Bool = true, _ body: () async throws(ClusterError) -> T
   ) async throws(ClusterError) -> T {
     if isBusy {

@@ -133,7 +133,7 @@ public struct Storage: Sendable {
     public func amounts(of bill: Bill) -> Bill.Amounts { self == .standard ? bill.standard : bill.ioOptimized }
   }
   /// Where the storage nodes keep their data.
-  public var place: StoragePlace
+  public var place: StorageLocation
   /// Copies, zones and quorums.
   public var replication: any ReplicationPolicy
   /// Storage nodes that stand by for those that are lost.
@@ -158,7 +158,7 @@ public struct Storage: Sendable {
 
   /// Describes a volume.
   public init(
-    _ place: StoragePlace, replication: any ReplicationPolicy = .aurora, spares: Int = 0, tier: Tier = .standard,
+    _ place: StorageLocation, replication: any ReplicationPolicy = .aurora, spares: Int = 0, tier: Tier = .standard,
     volume: VolumeOptions = VolumeOptions(), nodes: StorageNodeConfiguration = Storage.defaultNodes
   ) {
     self.place = place
@@ -171,14 +171,14 @@ public struct Storage: Sendable {
 }
 
 /// Where the storage nodes of a cluster keep their data, and how they are started there.
-public struct StoragePlace: Sendable {
+public struct StorageLocation: Sendable {
   /// Starts the nodes; blocks, and is called on a thread of its own.
   public typealias Open = @Sendable (Storage) throws(StorageBackendError) -> StorageFleet
   /// For people: `memory`, or a path.
   public let name: String
   package let open: Open
   /// Where backups go unless the configuration says otherwise; nil: to memory.
-  package var backupBeside: (@Sendable () -> BackupPlace)?
+  package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume ends with its cluster.
   var isPassing = false
   /// Describes a place of one's own: any backend, any number of nodes.
@@ -187,8 +187,8 @@ public struct StoragePlace: Sendable {
     self.open = open
   }
   /// In memory: gone with the process.
-  public static var inMemory: StoragePlace {
-    var place = StoragePlace("memory") { storage throws(StorageBackendError) in
+  public static var inMemory: StorageLocation {
+    var place = StorageLocation("memory") { storage throws(StorageBackendError) in
       try StorageFleet.inMemory(policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
     place.isPassing = true
@@ -229,3 +229,7 @@ public struct HealthChecks: Hashable, Sendable {
     set { drainMilliseconds = newValue.wholeMilliseconds }
   }
 }
+
+/// The former name of `StorageLocation`.
+@available(*, deprecated, renamed: "StorageLocation")
+public typealias StoragePlace = StorageLocation

@@ -68,6 +68,6 @@ struct InstanceStorage: Sendable {
   ///
   /// The volume of a paused cluster keeps one slab.
   static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
-    max(.mebibytes(32), min(capacity.cacheBytes, ByteCount(max(64 << 20, Machine.memoryBytes / 4))))
+    max(.mebibytes(32), min(capacity.cacheBytes, ByteCount(max(64 << 20, SystemInfo.memoryBytes / 4))))
   }
 }

@@ -6,10 +6,10 @@ import BorealisSQLite
 import BorealisStorageBackend
 import BorealisStorageFleet
 
-extension StoragePlace {
+extension StorageLocation {
   /// On files, a directory for each storage node; the same call opens what is there.
-  public static func files(at directory: String) -> StoragePlace {
-    var place = StoragePlace(directory) { storage throws(StorageBackendError) in
+  public static func files(at directory: String) -> StorageLocation {
+    var place = StorageLocation(directory) { storage throws(StorageBackendError) in
       try StorageFleet.files(
         at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
@@ -49,7 +49,7 @@ extension Cluster {
   ///   - name: which one, by its cluster's name or its identifier, where the place has several.
   ///   - point: the moment or the snapshot.
   public static func restore(
-    _ configuration: ClusterConfiguration, from place: BackupPlace, named name: String? = nil,
+    _ configuration: ClusterConfiguration, from place: BackupDestination, named name: String? = nil,
     to point: PointInTime = .latest
   ) async throws(BackupError) -> Cluster {
     try await restore(

@@ -37,7 +37,7 @@ extension StorageBackendError {
   }
 }
 
-extension Desk {
+extension RPCEndpoint {
   /// Opens the connections of a process of a cluster; blocks while its own name is looked up.
   convenience init(cluster: String, _ security: TCPOptions.Security, listening: String?) throws(MachinesError) {
     var options = TCPOptions(cluster: cluster, security: security)

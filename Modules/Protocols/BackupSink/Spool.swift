@@ -42,7 +42,7 @@ final class Spool: Sendable {
   }
   /// Lets one call at a time change an object; names share a fixed number of locks.
   private struct NameLocks {
-    private let locks = (0..<64).map { _ in Turnstile(admitting: 1) }
+    private let locks = (0..<64).map { _ in ConcurrencyLimiter(admitting: 1) }
     func with(_ name: String, _ body: () async throws(BackupSinkError) -> Void) async throws(BackupSinkError) {
       try await locks[name.hashValue & 63].pass(for: name, body)
     }
@@ -51,7 +51,7 @@ final class Spool: Sendable {
   let near: any BackupSink
   let far: any BackupSink
   private let state = Mutex(State())
-  private let loading = Turnstile(admitting: 1)
+  private let loading = ConcurrencyLimiter(admitting: 1)
   // Who needs both takes the far lock first. A write takes only the near one, and so never waits for `far`.
   private let farLocks = NameLocks()
   private let nearLocks = NameLocks()

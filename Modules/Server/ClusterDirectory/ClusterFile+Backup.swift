@@ -12,7 +12,7 @@ extension ClusterFile {
     if let backupTo, backup.isOn {
       // A path that somebody has written into the file is meant from there.
       let isWhole = backupTo.hasPrefix("/") || backupTo.contains("://")
-      backup.place = try BackupPlace(written: isWhole ? backupTo : "\(directory)/\(backupTo)")
+      backup.place = try BackupDestination(written: isWhole ? backupTo : "\(directory)/\(backupTo)")
     }
     backup.sources = [.ofAnyKind]
     return backup
@@ -30,11 +30,11 @@ extension ClusterFile {
   }
   private static func spool(in directory: String) -> any BackupSink {
     let tenth = DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) }
-    return BackupPlace.directory(directory + "/spool", capacity: tenth).sink
+    return BackupDestination.directory(directory + "/spool", capacity: tenth).sink
   }
 }
 
-extension BackupPlace {
+extension BackupDestination {
   /// A place as people write it: `s3://bucket/prefix`, or a directory.
   public init(written address: String) throws(ControlError) {
     guard address.contains("://") else {
@@ -51,9 +51,9 @@ extension BackupPlace {
     #endif
   }
   /// Holds nothing itself, and opens every address that people can write.
-  public static var ofAnyKind: BackupPlace {
-    BackupPlace("any", sink: InMemoryBackupSink(capacity: 0)) {
-      $0.hasPrefix("memory:") ? nil : try? BackupPlace(written: $0)
+  public static var ofAnyKind: BackupDestination {
+    BackupDestination("any", sink: InMemoryBackupSink(capacity: 0)) {
+      $0.hasPrefix("memory:") ? nil : try? BackupDestination(written: $0)
     }
   }
 }

@@ -14,13 +14,13 @@ extension ClusterFile {
   }
 
   /// The machines of the storage nodes; only a first start gives empty ones a volume.
-  func place(on nodes: [String], in directory: String) throws(ControlError) -> StoragePlace {
+  func place(on nodes: [String], in directory: String) throws(ControlError) -> StorageLocation {
     guard storage == nil else { throw ControlError("a volume is on \"nodes\" or in \"storage\", and not in both") }
-    var place = StoragePlace.nodes(
+    var place = StorageLocation.nodes(
       nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
       mayCreate: isBegun == true)
     if host != nil {
-      place = StoragePlace(place.name) { _ throws(StorageBackendError) in
+      place = StorageLocation(place.name) { _ throws(StorageBackendError) in
         throw StorageBackendError(
           .cannotOpen, operation: "open", file: nil, detail: "\(directory) is the directory of one of several hosts",
           advice: "start it with `borealis host \(ShellWord.quoted(directory))`")
@@ -43,7 +43,7 @@ extension ClusterFile {
     guard let host else { return nil }
     guard let nodes else { throw ControlError("\(Self.path(in: directory)) has \"host\", and no \"nodes\"") }
     var options = ClusterHost.Options(host.name, nodes: nodes, security: security(in: directory))
-    options.candidacy = ClusterHost.Candidacy(
+    options.candidacy = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     return options
   }

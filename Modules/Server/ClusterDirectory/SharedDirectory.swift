@@ -132,8 +132,8 @@ package final class SharedDirectory: Sendable {
   }
 
   /// The place of a cluster whose nodes `fleet` starts.
-  package var place: StoragePlace {
-    var place = StoragePlace(storage.address, open: fleet)
+  package var place: StorageLocation {
+    var place = StorageLocation(storage.address, open: fleet)
     place.backupBeside = { [directory] in .beside(directory) }
     return place
   }

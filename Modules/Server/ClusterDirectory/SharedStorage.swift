@@ -96,11 +96,11 @@ extension ControlError {
 
 extension ClusterFile {
   /// Where the volume of the cluster in `directory` is.
-  func place(in directory: String) throws(ControlError) -> StoragePlace {
+  func place(in directory: String) throws(ControlError) -> StorageLocation {
     if let nodes { return try place(on: nodes, in: directory) }
     guard let storage else { return .files(at: directory) }
     let address = try StorageAddress(storage)
-    var place = StoragePlace(address.text) { storage throws(StorageBackendError) in
+    var place = StorageLocation(address.text) { storage throws(StorageBackendError) in
       try address.openFleet(storage.replication, spares: storage.spares, storage.nodes)
     }
     place.backupBeside = { .beside(directory) }

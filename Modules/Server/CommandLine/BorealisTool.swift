@@ -1,6 +1,5 @@
 import ArgumentParser
 import BorealisControl
-import BorealisLaboratory
 
 /// The `borealis` command.
 @main
@@ -12,10 +11,20 @@ struct BorealisTool: AsyncParsableCommand {
     commandName: "borealis",
     abstract: "An Aurora that you can run yourself: a log-structured cluster volume with six copies in three zones.",
     version: version,
-    subcommands: Laboratory.demos + clusters + machines + backups + volumes + Laboratory.instruments + [
-      PSQLFeed.self, NoCommand<BorealisTool>.self,
+    subcommands: [PSQLFeed.self, NoCommand<BorealisTool>.self],
+    groupedSubcommands: [
+      CommandGroup(name: "Cluster", subcommands: clusters),
+      CommandGroup(name: "Backup and restore", subcommands: backups),
+      CommandGroup(name: "High availability", subcommands: machines),
+      CommandGroup(name: "Volume", subcommands: volumes),
+      CommandGroup(name: "Demo and test", subcommands: LaboratoryLauncher.commands),
     ],
     defaultSubcommand: NoCommand<BorealisTool>.self)
+
+  static func main() async {
+    LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
+    await main(nil)
+  }
 
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,

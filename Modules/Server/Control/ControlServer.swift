@@ -12,7 +12,7 @@ public final class ControlServer: Sendable {
   /// Whose requests are taken.
   enum Subject: Sendable {
     case starting(ClusterStart, onStop: @Sendable () -> Void)
-    case running(ManagementDesk)
+    case running(ManagementService)
     case stopping(since: Instant)
   }
   private let directory: String
@@ -27,7 +27,7 @@ public final class ControlServer: Sendable {
   /// Listens in `directory` for a cluster that runs; only the same user can connect.
   ///
   /// - Throws: where another process listens there.
-  public convenience init(_ desk: ManagementDesk, directory: String) throws(ControlError) {
+  public convenience init(_ desk: ManagementService, directory: String) throws(ControlError) {
     try self.init(directory, .running(desk))
     keepSocket(for: desk.cluster)
   }
@@ -89,7 +89,7 @@ public final class ControlServer: Sendable {
   }
 
   /// Takes requests to the desk from now on: its cluster has been started.
-  public func serve(_ desk: ManagementDesk) {
+  public func serve(_ desk: ManagementService) {
     subject.withLock { $0 = .running(desk) }
     keepSocket(for: desk.cluster)
   }

@@ -8,14 +8,14 @@ import Foundation
 final class ControlSession {
   let socket: LineSocket
   let cluster: Cluster
-  private let desk: ManagementDesk
+  private let desk: ManagementService
   var connection: (any SQLConnection)?
   /// Which endpoint it is to.
   var endpoint = "cluster"
   /// What the client has begun on it.
   var transaction = Transaction.none
 
-  init(_ socket: LineSocket, _ desk: ManagementDesk) {
+  init(_ socket: LineSocket, _ desk: ManagementService) {
     self.socket = socket
     self.desk = desk
     cluster = desk.cluster

@@ -22,7 +22,7 @@ package struct BackupSource: Sendable {
   package init(_ written: String, named name: String?, isCompleted: Bool = true) throws {
     file = written.contains("://") ? nil : try ClusterFile.load(from: written)
     guard let file else {
-      let place = try BackupPlace(written: written)
+      let place = try BackupDestination(written: written)
       (history, end) = (try wait { try await BackupHistory.find(name, in: place) }, nil)
       return
     }

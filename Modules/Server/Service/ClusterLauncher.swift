@@ -35,7 +35,7 @@ final class ClusterLauncher: Sendable {
     }
     var configuration = described
     let place = described.storage.place
-    configuration.storage.place = StoragePlace(place.name) { storage throws(StorageBackendError) in
+    configuration.storage.place = StorageLocation(place.name) { storage throws(StorageBackendError) in
       let opened = try place.open(storage)
       keep(opened)
       return opened

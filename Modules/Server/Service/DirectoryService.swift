@@ -133,7 +133,7 @@ package struct DirectoryService: Sendable {
       throw error
     }
     keeper.keepFile(of: cluster)
-    var surroundings = ManagementDesk.Surroundings()
+    var surroundings = ManagementService.Hooks()
     surroundings.onChange = { try await keeper.save(cluster) }
     let usage = UsageKeeper(cluster, directory: directory)
     let counting = Task { await usage.run() }
@@ -149,7 +149,7 @@ package struct DirectoryService: Sendable {
     if let region = launcher.region {
       surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
     }
-    let desk = ManagementDesk(cluster, surroundings)
+    let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
     let events = cluster.events

@@ -60,7 +60,7 @@ extension BackupHistory {
     try await release(origin.hold, at: origin.position, places)
   }
   /// Ends the hold of that name, which `summary` shows: the clone that had it must be gone, or it loses its data.
-  public func release(hold name: String, sources: [BackupPlace] = []) async throws(BackupError) {
+  public func release(hold name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let holds = try await pins(in: ArchiveName.holds).filter { $0.name.hasPrefix(name + ".") }
     guard !holds.isEmpty else { throw BackupError(.notFound, "backup \(identifier) has no hold '\(name)'") }
     for hold in holds { try await release(name, at: hold.pin.position, KnownPlaces([place] + sources)) }
@@ -91,7 +91,7 @@ extension BackupHistory {
   ///
   /// - Parameter sources: places of backups that the volume was made from, where they are of another kind than this
   ///   one.
-  public func deleteSnapshot(_ name: String, sources: [BackupPlace] = []) async throws(BackupError) {
+  public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let pin = try await snapshot(name)
     await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
     try await delete(ArchiveName.snapshots + name)
@@ -105,7 +105,7 @@ extension BackupHistory {
   ///   - progress: called with the bytes that are copied so far.
   @discardableResult
   public func copySnapshot(
-    _ name: String, to target: BackupPlace, sources: [BackupPlace] = [], progress: @Sendable (UInt64) -> Void = { _ in }
+    _ name: String, to target: BackupDestination, sources: [BackupDestination] = [], progress: @Sendable (UInt64) -> Void = { _ in }
   ) async throws(BackupError) -> BackupHistory {
     let (pin, card) = (try await snapshot(name), try await card())
     let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))

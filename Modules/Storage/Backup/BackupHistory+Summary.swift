@@ -59,7 +59,7 @@ extension BackupHistory {
   /// - Returns: what is wrong, for people; empty where all is well. A gap in the log is among it.
   /// - Throws: where the sink cannot be read.
   public func verify(
-    sources: [BackupPlace] = [], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
+    sources: [BackupDestination] = [], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
   ) async throws(BackupError) -> [String] {
     let map = try await map()
     guard let head = map.head else { return ["nothing is archived yet"] }

@@ -7,17 +7,17 @@ import BorealisSystem
 public struct BackupHistory: Sendable {
   private static let cards = "histories/"
   /// Where it is kept.
-  public let place: BackupPlace
+  public let place: BackupDestination
   package let number: UInt64
   /// The number in 16 hexadecimal digits: the name of its folder.
   public var identifier: String { hexadecimal(number, digits: 16) }
 
-  package init(_ number: UInt64, in place: BackupPlace) { (self.number, self.place) = (number, place) }
+  package init(_ number: UInt64, in place: BackupDestination) { (self.number, self.place) = (number, place) }
 
   /// The one history of a place, or the one whose identifier or cluster's name is `name`.
   ///
   /// - Throws: `.notFound` where there is none, or several; the text lists those that there are.
-  public static func find(_ name: String? = nil, in place: BackupPlace) async throws(BackupError) -> BackupHistory {
+  public static func find(_ name: String? = nil, in place: BackupDestination) async throws(BackupError) -> BackupHistory {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
     if found.count == 1 { return found[0].history }
@@ -28,7 +28,7 @@ public struct BackupHistory: Sendable {
     throw BackupError(.notFound, "name one of the backups in \(place.address): \(list)")
   }
   /// All histories of a place, with the names of their clusters.
-  public static func all(in place: BackupPlace) async throws(BackupError) -> [(history: BackupHistory, cluster: String)]
+  public static func all(in place: BackupDestination) async throws(BackupError) -> [(history: BackupHistory, cluster: String)]
   {
     var found: [(BackupHistory, String)] = []
     for object in try await list(cards, in: place) {
@@ -136,7 +136,7 @@ public struct BackupHistory: Sendable {
   private func calling<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupError) -> T {
     do { return try await body() } catch { throw BackupError(error, in: place.address) }
   }
-  private static func list(_ prefix: String, in place: BackupPlace) async throws(BackupError) -> [BackupObject] {
+  private static func list(_ prefix: String, in place: BackupDestination) async throws(BackupError) -> [BackupObject] {
     var found: [BackupObject] = []
     while true {
       do {

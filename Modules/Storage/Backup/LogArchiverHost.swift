@@ -9,7 +9,7 @@ import BorealisWire
 
 /// What an archiver is told.
 package struct ArchiverSettings: Sendable {
-  package var place: BackupPlace
+  package var place: BackupDestination
   package var places: KnownPlaces
   package var cluster: String
   package var engine: String
@@ -24,7 +24,7 @@ package struct ArchiverSettings: Sendable {
   package var logBytesMin: UInt64 = 256 << 20
 
   package init(
-    place: BackupPlace, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
+    place: BackupDestination, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
   ) {
     (self.place, self.places, self.cluster, self.engine) = (place, places, cluster, engine)
     (self.window, self.interval) = (window, interval)

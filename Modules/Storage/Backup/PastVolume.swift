@@ -93,7 +93,7 @@ extension BackupHistory {
 
 extension VolumeAccess {
   /// Lets writers and readers open what their volume inherits; all of them share it, and its cache.
-  package mutating func findOrigins(in places: KnownPlaces, own: BackupPlace?) {
+  package mutating func findOrigins(in places: KnownPlaces, own: BackupDestination?) {
     let last = Guarded<(origin: [UInt8], volume: PastVolume)?>(nil)
     openInherited = { bytes throws(VolumeError) in
       if let known = last.withLock({ $0 }), known.origin == bytes { return known.volume }

@@ -13,7 +13,7 @@ import Synchronization
 /// The storage nodes of one volume, with the transport and metadata store that reach them.
 ///
 /// Nodes can be stopped (as after kill -9), and started again on what their backends kept. They run in this process,
-/// where they can be cut off as well, unless the fleet is that of `StoragePlace.nodes`.
+/// where they can be cut off as well, unless the fleet is that of `StorageLocation.nodes`.
 public final class StorageFleet: Sendable {
   /// Opens the backend of a node; called at each start of the node.
   public typealias OpenBackend = @Sendable (NodePlacement) throws(StorageBackendError) -> any StorageBackend

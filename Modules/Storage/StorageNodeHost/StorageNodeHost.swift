@@ -377,7 +377,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     var jobs: [ReadJob] = []
     /// The earliest time at which folding begins another job, while others go first.
     var nextFold = Instant.zero
-    var courtesy = FoldingCourtesy()
+    var courtesy = CoalescingThrottle()
   }
 
   /// Takes the node's read jobs, and hands over those that somebody waits for: they must not stand behind folding.

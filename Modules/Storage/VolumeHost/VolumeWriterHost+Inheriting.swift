@@ -7,14 +7,14 @@ import BorealisVolume
 // The writer of a volume that inherits pages. All of these block.
 extension VolumeWriterHost {
   /// What the volume inherits now; nil where all pages are its own.
-  package var heir: Heir? { heirs.active() }
+  package var heir: InheritedPageReader? { heirs.active() }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try readRaw(page, at: nil, into: buffer)
   }
   /// Looks what the volume inherits; called once, when it is opened.
   func findHeir() throws(VolumeError) {
     guard rawPagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
-    heirs.set(try Heir.find(on: access, readHead))
+    heirs.set(try InheritedPageReader.find(on: access, readHead))
   }
 
   /// Makes the volume show `origin` from now on, whatever it has; durable on return.
@@ -32,13 +32,13 @@ extension VolumeWriterHost {
     heirs.set(nil)
     let lsn = try commit(transaction)
     try waitUntilStored(lsn)
-    heirs.set(Heir(inheritance, pages: pages, since: lsn))
+    heirs.set(InheritedPageReader(inheritance, pages: pages, since: lsn))
   }
 
   /// `tryCommit` that makes the pages the volume's own.
   ///
   /// It waits for inherited pages that are changed in part.
-  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: Heir) throws(VolumeError) -> LSN {
+  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: InheritedPageReader) throws(VolumeError) -> LSN {
     try heir.turn.withLock { _ throws(VolumeError) in
       guard heir.isActive(), let owning = try heir.inheritance.owning(transaction, readHead, inherited: heir.pages.page)
       else {
@@ -48,7 +48,7 @@ extension VolumeWriterHost {
     }
   }
   /// `discard` that leaves no inherited page to be seen.
-  func discard(_ object: ObjectID, as heir: Heir) throws(VolumeError) -> LSN? {
+  func discard(_ object: ObjectID, as heir: InheritedPageReader) throws(VolumeError) -> LSN? {
     // The nodes' pages go first, or a crash would leave those of before a backtrack to be seen.
     _ = try discardRaw(object)
     let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
@@ -57,7 +57,7 @@ extension VolumeWriterHost {
     // Pages may have been copied in between.
     return try discardRaw(object) ?? lsn
   }
-  private func commitInTurn(of heir: Heir, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
+  private func commitInTurn(of heir: InheritedPageReader, _ fill: (inout MiniTransaction) throws(VolumeError) -> Void)
     throws(VolumeError) -> LSN
   {
     while true {
@@ -77,13 +77,13 @@ extension VolumeWriterHost {
   // MARK: Copying
 
   /// The page with which copying goes on.
-  package func copyCursor(of heir: Heir) throws(VolumeError) -> PageID {
+  package func copyCursor(of heir: InheritedPageReader) throws(VolumeError) -> PageID {
     try heir.inheritance.cursor(readHead)
   }
   /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
   ///
   /// No bit is set: nobody sees a difference before `endInheriting`.
-  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as heir: Heir)
+  package func copy(_ pages: [(page: PageID, bytes: [UInt8]?)], goingOnAt next: PageID, as heir: InheritedPageReader)
     throws(VolumeError) -> LSN
   {
     try commitInTurn(of: heir) { transaction throws(VolumeError) in
@@ -91,7 +91,7 @@ extension VolumeWriterHost {
     }
   }
   /// Ends the inheritance, after every page that differs was copied; durable on return.
-  package func endInheriting(_ heir: Heir) throws(VolumeError) {
+  package func endInheriting(_ heir: InheritedPageReader) throws(VolumeError) {
     let lsn = try commitInTurn(of: heir) { heir.inheritance.end(into: &$0) }
     heir.end(at: lsn)
     try waitUntilStored(lsn)

@@ -9,7 +9,7 @@ final class ChildOfTool {
 
   /// Starts `borealis child <arguments>`.
   init(_ arguments: [String]) throws {
-    process.executableURL = URL(fileURLWithPath: Machine.executable)
+    process.executableURL = URL(fileURLWithPath: SystemInfo.executable)
     process.arguments = ["child"] + arguments
     process.standardOutput = output
     try process.run()

@@ -1,11 +1,16 @@
 import ArgumentParser
 
-/// What measures, breaks and shows Borealis: the tool offers these commands, and the tests use what is behind them.
-package enum Laboratory {
-  /// The demonstrations.
-  package static let demos: [any ParsableCommand.Type] = [DemoCommand.self, VolumeDemoCommand.self]
-  /// The simulator, the benchmarks, the crash harness and the soak, and what they run in processes of their own.
-  package static let instruments: [any ParsableCommand.Type] = [
-    SimulateCommand.self, BenchCommand.self, CrashCommand.self, SoakCommand.self, ChildCommand.self,
-  ]
+/// The `borealis-lab` program: the demos, the simulator, the benchmarks, the crash harness and the soak test.
+///
+/// These are kept out of the server's binary. `borealis` executes this program for the commands below, so the help
+/// text uses that name.
+@main
+struct Laboratory: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "borealis",
+    abstract: "Run the demos, the simulator, the benchmarks and the crash tests of Borealis.",
+    subcommands: [
+      DemoCommand.self, VolumeDemoCommand.self, SimulateCommand.self, BenchCommand.self, CrashCommand.self,
+      SoakCommand.self, ChildCommand.self,
+    ])
 }

@@ -23,7 +23,7 @@ struct Episode {
   /// Since when no fault is open.
   var healedAt: Instant?
   /// Since when one writer has written under one appointment that everybody knows.
-  var rest: (since: Instant, appointment: Appointment, writer: PeerID)?
+  var rest: (since: Instant, appointment: WriterAssignment, writer: PeerID)?
 }
 
 // The course of a run on machines, and its checkers. Those of the volume watch over what is acknowledged.

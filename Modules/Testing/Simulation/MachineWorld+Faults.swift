@@ -93,7 +93,7 @@ extension MachineWorld {
     default: putStoreBack(to: backups[chance.index(backups.count)], for: time)
     }
   }
-  private func putStoreBack(to state: (appointment: Appointment?, epoch: VolumeEpoch), for time: UInt64) {
+  private func putStoreBack(to state: (appointment: WriterAssignment?, epoch: VolumeEpoch), for time: UInt64) {
     fault("the store goes back to term \(state.appointment?.term ?? 0) and epoch \(state.epoch)", for: time)
     stored = state.appointment
     let epoch = simulation.metadata.epoch

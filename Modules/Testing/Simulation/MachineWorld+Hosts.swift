@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisLeadership
 import BorealisWire
 
-// What a host does around its `HostRoll`: it tells its state, and opens and closes its writer.
+// What a host does around its `FailureDetector`: it tells its state, and opens and closes its writer.
 extension MachineWorld {
   func startHost(on machine: SimulatedMachine) {
     guard machine.host == nil, !machine.isLost else { return }
@@ -71,7 +71,7 @@ extension MachineWorld {
   }
 
   private func reachesQuorum(_ host: SimulatedHost) -> Bool {
-    let heard = host.answers.map { $0.map { now.nanoseconds(since: $0) < HostRoll.silence } ?? false }
+    let heard = host.answers.map { $0.map { now.nanoseconds(since: $0) < FailureDetector.silence } ?? false }
     guard heard.contains(false) else { return true }
     return simulation.latestConfigurations.allSatisfy { group in
       var set = MemberSet()
@@ -153,7 +153,7 @@ extension MachineWorld {
   func handOver(from host: SimulatedHost, to heir: SimulatedMachine) {
     after(0, in: host) { [self] in
       guard let current = host.roll.appointment, host.state.duty == .writes else { return }
-      let next = Appointment(term: current.term + 1, host: heir.name, predecessor: host.state.name)
+      let next = WriterAssignment(term: current.term + 1, host: heir.name, predecessor: host.state.name)
       askStore(from: host, { self.swap(current, for: next, isNew: true, why: "it is handed over") }) { [self] in
         if $0 == true { host.roll.learn(next, now: now) }
         step(host)

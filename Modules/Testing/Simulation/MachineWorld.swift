@@ -17,9 +17,9 @@ final class MachineWorld {
   /// Whether the store may forget; where it does not, some hosts speak wire version 1, which relies on it.
   let storeForgets: Bool
   /// The store's appointment; its epoch, and whether it is away, are those of `Simulation.metadata`.
-  var stored: Appointment?
+  var stored: WriterAssignment?
   /// What the store had before each swap.
-  var backups: [(appointment: Appointment?, epoch: VolumeEpoch)] = []
+  var backups: [(appointment: WriterAssignment?, epoch: VolumeEpoch)] = []
   var isStoreSlow = false
 
   /// The trouble that goes on, and how many are to follow it.
@@ -122,7 +122,7 @@ final class MachineWorld {
   }
 
   /// The store's compare-and-swap; false where it has something else than `expected`.
-  func swap(_ expected: Appointment?, for appointment: Appointment, isNew: Bool, why: String) -> Bool {
+  func swap(_ expected: WriterAssignment?, for appointment: WriterAssignment, isNew: Bool, why: String) -> Bool {
     guard stored == expected else { return false }
     backups.append((stored, simulation.metadata.epoch))
     stored = appointment
@@ -155,7 +155,7 @@ final class MachineWorld {
     }
   }
 
-  private func propose(_ proposal: Arbiter.Proposal, by control: SimulatedControl, of name: String) {
+  private func propose(_ proposal: FailoverPolicy.Proposal, by control: SimulatedControl, of name: String) {
     control.isAsking = true
     let why = "\(proposal.reason.rawValue), says the control of \(name)"
     let request = {

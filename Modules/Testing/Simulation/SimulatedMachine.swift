@@ -41,7 +41,7 @@ class SimulatedProcess {
 
 /// A process that runs instances, and the writer while it is appointed.
 final class SimulatedHost: SimulatedProcess {
-  var roll: HostRoll
+  var roll: FailureDetector
   /// What it has told the others last.
   var state: HostState
   /// Whether it is of a release whose envelopes name no opening.
@@ -54,16 +54,16 @@ final class SimulatedHost: SimulatedProcess {
   /// Whether it reads the store in order to open the volume.
   var isConfirming = false
   /// The appointment under which it began its last opening, and when.
-  var attempt: (appointment: Appointment?, at: Instant) = (nil, .zero)
+  var attempt: (appointment: WriterAssignment?, at: Instant) = (nil, .zero)
   /// Whether that opening has ended well.
   var hasOpened = false
   /// The appointment under which an opening failed or its writer was fenced; nil `retryAt` waits for another one.
-  var failure: (appointment: Appointment?, retryAt: Instant?)?
+  var failure: (appointment: WriterAssignment?, retryAt: Instant?)?
   /// When the last transactions of a handover are over.
   var drainedAt: Instant?
 
   init(on machine: SimulatedMachine, nodes: Int, speaksFirstVersion: Bool, now: Instant) {
-    roll = HostRoll(now: now)
+    roll = FailureDetector(now: now)
     state = HostState(name: machine.name)
     state.tier = machine.tier
     answers = Array(repeating: nil, count: nodes)
@@ -74,10 +74,10 @@ final class SimulatedHost: SimulatedProcess {
 
 /// A process that appoints hosts.
 final class SimulatedControl: SimulatedProcess {
-  var arbiter: Arbiter
+  var arbiter: FailoverPolicy
 
   init(on machine: SimulatedMachine, now: Instant) {
-    arbiter = Arbiter(now: now)
+    arbiter = FailoverPolicy(now: now)
     super.init(peer: machine.controlPeer)
   }
 }

@@ -59,7 +59,7 @@ struct HoldUnderWay {
   var hasWaited = false
 }
 
-/// What a writer knows of the pages that its volume inherits, as `Heir` and `LogArchiverHost` do.
+/// What a writer knows of the pages that its volume inherits, as `InheritedPageReader` and `LogArchiverHost` do.
 final class SimulatedHeir {
   let inheritance: Inheritance
   let origin: VolumeOrigin

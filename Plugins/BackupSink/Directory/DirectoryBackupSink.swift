@@ -27,7 +27,7 @@ public final class DirectoryBackupSink: BackupSink {
   ///
   /// It is taken only on threads that may block.
   private let usage = Guarded(Usage())
-  private let turnstile = Turnstile(admitting: 32)
+  private let turnstile = ConcurrencyLimiter(admitting: 32)
 
   /// Makes a sink and touches nothing: the directory is made at the first write.
   ///

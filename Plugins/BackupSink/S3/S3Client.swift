@@ -23,13 +23,13 @@
     private let options: S3BackupSink.Options
     private let credentials: Mutex<S3BackupSink.Credentials>
     private let idle = Mutex<[HTTPConnection]>([])
-    private let turnstile: Turnstile
+    private let turnstile: ConcurrencyLimiter
 
     package init(_ options: S3BackupSink.Options) throws(BackupSinkError) {
       address = try BucketAddress(options)
       self.options = options
       credentials = Mutex(options.credentials)
-      turnstile = Turnstile(admitting: max(1, options.connections))
+      turnstile = ConcurrencyLimiter(admitting: max(1, options.connections))
     }
 
     /// Sends a request, again after each failure that may pass, and gives what `interpret` makes of the answer.

@@ -10,7 +10,7 @@
   /// long that takes. A backend whose process was silent for so long that another one has opened the place fails every
   /// call with `.inputOutput`, and none of its changes reaches the pool.
   ///
-  /// `StoragePlace.rados(pool:name:zonePools:)` puts a whole volume together from this.
+  /// `StorageLocation.rados(pool:name:zonePools:)` puts a whole volume together from this.
   public final class RADOSStorageBackend: StorageBackend {
     private let objects: RADOSObjects
     private let lock: RADOSLock

@@ -21,7 +21,7 @@ extension ClusterHost {
     if appointment == nil { troubles.append("no host is appointed to write yet") }
     for other in others {
       let (host, silence) = (other.report.state.name, now.nanoseconds(since: other.at))
-      guard silence < HostRoll.silence, case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
+      guard silence < FailureDetector.silence, case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
       else {
         if other.report.state.isCandidate {
           troubles.append("host \(host) has not been heard for \(silence / 1_000_000_000) s")
@@ -123,7 +123,7 @@ extension ClusterHost {
     }
   }
   /// Has requests of other hosts go to the desk that keeps this one's files, from now on.
-  package func use(_ desk: ManagementDesk) { self.desk.withLock { $0 = desk } }
+  package func use(_ desk: ManagementService) { self.desk.withLock { $0 = desk } }
 
   private func carryOut(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     switch request {
@@ -134,7 +134,7 @@ extension ClusterHost {
         .refused, "after a backtrack all hosts read pages from the backup: give them one place for it that all reach")
     default: break
     }
-    return try await (desk.withLock { $0 } ?? ManagementDesk(cluster)).handleHere(request)
+    return try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
   }
 
   /// Appoints another host, and waits until that writes; nil where the successor is an instance of this one.
@@ -145,7 +145,7 @@ extension ClusterHost {
     else { throw ManagementError(.refused, "the writer is being replaced already; try again when `status` shows one") }
     let askedAt = SystemClock.wallClock
     await cluster.prepareHandover()
-    let new = Appointment(term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
+    let new = WriterAssignment(term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
     try await onThread(throwing: { () throws(ManagementError) in
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()

@@ -6,15 +6,15 @@ import BorealisSystem
 /// One of several processes that run the instances of a cluster, each on its machine: what `borealis host` does.
 ///
 ///     var options = ClusterHost.Options("db1", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
-///     options.candidacy = ClusterHost.Candidacy(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
+///     options.candidacy = ClusterHost.FailoverOptions(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
 ///     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
 ///     try await host.cluster.writer.execute("…")    // wherever the writer is
 ///
-/// Its instances read the shared volume. While a `ClusterControl` has appointed this host, one of them is the writer.
+/// Its instances read the shared volume. While a `FailoverController` has appointed this host, one of them is the writer.
 /// The endpoints of `cluster` lead to the instances of all hosts, and the reader endpoint prefers those of this one.
 public final class ClusterHost: Sendable {
   /// What a host needs to run the writer.
-  public struct Candidacy: Sendable {
+  public struct FailoverOptions: Sendable {
     /// Where it listens, `host:port`; the other hosts dial exactly this.
     public var listening: String
     /// The store that all hosts and controls of the cluster use.
@@ -32,7 +32,7 @@ public final class ClusterHost: Sendable {
     /// Who this process is to the others.
     public var security: TCPOptions.Security
     /// Nil: it only reads, and no other host's clients are led to it.
-    public var candidacy: Candidacy?
+    public var candidacy: FailoverOptions?
     /// Is told of the storage nodes before any instance starts.
     package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
 
@@ -42,14 +42,14 @@ public final class ClusterHost: Sendable {
     }
   }
   struct State: Sendable {
-    var roll = HostRoll(now: SystemClock.now)
+    var roll = FailureDetector(now: SystemClock.now)
     var report: HostReport
     var remotes: [RemoteInstance] = []
     /// The writer of another host as it was heard last, for the report of a failover.
     var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
     var storeTrouble: String?
     var controlHeardAt = SystemClock.now
-    var toldReason: Appointment?
+    var toldReason: WriterAssignment?
   }
   /// Time between two reports, and between two reads of the store, in milliseconds.
   private static let (reporting, reading): (UInt64, UInt64) = (100, 1000)
@@ -66,7 +66,7 @@ public final class ClusterHost: Sendable {
   /// Has the next report go out at once.
   let changed = ThreadSignal()
   /// Carries out what other hosts ask of this one; nil: a desk without surroundings.
-  let desk = Guarded<ManagementDesk?>(nil)
+  let desk = Guarded<ManagementService?>(nil)
   private let sql: SQLService
 
   private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?) {
@@ -130,7 +130,7 @@ public final class ClusterHost: Sendable {
     if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
       configuration.instances[0].role = .writer
     }
-    configuration.storage.place = StoragePlace(options.nodes.joined(separator: ",")) {
+    configuration.storage.place = StorageLocation(options.nodes.joined(separator: ",")) {
       storage throws(StorageBackendError) in
       do throws(MachinesError) {
         let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil)
@@ -160,7 +160,7 @@ public final class ClusterHost: Sendable {
     if let keys {
       _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } }
     }
-    let duty = Task { await HostDuty(self).run() }
+    let duty = Task { await HostRoleController(self).run() }
     await cluster.setAtEnd { [self] in
       duty.cancel()
       self.desk.withLock { $0 = nil }
@@ -175,7 +175,7 @@ public final class ClusterHost: Sendable {
   var hasTwin: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
     return watch.hosts.contains {
-      $0.report.state.name == name && $0.report.startedAt < own && now.nanoseconds(since: $0.at) < HostRoll.silence
+      $0.report.state.name == name && $0.report.startedAt < own && now.nanoseconds(since: $0.at) < FailureDetector.silence
         && link.desk.transport.isListening($0.peer)
     }
   }
@@ -221,7 +221,7 @@ public final class ClusterHost: Sendable {
   }
   /// Whether the nodes that were heard lately could be a write quorum.
   private var reachesQuorum: Bool {
-    let (nodes, topology) = (link.nodes(within: HostRoll.silence / 1_000_000), link.topology)
+    let (nodes, topology) = (link.nodes(within: FailureDetector.silence / 1_000_000), link.topology)
     let policy = cluster.configuration.storage.replication
     guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: topology, proposedBy: .zero)
     else { return false }
@@ -280,4 +280,10 @@ extension Cluster {
     }
     return host.cluster
   }
+}
+
+extension ClusterHost {
+  /// The former name of `FailoverOptions`.
+  @available(*, deprecated, renamed: "FailoverOptions")
+  public typealias Candidacy = FailoverOptions
 }

@@ -51,7 +51,7 @@ extension HostReport.Instance {
 
 /// What a control tells all hosts, twice a second and with each appointment.
 struct ControlReport: Sendable, Codable {
-  var appointment: Appointment?
+  var appointment: WriterAssignment?
   /// Why this control has made the appointment; nil where it has not.
   var reason: String?
 }
@@ -82,12 +82,12 @@ struct ClusterKeys: Sendable {
 
   var metadata: any MetadataStore { KeyedMetadataStore(store, key: prefix + "volume") }
   /// The appointment and its text; what is none counts as forgotten, and is replaced by the next one.
-  func appointment() throws(MetadataStoreError) -> (value: Appointment?, text: String?) {
+  func appointment() throws(MetadataStoreError) -> (value: WriterAssignment?, text: String?) {
     let text = try store.value(of: prefix + "writer")
-    return (text.flatMap { Appointment(json: Array($0.utf8)) }, text)
+    return (text.flatMap { WriterAssignment(json: Array($0.utf8)) }, text)
   }
   /// Whether the store has taken the appointment in place of that text.
-  func appoint(_ new: Appointment, after text: String?) throws(MetadataStoreError) -> Bool {
+  func appoint(_ new: WriterAssignment, after text: String?) throws(MetadataStoreError) -> Bool {
     try store.replace(prefix + "writer", expecting: text, with: String(decoding: new.json, as: UTF8.self))
   }
 }

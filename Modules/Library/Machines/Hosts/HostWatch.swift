@@ -35,7 +35,7 @@ final class HostWatch: Sendable {
   var hosts: [Heard] {
     let now = SystemClock.now
     func rank(_ one: Heard) -> (Int, UInt64) {
-      let isHeard = now.nanoseconds(since: one.at) < HostRoll.silence && link.desk.transport.isListening(one.peer)
+      let isHeard = now.nanoseconds(since: one.at) < FailureDetector.silence && link.desk.transport.isListening(one.peer)
       return isHeard ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
     }
     return Dictionary(grouping: heard.withLock { $0.values }, by: \.report.state.name).values
@@ -43,7 +43,7 @@ final class HostWatch: Sendable {
   }
 
   /// Dials hosts that are new, and gives a roll what has come since the last call.
-  func feed(_ roll: inout HostRoll, except own: String? = nil, now: Instant) {
+  func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
     for address in link.hosts { link.desk.transport.dial(address) }
     let hosts = hosts.filter { $0.report.state.name != own }
     for host in hosts {

@@ -18,7 +18,7 @@ final class NodeLink: Sendable {
   /// After so many milliseconds without a report the nodes of a machine are shown as down.
   private static let silence: UInt64 = 3000
 
-  let desk: Desk
+  let desk: RPCEndpoint
   let addresses: [TCPAddress]
   private let state = Guarded(State())
 
@@ -30,7 +30,7 @@ final class NodeLink: Sendable {
     guard !addresses.isEmpty, Set(addresses).count == addresses.count else {
       throw MachinesError(.invalidArgument, "name the address of each machine with storage nodes, and each once")
     }
-    desk = try Desk(cluster: cluster, security, listening: listening)
+    desk = try RPCEndpoint(cluster: cluster, security, listening: listening)
     desk.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
     for address in addresses { desk.transport.dial(address) }
   }

@@ -45,7 +45,7 @@ public final class NodeServer: Sendable {
   /// Where it listens, with the port that it was given.
   public let address: TCPAddress
   let options: Options
-  let desk: Desk
+  let desk: RPCEndpoint
   private let directory: NodeDirectory
   private let state = Guarded(State())
   /// Held by whoever changes the membership, or stops the nodes.
@@ -65,7 +65,7 @@ public final class NodeServer: Sendable {
       throw MachinesError(
         .invalidArgument, "the nodes in \(options.directory) are those of zone \(zone)", advice: "give that zone")
     }
-    desk = try Desk(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
+    desk = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
     address = desk.transport.address ?? TCPAddress(host: "", port: 0)
     do throws(MachinesError) { if let membership { try become(membership) } } catch {
       desk.close()

@@ -61,7 +61,7 @@ public final class GlobalDatabase: Sendable {
     guard all.count <= GlobalRecord.membersMax else {
       throw .refused("a global database has \(GlobalRecord.membersMax) Regions at most, and not \(all.count)")
     }
-    let places = all.map(\.cluster.storage.place.name).filter { $0 != StoragePlace.inMemory.name }
+    let places = all.map(\.cluster.storage.place.name).filter { $0 != StorageLocation.inMemory.name }
     guard Set(all.map(\.name)).count == all.count, Set(places).count == places.count else {
       throw .refused("each Region needs a name and a place for its storage of its own")
     }
@@ -76,7 +76,7 @@ public final class GlobalDatabase: Sendable {
     var options = RegionHost.Options(name, listening: name)
     (options.following, options.mayFound) = (regions.filter { $0 != name }, mayFound)
     let cluster = clusters[try index(of: name)]
-    let host = try await RegionHost.begin(cluster, options, on: Desk(lines.end(of: name)), observedBy: ClusterStart())
+    let host = try await RegionHost.begin(cluster, options, on: RPCEndpoint(lines.end(of: name)), observedBy: ClusterStart())
     running.withLock { $0.hosts.append(host) }
   }
   private func awaitInstances() async throws(ClusterError) {

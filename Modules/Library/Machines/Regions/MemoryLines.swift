@@ -45,7 +45,7 @@ final class MemoryLines: Sendable {
     }
   }
   /// A Region's end of them.
-  func end(of region: String) -> any DeskLine { End(lines: self, region: region) }
+  func end(of region: String) -> any RPCChannel { End(lines: self, region: region) }
 
   /// Hands over what has arrived; when the next message does, or nil after the end.
   private func deliver() -> Instant? {
@@ -77,7 +77,7 @@ final class MemoryLines: Sendable {
     return waiting > 0
   }
 
-  private struct End: DeskLine {
+  private struct End: RPCChannel {
     let lines: MemoryLines
     let region: String
 

@@ -119,13 +119,13 @@ extension RegionHost {
     case .detach(let region): return .done(try await leave(region ?? name, state))
     case .switchover(let target):
       (successor, loss) = (target ?? name, nil)
-      try await duty.alone(self) { [successor] in try await handOver(to: successor) }
+      try await duty.serialized(self) { [successor] in try await handOver(to: successor) }
     case .failover(_, let allowsLoss):
       (successor, loss) = (name, try describeLoss(state))
       guard allowsLoss else {
         throw ManagementError(.refused, "a failover to \(name) needs --allow-data-loss. \(loss ?? "")")
       }
-      try await duty.alone(self) {
+      try await duty.serialized(self) {
         try await replicator.perform { machine throws(VolumeError) in try machine.promote() }
       }
     }
@@ -201,7 +201,7 @@ extension RegionHost {
     }
     guard state.position != nil else { throw ManagementError(.refused, "\(name) does not have all pages yet") }
     let address = report.address
-    try await duty.alone(self) {
+    try await duty.serialized(self) {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
     // It is asked once this Region no longer says that it is a member, which would have it taken in again.

@@ -56,18 +56,18 @@ public final class RegionHost: Sendable {
   /// The Region's name.
   public var name: String { options.name }
   let options: Options
-  let desk: Desk
+  let desk: RPCEndpoint
   let gate: CommitGate
   let watch: RegionWatch
   let replicator: Replicator
   let secrets: ServerSecrets?
   let state: Guarded<State>
-  let duty = RegionDuty()
+  let duty = RegionRoleController()
   /// Has the next report go out at once.
   let changed = ThreadSignal()
   private let sql: SQLService
 
-  private init(_ cluster: Cluster, _ options: Options, _ desk: Desk, _ gate: CommitGate) {
+  private init(_ cluster: Cluster, _ options: Options, _ desk: RPCEndpoint, _ gate: CommitGate) {
     (self.cluster, self.options, self.desk, self.gate) = (cluster, options, desk, gate)
     let engine = cluster.configuration.engine ?? SQLiteEngine()
     secrets = (engine as? any SecretKeepingEngine)?.secrets(of: cluster.identifier)
@@ -101,7 +101,7 @@ public final class RegionHost: Sendable {
     let desk = try await onThread(throwing: { () throws(ClusterError) in
       do {
         _ = try options.following.map(TCPAddress.init)
-        return try Desk(cluster: configuration.identifier, options.security, listening: options.listening)
+        return try RPCEndpoint(cluster: configuration.identifier, options.security, listening: options.listening)
       } catch { throw .refused("\(error)") }
     })
     let host = try await begin(configuration, options, on: desk, observedBy: start)
@@ -110,7 +110,7 @@ public final class RegionHost: Sendable {
   }
   /// Starts a Region on a desk, which ends with it; it returns before the Region has a role.
   static func begin(
-    _ described: ClusterConfiguration, _ options: Options, on desk: Desk, observedBy start: ClusterStart
+    _ described: ClusterConfiguration, _ options: Options, on desk: RPCEndpoint, observedBy start: ClusterStart
   )
     async throws(ClusterError) -> RegionHost
   {
@@ -232,7 +232,7 @@ extension RegionHost {
   {
     let address: TCPAddress
     do throws(TCPError) { address = try TCPAddress(written) } catch { throw MachinesError(error) }
-    let desk = try Desk(cluster: "", security, listening: nil)
+    let desk = try RPCEndpoint(cluster: "", security, listening: nil)
     defer { desk.close() }
     let watch = RegionWatch(desk)
     desk.transport.dial(address)

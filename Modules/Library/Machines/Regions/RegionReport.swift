@@ -59,11 +59,11 @@ final class RegionWatch: Sendable {
   /// Processes that are remembered.
   private static let peersMax = 256
 
-  private let desk: Desk
+  private let desk: RPCEndpoint
   private let heard = Guarded<[PeerID: Heard]>([:])
 
   /// - Parameter onReport: called with each report, on a connection's thread; it must not block.
-  init(_ desk: Desk, onReport: @escaping @Sendable (PeerID, RegionReport) -> Void = { _, _ in }) {
+  init(_ desk: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport) -> Void = { _, _ in }) {
     self.desk = desk
     desk.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
       heard.withLock { heard in

@@ -37,13 +37,13 @@ final class Replicator: Sendable {
   private let name: String
   private let cluster: Cluster
   private let gate: CommitGate
-  private let desk: Desk
+  private let desk: RPCEndpoint
   private let watch: RegionWatch
   private let mail = Guarded(Mail())
   private let published = Guarded(View())
   private let changed = ThreadSignal()
 
-  init(_ name: String, _ cluster: Cluster, _ gate: CommitGate, _ desk: Desk, _ watch: RegionWatch) {
+  init(_ name: String, _ cluster: Cluster, _ gate: CommitGate, _ desk: RPCEndpoint, _ watch: RegionWatch) {
     (self.name, self.cluster, self.gate, self.desk, self.watch) = (name, cluster, gate, desk, watch)
     desk.listen(to: .replication) { [mail, changed] sender, bytes in
       mail.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }

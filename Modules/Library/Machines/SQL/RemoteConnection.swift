@@ -165,13 +165,13 @@ final class RemoteConnection: SQLBatchConnection {
         .connectionLost, text, sql: statements.first, instance: instance.name, isOutcomeUnknown: isUnknown)
     }
     guard isUsable else { throw lost("the connection is lost; connect again", isUnknown: false) }
-    guard bytes.count <= DeskMessage.bodyMax else {
+    guard bytes.count <= RPCMessage.bodyMax else {
       throw SQLError(
         .full, "\(bytes.count >> 20) MiB are too much for an instance of another host; nothing was changed",
         sql: statements.first, instance: instance.name)
     }
     let answer: [UInt8]
-    do throws(Desk.Failure) {
+    do throws(RPCEndpoint.Failure) {
       answer = try await remote.desk.call(remote.host, .sql, bytes: bytes) { [weak self] in self?.isUsable ?? false }
     } catch {
       throw lost("its host has not answered", isUnknown: error == .lost && (known ?? mayCommit(statements)))

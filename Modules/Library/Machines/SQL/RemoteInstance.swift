@@ -14,14 +14,14 @@ final class RemoteInstance: EngineInstance {
   let role: InstanceRole
   let address: EngineAddress?
   let run: UInt64
-  let desk: Desk
+  let desk: RPCEndpoint
   /// The desk of its host.
   let host: PeerID
   /// Set where it is in another Region: its positions mean nothing on the volume here, and are told to this instead.
   private let onPosition: (@Sendable (LSN) -> Void)?
   private let state = Guarded(State())
 
-  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: Desk, onPosition: (@Sendable (LSN) -> Void)? = nil) {
+  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil) {
     self.onPosition = onPosition
     (name, role, address, run) = (
       InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run

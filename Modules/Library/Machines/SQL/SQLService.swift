@@ -190,7 +190,7 @@ private final class ServedSession: Sendable {
       bytes += row.encodedBytes
       reply.rows.append(row)
     }
-    guard bytes < DeskMessage.bodyMax - Self.replyBytes else {
+    guard bytes < RPCMessage.bodyMax - Self.replyBytes else {
       throw SQLError(
         .full, "a row of \(bytes >> 20) MiB is too large for another host: read it where its instance runs")
     }

@@ -20,7 +20,7 @@ struct BackupOptions: ParsableArguments {
   func applied(to described: ClusterFile, in directory: String) throws(ControlError) -> ClusterFile {
     var file = described
     if let backupTo {
-      file.backupTo = backupTo == ClusterFile.noBackup ? backupTo : try BackupPlace(written: backupTo).address
+      file.backupTo = backupTo == ClusterFile.noBackup ? backupTo : try BackupDestination(written: backupTo).address
     }
     if let backupSpool { file.backupSpool = backupSpool ? true : nil }
     if backupSpool == true, file.backupTo == nil || file.backupTo == ClusterFile.noBackup {
@@ -34,7 +34,7 @@ struct BackupOptions: ParsableArguments {
           + " `status` shows no backlog, or remove that folder to give them up")
     }
     guard let backupWindow else { return file }
-    let days = Double(backupWindow) ?? WrittenMoment.span(backupWindow).map { $0 / .days(1) }
+    let days = Double(backupWindow) ?? PointInTimeParser.span(backupWindow).map { $0 / .days(1) }
     guard let whole = days.flatMap({ Int(exactly: $0) }), (1...35).contains(whole) else {
       throw ControlError("--backup-window is 1 to 35 whole days, such as 7d, and not '\(backupWindow)'")
     }

@@ -58,7 +58,7 @@ struct BackupsCommand: ParsableCommand {
       if rehearse, problems.isEmpty {
         let point = try opened.resolve(.latest)
         tell("starting a cluster from \(point.described)")
-        problems += try PassingCluster.with(opened, at: point, readers: 0) { try $0.check() }
+        problems += try TemporaryClone.with(opened, at: point, readers: 0) { try $0.check() }
       }
       for problem in problems { print("PROBLEM \(printable(problem))") }
       guard problems.isEmpty else { throw ExitCode.failure }
@@ -95,10 +95,10 @@ struct SnapshotCommand: ParsableCommand {
       commandName: "create", abstract: "Make a snapshot; nothing is copied.")
     @OptionGroup var source: SourceOptions
     @Argument(help: "The snapshot's name.") var name: String
-    @Option(help: ArgumentHelp("The moment: \(WrittenMoment.forms).", valueName: "when")) var at = "latest"
+    @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
 
     func run() throws {
-      let (moment, opened, name) = (try WrittenMoment.point(at), try source.open(), name)
+      let (moment, opened, name) = (try PointInTimeParser.point(at), try source.open(), name)
       let point = try opened.resolve(moment)
       try wait { try await opened.history.makeSnapshot(name, at: point, opened.places) }
       print("snapshot \(name): \(point.described)")
@@ -116,7 +116,7 @@ struct SnapshotCommand: ParsableCommand {
     @Option(help: ArgumentHelp("A directory, or s3://bucket/prefix.", valueName: "place")) var to: String
 
     func run() throws {
-      let (target, history, name) = (try BackupPlace(written: to), try source.open(isCompleted: false).history, name)
+      let (target, history, name) = (try BackupDestination(written: to), try source.open(isCompleted: false).history, name)
       let progress = Progress("copied")
       let copy = try wait {
         try await history.copySnapshot(name, to: target, sources: [.ofAnyKind]) { progress.show($0) }

@@ -18,7 +18,7 @@ struct NewClusterOptions: ParsableArguments {
 
   /// Makes the directory, and says what comes next.
   func make(from source: SourceOptions, at written: String, isCopied: Bool) throws {
-    let (moment, opened) = (try WrittenMoment.point(written), try source.open())
+    let (moment, opened) = (try PointInTimeParser.point(written), try source.open())
     let (point, card) = (try opened.resolve(moment), try wait { try await opened.history.card() })
     if let engine = first.engine, engine != card.engine {
       throw ControlError("the backup is of \(card.engine), and not of \(engine)")
@@ -47,7 +47,7 @@ struct RestoreCommand: ParsableCommand {
     commandName: "restore", abstract: "Make a new cluster from a backup, as it was at any commit.")
   @OptionGroup var source: SourceOptions
   @OptionGroup var new: NewClusterOptions
-  @Option(help: ArgumentHelp("The moment: \(WrittenMoment.forms).", valueName: "when")) var to = "latest"
+  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var to = "latest"
 
   func run() throws { try new.make(from: source, at: to, isCopied: true) }
 }
@@ -58,7 +58,7 @@ struct CloneCommand: ParsableCommand {
     commandName: "clone", abstract: "Make a new cluster that shares the pages of a backup until it changes them.")
   @OptionGroup var source: SourceOptions
   @OptionGroup var new: NewClusterOptions
-  @Option(help: ArgumentHelp("The moment: \(WrittenMoment.forms).", valueName: "when")) var at = "latest"
+  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
   @Flag(help: "Copy all pages in the background, as a restore does.") var independent = false
 
   func run() throws { try new.make(from: source, at: at, isCopied: independent) }
@@ -69,11 +69,11 @@ struct BacktrackCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "backtrack", abstract: "Take a running cluster back to any commit, in place; or forth again.")
   @Argument(help: "The cluster's directory.") var directory: String
-  @Option(help: ArgumentHelp("The moment: \(WrittenMoment.forms).", valueName: "when")) var to: String
+  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var to: String
   @Flag(help: "Do not ask.") var yes = false
 
   func run() throws {
-    let (moment, client) = (try WrittenMoment.point(to), try ControlClient(directory: directory))
+    let (moment, client) = (try PointInTimeParser.point(to), try ControlClient(directory: directory))
     let source = try BackupSource(directory, named: nil)
     let (point, last) = (try source.resolve(moment).described, try source.resolve(.latest).described)
     var connections = 0
@@ -105,16 +105,16 @@ struct AtCommand: ParsableCommand {
       "borealis at DIR '10 min ago' -- 'SELECT count(*) FROM orders'\n\nWithout SQL it reads standard input, as `borealis sql` does."
   )
   @OptionGroup var source: SourceOptions
-  @Argument(help: "The moment: \(WrittenMoment.forms).") var when: String
+  @Argument(help: "The moment: \(PointInTimeParser.forms).") var when: String
   @Option(help: "How results are shown: \(ResultFormat.allCases.map(\.rawValue).joined(separator: ", ")).")
   var mode = ResultFormat.table
   @Argument(help: "Statements, or commands that begin with a dot.") var sql: [String] = []
 
   func run() throws {
-    let (moment, opened) = (try WrittenMoment.point(when), try source.open())
+    let (moment, opened) = (try PointInTimeParser.point(when), try source.open())
     let point = try opened.resolve(moment)
     tell("at \(point.described)")
-    try PassingCluster.with(opened, at: point, readers: 1) { past in
+    try TemporaryClone.with(opened, at: point, readers: 1) { past in
       try SQLCommand.parse(["--cluster", past.directory, "--endpoint", "past-2", "--mode", mode.rawValue, "--"] + sql)
         .run()
     }

@@ -168,7 +168,7 @@ struct PSQL {
     // Neither program may hold the other one's end.
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     _ = try ForegroundProcess(
-      Machine.executable, [PSQLFeed.name, engine.engine.options.superuser], output: ends[1])
+      SystemInfo.executable, [PSQLFeed.name, engine.engine.options.superuser], output: ends[1])
     dup2(ends[0], STDIN_FILENO)
     for end in ends { close(end) }
   }

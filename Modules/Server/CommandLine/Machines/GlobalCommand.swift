@@ -77,7 +77,7 @@ struct GlobalCommand: ParsableCommand {
       String
 
     func run() throws {
-      let span = WrittenMoment.span(bound)
+      let span = PointInTimeParser.span(bound)
       guard span != nil || bound == "none" else {
         throw ValidationError("'\(bound)' is no bound; give 1s, 0.2s, 5min or none")
       }

@@ -97,7 +97,7 @@ struct ControlCommand: AsyncParsableCommand {
   @OptionGroup var security: SecurityOptions
 
   func run() async throws {
-    let control = try ClusterControl(
+    let control = try FailoverController(
       name, nodes: listed(nodes), store: try etcdStore(listed(etcd), bundle: security.bundle),
       security: security.security, onEvent: tellEvent)
     let stopping = StopSignal()

@@ -16,7 +16,7 @@ final class ServedDatabase: Sendable {
   let storage: EngineStorage
   let server: PostgreSQLServer
   /// Whether it takes new clients.
-  let door: ClientDoor
+  let door: PostmasterProbe
   let mount: any MountedFileSystem
   /// A reader's own changes; nil for the writer.
   let overlay: OverlaySpace?
@@ -69,7 +69,7 @@ final class ServedDatabase: Sendable {
       let mount = try order.mount(view.files, in: path, owner, limit) { hasStarted.isRaised }
       mounted = mount
       (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, owner)
-      door = ClientDoor(server.configuration.address) { [server] in server.isReady }
+      door = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
       // Not before: what it replays must go on. And a reader has them of its writer.
       if view.overlay == nil { hasStarted.raise() }

@@ -10,8 +10,9 @@ final class FleetProcess: Sendable {
   /// Its last lines, and the address that it has said it listens on.
   private let told = Guarded<(lines: [String], address: String?)>(([], nil))
 
-  /// Starts this tool, or another program.
-  init(_ arguments: [String], program path: String = Machine.executable, environment: [String] = []) throws {
+  /// Starts a `borealis` command, or another program if `path` is given.
+  init(_ arguments: [String], program path: String? = nil, environment: [String] = []) throws {
+    let path = path ?? SystemInfo.sibling(named: "borealis")
     let inherited = ["LD_LIBRARY_PATH", "PATH"].compactMap { name in
       ProcessInfo.processInfo.environment[name].map { "\(name)=\($0)" }
     }

@@ -10,7 +10,7 @@ import BorealisSystem
 /// for it, which sees that and ends the other side. So no client is in want of a place, nothing is in the log (but for
 /// `log_connections`), and no lock, role, password, database or rule of access has a say in it: who refuses in words
 /// works.
-final class ClientDoor: Sendable {
+final class PostmasterProbe: Sendable {
   private struct State {
     /// When it is to be looked at next; it was found open until then.
     var nextAt = Instant.zero

@@ -3,11 +3,11 @@ import BorealisClusterDirectory
 import Foundation
 import Testing
 
-@Suite struct WrittenMomentTests {
+@Suite struct PointInTimeParserTests {
   /// 2026-12-21 14:03:10 UTC.
   private static let second: UInt64 = 1_797_861_790_000_000_000
   private func point(_ text: String) throws -> PointInTime {
-    try WrittenMoment.point(
+    try PointInTimeParser.point(
       text, now: Date(timeIntervalSince1970: 1_797_870_000), zone: try #require(TimeZone(identifier: "Europe/Berlin")))
   }
 

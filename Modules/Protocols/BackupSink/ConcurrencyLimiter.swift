@@ -3,7 +3,7 @@ import Synchronization
 /// Lets a number of calls be under way at once, and has the others wait in the order in which they came.
 ///
 /// A sink takes any number of calls, but a process has only so many threads, files and connections.
-package final class Turnstile: Sendable {
+package final class ConcurrencyLimiter: Sendable {
   private struct State {
     var free: Int
     var tickets: UInt64 = 0

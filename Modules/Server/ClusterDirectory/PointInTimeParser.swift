@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 
 /// Moments as people write them.
-public enum WrittenMoment {
+public enum PointInTimeParser {
   /// The forms, for a help text.
   public static let forms =
     "latest, '10 min ago', '2026-12-21 14:03:10' (with Z or +01:00, else this terminal's zone), 14:03 (today), lsn:8123311, snapshot:NAME"
@@ -70,3 +70,7 @@ public enum WrittenMoment {
       + (match.7.flatMap { UInt64(($0 + "999999999").prefix(9)) } ?? 0)
   }
 }
+
+/// The former name of `PointInTimeParser`.
+@available(*, deprecated, renamed: "PointInTimeParser")
+public typealias WrittenMoment = PointInTimeParser

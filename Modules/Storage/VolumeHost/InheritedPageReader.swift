@@ -5,7 +5,7 @@ import BorealisVolume
 import Synchronization
 
 /// Shows a writer or a reader the pages of a volume that inherits some (`Inheritance`).
-package final class Heir: Sendable {
+package final class InheritedPageReader: Sendable {
   package let inheritance: Inheritance
   package let pages: any InheritedPages
   /// The LSN of the header, which inherited pages give as that of their last change.
@@ -21,7 +21,7 @@ package final class Heir: Sendable {
     (self.inheritance, self.pages, self.since) = (inheritance, pages, since)
   }
   /// Reads a volume's header, and opens what it names; nil where nothing is inherited.
-  static func find(on access: VolumeAccess, _ read: Inheritance.RawRead) throws(VolumeError) -> Heir? {
+  static func find(on access: VolumeAccess, _ read: Inheritance.RawRead) throws(VolumeError) -> InheritedPageReader? {
     let (page, lsn) = try Inheritance.whole(Inheritance.headerPage, size: access.limits.pageSize, read)
     guard let inheritance = try Inheritance(header: page) else { return nil }
     guard let open = access.openInherited else {
@@ -29,7 +29,7 @@ package final class Heir: Sendable {
         .invalidArgument, operation: "open", detail: "the volume still has pages in the backup that it was made from",
         advice: "start it as a cluster; by itself it can be opened once all pages have been copied")
     }
-    return Heir(inheritance, pages: try open(inheritance.origin), since: lsn)
+    return InheritedPageReader(inheritance, pages: try open(inheritance.origin), since: lsn)
   }
 
   /// Whether pages may be inherited at a read point, or at the head where that is nil.
@@ -75,18 +75,18 @@ package final class Heir: Sendable {
   }
 }
 
-/// Where a host keeps its `Heir`, so that a volume without one pays a load of a flag and no lock.
+/// Where a host keeps its `InheritedPageReader`, so that a volume without one pays a load of a flag and no lock.
 final class HeirSlot: Sendable {
   private let isSet = Atomic(false)
-  private let heir = Guarded<Heir?>(nil)
+  private let heir = Guarded<InheritedPageReader?>(nil)
 
   /// Sets the heir, before anybody reads or writes.
-  func set(_ new: Heir?) {
+  func set(_ new: InheritedPageReader?) {
     heir.withLock { $0 = new }
     isSet.store(new != nil, ordering: .releasing)
   }
   /// The heir, also where it has ended: older read points still show inherited pages.
-  var any: Heir? { isSet.load(ordering: .acquiring) ? heir.withLock { $0 } : nil }
+  var any: InheritedPageReader? { isSet.load(ordering: .acquiring) ? heir.withLock { $0 } : nil }
   /// The heir where pages may be inherited at a read point, or at the head where that is nil.
-  func active(at readPoint: LSN? = nil) -> Heir? { any.flatMap { $0.isActive(at: readPoint) ? $0 : nil } }
+  func active(at readPoint: LSN? = nil) -> InheritedPageReader? { any.flatMap { $0.isActive(at: readPoint) ? $0 : nil } }
 }

@@ -2,7 +2,7 @@ import Borealis
 import Foundation
 
 /// One message between two desks; `Documentation/Network.md` has the bytes.
-struct DeskMessage: Hashable, Sendable {
+struct RPCMessage: Hashable, Sendable {
   enum Kind: UInt8, Sendable {
     case notice = 1
     case request, reply
@@ -34,8 +34,8 @@ struct DeskMessage: Hashable, Sendable {
   var body: [UInt8] = []
 
   /// Another message of the same call, without a body.
-  func answer(_ kind: Kind, from sender: PeerID) -> DeskMessage {
-    DeskMessage(kind: kind, topic: topic, sender: sender, number: number)
+  func answer(_ kind: Kind, from sender: PeerID) -> RPCMessage {
+    RPCMessage(kind: kind, topic: topic, sender: sender, number: number)
   }
   var encoded: [UInt8] {
     var bytes = [Self.version, kind.rawValue, topic.rawValue]
@@ -47,7 +47,7 @@ struct DeskMessage: Hashable, Sendable {
   }
 }
 
-extension DeskMessage {
+extension RPCMessage {
   /// Reads a message; nil where it is of a later version, or is none.
   init?(_ bytes: [UInt8]) {
     guard bytes.count >= Self.headerBytes, bytes[0] == Self.version, let kind = Kind(rawValue: bytes[1]),

@@ -4,7 +4,7 @@ import BorealisCore
 ///
 /// A recovery, or a cache that fills, is over soon, and the sooner the less it has to share the disk. Under a load that
 /// reads from the disk all the time folding must go on, or the log would be half full one day, and commits wait for it.
-package struct FoldingCourtesy: Sendable {
+package struct CoalescingThrottle: Sendable {
   /// Others go first for so long.
   private static let yieldNanoseconds: UInt64 = 20_000_000_000
   /// Who has not waited for so long begins anew.

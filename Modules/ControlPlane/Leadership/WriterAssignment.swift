@@ -2,7 +2,7 @@
 ///
 /// Controls replace it in the cluster's store by compare-and-swap, and everybody passes on the highest one that they
 /// know. No commit rests on it: where two hosts believe that they are appointed, the volume's epoch fences one.
-public struct Appointment: Hashable, Comparable, Sendable, Codable {
+public struct WriterAssignment: Hashable, Comparable, Sendable, Codable {
   /// Counted up with each appointment, from 1.
   public var term: UInt64
   /// The host's name.
@@ -17,7 +17,7 @@ public struct Appointment: Hashable, Comparable, Sendable, Codable {
     (self.term, self.host, self.predecessor, self.instance) = (term, host, predecessor, instance)
   }
   /// By term; the rest decides between two that a forgetful store has given the same one.
-  public static func < (lhs: Appointment, rhs: Appointment) -> Bool {
+  public static func < (lhs: WriterAssignment, rhs: WriterAssignment) -> Bool {
     (lhs.term, lhs.host, lhs.predecessor ?? "", lhs.instance ?? "")
       < (rhs.term, rhs.host, rhs.predecessor ?? "", rhs.instance ?? "")
   }
@@ -39,7 +39,7 @@ public struct HostState: Hashable, Sendable, Codable {
   /// Its name, which no other host of the cluster has.
   public var name: String
   /// The highest appointment that it knows.
-  public var appointment: Appointment?
+  public var appointment: WriterAssignment?
   /// What it does with the volume.
   public var duty = Duty.follows
   /// Whether it may be appointed; an application that only joins may not.
@@ -54,3 +54,7 @@ public struct HostState: Hashable, Sendable, Codable {
   /// A host that has just started.
   public init(name: String) { self.name = name }
 }
+
+/// The former name of `WriterAssignment`.
+@available(*, deprecated, renamed: "WriterAssignment")
+public typealias Appointment = WriterAssignment

@@ -1,7 +1,7 @@
 public import Borealis
 public import BorealisTCP
 
-extension StoragePlace {
+extension StorageLocation {
   /// On other machines, each of which runs `borealis node` or a `NodeServer`.
   ///
   ///     Storage(.nodes(["db1:7400", "db2:7400", "db3:7400"], security: .mutualTLS(bundle: "app.pem")))
@@ -16,18 +16,18 @@ extension StoragePlace {
   ///   - metadataStore: where the volume's metadata lives; by default in memory, filled from the machines.
   public static func nodes(
     _ addresses: [String], security: TCPOptions.Security = .loopback, metadataStore: (any MetadataStore)? = nil
-  ) -> StoragePlace {
+  ) -> StorageLocation {
     nodes(addresses, security: security, metadataStore: metadataStore, mayCreate: true)
   }
   /// The same with the addresses one by one.
-  public static func nodes(_ addresses: String..., security: TCPOptions.Security = .loopback) -> StoragePlace {
+  public static func nodes(_ addresses: String..., security: TCPOptions.Security = .loopback) -> StorageLocation {
     nodes(addresses, security: security)
   }
 
   package static func nodes(
     _ addresses: [String], security: TCPOptions.Security, metadataStore: (any MetadataStore)?, mayCreate: Bool
-  ) -> StoragePlace {
-    StoragePlace(addresses.joined(separator: ",")) { storage throws(StorageBackendError) in
+  ) -> StorageLocation {
+    StorageLocation(addresses.joined(separator: ",")) { storage throws(StorageBackendError) in
       do throws(MachinesError) {
         let link = try NodeLink(cluster: storage.owner?.cluster ?? "", addresses, security)
         do throws(MachinesError) {

@@ -5,7 +5,7 @@
   import BorealisStorageFleet
   import BorealisStorageNode
 
-  extension StoragePlace {
+  extension StorageLocation {
     /// In a pool of Ceph; the same call on any host opens what is there.
     ///
     ///     Storage(.rados(pool: "borealis"), replication: .single)
@@ -17,13 +17,13 @@
     ///   - zonePools: for a policy of several copies, a pool of one copy for each zone; `pool` then has only metadata.
     public static func rados(
       pool: String, name: String = RADOSOptions.defaultName, zonePools: [String] = []
-    ) -> StoragePlace {
+    ) -> StorageLocation {
       rados(RADOSOptions(pool: pool, name: name, zonePools: zonePools))
     }
 
     /// In Ceph, as `options` says; `StorageFleet.rados` tells what a start throws.
-    public static func rados(_ options: RADOSOptions) -> StoragePlace {
-      StoragePlace(options.address) { storage throws(StorageBackendError) in
+    public static func rados(_ options: RADOSOptions) -> StorageLocation {
+      StorageLocation(options.address) { storage throws(StorageBackendError) in
         try StorageFleet.rados(
           options, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
       }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisTCP
 
 /// What carries a desk's messages: TCP, or the lines between Regions of one process.
-protocol DeskLine: Transport {
+protocol RPCChannel: Transport {
   /// Where it listens; nil where it does not.
   var address: TCPAddress? { get }
   /// Keeps a connection to an address from now on.
@@ -22,4 +22,4 @@ protocol DeskLine: Transport {
   func stop()
 }
 
-extension TCPTransport: DeskLine {}
+extension TCPTransport: RPCChannel {}

@@ -8,12 +8,12 @@ import BorealisSystem
 import Foundation
 
 /// A clone in a temporary directory that runs for one command: to look at the past, or to rehearse a restore.
-struct PassingCluster {
+struct TemporaryClone {
   let directory: String
 
   /// Calls `body` while the clone runs, and removes it afterwards.
   static func with<T>(
-    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ body: (PassingCluster) throws -> T
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ body: (TemporaryClone) throws -> T
   ) throws -> T {
     let directory = FileManager.default.temporaryDirectory.appending(
       path: "borealis-past-\(UUID().uuidString.prefix(8))"
@@ -28,7 +28,7 @@ struct PassingCluster {
       source.release(origin)
     }
     var program = Program(
-      path: Machine.executable, arguments: ["up", directory],
+      path: SystemInfo.executable, arguments: ["up", directory],
       environment: ProcessInfo.processInfo.environment.map { "\($0)=\($1)" })
     program.signalAtDeath = SIGTERM
     let said = Guarded<[String]>([])
@@ -46,7 +46,7 @@ struct PassingCluster {
           "no cluster could be started from the backup:\n" + said.withLock { $0.joined(separator: "\n") })
       }
     }
-    return try body(PassingCluster(directory: directory))
+    return try body(TemporaryClone(directory: directory))
   }
 
   /// What the engine's own check finds wrong.

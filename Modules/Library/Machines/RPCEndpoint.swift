@@ -6,7 +6,7 @@ import BorealisTCP
 ///
 /// A request is sent once, and so carried out once at most. The caller asks after it until the answer has come: a lost
 /// answer is sent again, and a process that has gone holds nobody for longer than the caller's patience.
-final class Desk: MessageReceiver {
+final class RPCEndpoint: MessageReceiver {
   typealias Listener = @Sendable (_ sender: PeerID, _ body: [UInt8]) -> Void
   typealias Server = @Sendable (_ caller: PeerID, _ body: [UInt8]) async -> [UInt8]
   /// Why a call has no answer.
@@ -19,7 +19,7 @@ final class Desk: MessageReceiver {
   private struct Call: Sendable {
     let peer: PeerID
     /// The request without its body.
-    let head: DeskMessage
+    let head: RPCMessage
     let isWanted: @Sendable () -> Bool
     let end: CheckedContinuation<Result<[UInt8], Failure>, Never>
     /// Rounds that are left without a sign of life, how many there are after one, and rounds without a connection.
@@ -29,7 +29,7 @@ final class Desk: MessageReceiver {
     var isCancelled = false
     var isSent = false
     /// The request while it waits for room in the outbox, which a large message of somebody else has filled.
-    var unsent: DeskMessage?
+    var unsent: RPCMessage?
   }
   private struct Key: Hashable {
     let caller: PeerID
@@ -38,11 +38,11 @@ final class Desk: MessageReceiver {
   private enum Work: Sendable {
     case running(Task<Void, Never>)
     /// The reply, until when it is kept, and from when on it may be sent again.
-    case done(DeskMessage, until: Instant, again: Instant)
+    case done(RPCMessage, until: Instant, again: Instant)
   }
   private struct State: Sendable {
-    var listeners: [DeskMessage.Topic: Listener] = [:]
-    var servers: [DeskMessage.Topic: Server] = [:]
+    var listeners: [RPCMessage.Topic: Listener] = [:]
+    var servers: [RPCMessage.Topic: Server] = [:]
     var calls: [UInt64: Call] = [:]
     var work: [Key: Work] = [:]
     var lastNumber: UInt64 = 0
@@ -57,11 +57,11 @@ final class Desk: MessageReceiver {
 
   /// Drawn anew by each process, so that nobody takes one that was started again for the one before.
   let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
-  let transport: any DeskLine
+  let transport: any RPCChannel
   private let state = Guarded(State())
 
   /// Takes the transport over, which ends with `close`.
-  init(_ transport: any DeskLine) {
+  init(_ transport: any RPCChannel) {
     self.transport = transport
     transport.register(peer, self)
     _ = WorkerThread("desk") { [self] in
@@ -90,36 +90,36 @@ final class Desk: MessageReceiver {
   // MARK: Notices
 
   /// Has `listener` called with each notice of a topic, on a connection's thread; it must not block.
-  func listen<Notice: Decodable>(to topic: DeskMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
+  func listen<Notice: Decodable>(to topic: RPCMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
   where Notice: SendableMetatype {
     state.withLock { state in
       state.listeners[topic] = { sender, body in if let notice = Notice(json: body) { listener(sender, notice) } }
     }
   }
   /// Tells all processes that it is connected to; a notice may be lost.
-  func tell(_ topic: DeskMessage.Topic, _ notice: some Encodable) {
-    let message = DeskMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
+  func tell(_ topic: RPCMessage.Topic, _ notice: some Encodable) {
+    let message = RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: notice.json)
     for other in others() { send(message, to: other) }
   }
 
   /// The same for notices that are bytes.
-  func listen(to topic: DeskMessage.Topic, bytes listener: @escaping Listener) {
+  func listen(to topic: RPCMessage.Topic, bytes listener: @escaping Listener) {
     state.withLock { $0.listeners[topic] = listener }
   }
   /// Tells one process.
-  func tell(_ other: PeerID, _ topic: DeskMessage.Topic, bytes: [UInt8]) {
-    send(DeskMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: bytes), to: other)
+  func tell(_ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8]) {
+    send(RPCMessage(kind: .notice, topic: topic, sender: peer, number: 0, body: bytes), to: other)
   }
 
   // MARK: Calls
 
   /// Has `server` answer the calls of a topic; its task is cancelled with the caller's.
-  func serve(_ topic: DeskMessage.Topic, bytes server: @escaping Server) {
+  func serve(_ topic: RPCMessage.Topic, bytes server: @escaping Server) {
     state.withLock { $0.servers[topic] = server }
   }
   /// The same for calls and answers in JSON; one that is not understood gets an empty answer.
   func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
-    _ topic: DeskMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
+    _ topic: RPCMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
   ) {
     serve(topic) { _, body in
       guard let request = Request(json: body) else { return [] }
@@ -133,14 +133,14 @@ final class Desk: MessageReceiver {
   ///   - patience: milliseconds for which it may give no sign of life.
   ///   - isWanted: asked ten times a second; where it says no, the call is given up.
   func call(
-    _ other: PeerID, _ topic: DeskMessage.Topic, bytes: [UInt8], patience: UInt64 = 5000,
+    _ other: PeerID, _ topic: RPCMessage.Topic, bytes: [UInt8], patience: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async throws(Failure) -> [UInt8] {
     let number = state.withLock { state in
       state.lastNumber += 1
       return state.lastNumber
     }
-    let request = DeskMessage(kind: .request, topic: topic, sender: peer, number: number, body: bytes)
+    let request = RPCMessage(kind: .request, topic: topic, sender: peer, number: number, body: bytes)
     let result: Result<[UInt8], Failure> = await withTaskCancellationHandler {
       await withCheckedContinuation { end in
         var call = Call(
@@ -162,14 +162,14 @@ final class Desk: MessageReceiver {
   }
   /// The same in JSON; nil where no answer comes that is understood.
   func call<Reply: Decodable>(
-    _ other: PeerID, _ topic: DeskMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
+    _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async -> Reply? {
     (try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted)).flatMap(Reply.init(json:))
   }
 
   /// Sends a request, or keeps it for the next round where there is a connection without room.
-  private func offer(_ request: DeskMessage, to other: PeerID) {
+  private func offer(_ request: RPCMessage, to other: PeerID) {
     let isSent = send(request, to: other)
     guard isSent || transport.isListening(other) else { return finish(request.number, .failure(.notSent)) }
     state.withLock { state in
@@ -209,12 +209,12 @@ final class Desk: MessageReceiver {
   // MARK: Messages
 
   @discardableResult
-  private func send(_ message: DeskMessage, to other: PeerID) -> Bool {
+  private func send(_ message: RPCMessage, to other: PeerID) -> Bool {
     // Rows and pages must not stand before signs of life; all messages of one call share a lane, and so stay in order.
     transport.send(message.encoded, to: other, isBulk: message.topic == .sql || message.topic == .replication)
   }
   func receive(_ bytes: [UInt8]) {
-    guard let message = DeskMessage(bytes) else { return }
+    guard let message = RPCMessage(bytes) else { return }
     let key = Key(caller: message.sender, number: message.number)
     switch message.kind {
     case .notice:
@@ -239,7 +239,7 @@ final class Desk: MessageReceiver {
     case .working, .unknown, .reply: heed(message)
     }
   }
-  private func heed(_ message: DeskMessage) {
+  private func heed(_ message: RPCMessage) {
     let call = state.withLock { state -> Call? in
       guard let call = state.calls[message.number], call.peer == message.sender else { return nil }
       if message.kind == .working { state.calls[message.number]?.rounds = call.patience }
@@ -253,7 +253,7 @@ final class Desk: MessageReceiver {
       finish(message.number, .failure(.lost))
     }
   }
-  private func begin(_ request: DeskMessage, _ key: Key) {
+  private func begin(_ request: RPCMessage, _ key: Key) {
     state.withLock { state in
       guard let server = state.servers[request.topic] else { return }
       state.work[key] = .running(
@@ -265,7 +265,7 @@ final class Desk: MessageReceiver {
     }
   }
   /// Sends a reply, and keeps it until its caller has taken it.
-  private func deliver(_ reply: DeskMessage, _ key: Key) {
+  private func deliver(_ reply: RPCMessage, _ key: Key) {
     let isSent = send(reply, to: key.caller)
     let now = SystemClock.now
     let done = Work.done(

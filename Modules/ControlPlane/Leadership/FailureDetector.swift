@@ -1,7 +1,7 @@
 public import BorealisCore
 
 /// The hosts that somebody has heard, and the highest appointment that anybody has named.
-public struct HostRoll: Sendable {
+public struct FailureDetector: Sendable {
   /// After so many nanoseconds without a word a host counts as silent.
   public static let silence: UInt64 = 1_200_000_000
   /// A gap of so many nanoseconds between two ticks means that the listener itself did not run.
@@ -16,7 +16,7 @@ public struct HostRoll: Sendable {
     var steadySince: Instant?
   }
   /// The highest appointment so far.
-  public private(set) var appointment: Appointment?
+  public private(set) var appointment: WriterAssignment?
   /// Since when that is known.
   public private(set) var appointedAt: Instant
   /// Since when the listener has run without a pause.
@@ -35,7 +35,7 @@ public struct HostRoll: Sendable {
     tickedAt = now
   }
   /// Takes an appointment in, where it is higher than the one that is known.
-  public mutating func learn(_ other: Appointment?, now: Instant) {
+  public mutating func learn(_ other: WriterAssignment?, now: Instant) {
     guard let other, appointment.map({ $0 < other }) ?? true else { return }
     (appointment, appointedAt) = (other, now)
   }
@@ -85,7 +85,7 @@ public struct HostRoll: Sendable {
 }
 
 // What a host makes of its roll.
-extension HostRoll {
+extension FailureDetector {
   /// How long a host that hands the role over may take for that, in nanoseconds.
   private static let handover: UInt64 = 10_000_000_000
 
@@ -105,3 +105,7 @@ extension HostRoll {
     heard(now: now).contains { $0.name == appointment?.host && $0.reachesQuorum }
   }
 }
+
+/// The former name of `FailureDetector`.
+@available(*, deprecated, renamed: "FailureDetector")
+public typealias HostRoll = FailureDetector

@@ -5,9 +5,9 @@ import BorealisCore
 import BorealisEndpointResolver
 
 /// Carries out what operators ask of one cluster. Every door, such as the command line's socket, leads here.
-public actor ManagementDesk {
+public actor ManagementService {
   /// What belongs to the cluster besides itself, and has to follow its changes.
-  public struct Surroundings: Sendable {
+  public struct Hooks: Sendable {
     /// Adds to a status what the cluster itself does not know.
     public var onStatus: @Sendable (ClusterStatus) async -> ClusterStatus = { $0 }
     /// Called after each change that should outlast the process.
@@ -33,12 +33,12 @@ public actor ManagementDesk {
   }
   /// The cluster.
   public nonisolated let cluster: Cluster
-  let surroundings: Surroundings
+  let surroundings: Hooks
   /// The last change of endpoints that was begun; the next one waits for it.
   private var endpointChange: Task<Void, any Error>?
 
   /// Makes the desk of a cluster that runs.
-  public init(_ cluster: Cluster, _ surroundings: Surroundings = Surroundings()) {
+  public init(_ cluster: Cluster, _ surroundings: Hooks = Hooks()) {
     self.cluster = cluster
     self.surroundings = surroundings
   }
@@ -147,4 +147,14 @@ public actor ManagementDesk {
     }
     return target
   }
+}
+
+/// The former name of `ManagementService`.
+@available(*, deprecated, renamed: "ManagementService")
+public typealias ManagementDesk = ManagementService
+
+extension ManagementService {
+  /// The former name of `Hooks`.
+  @available(*, deprecated, renamed: "Hooks")
+  public typealias Surroundings = Hooks
 }

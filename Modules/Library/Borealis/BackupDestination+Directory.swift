@@ -3,23 +3,23 @@ import BorealisCore
 import BorealisDirectoryBackupSink
 import BorealisSystem
 
-extension BackupPlace {
+extension BackupDestination {
   /// A directory, which is made when the first object is written.
   ///
   /// It never fills its disk: it takes nothing more where less than a quarter of that, or 2 GiB, would stay free.
   /// - Parameters:
   ///   - path: the directory.
   ///   - capacity: what it holds at most; the window shrinks to fit.
-  public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupPlace {
+  public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupDestination {
     let whole = absolute(path)
     let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: whole) ?? 0) / 4)
-    return BackupPlace(whole, sink: DirectoryBackupSink(at: whole, capacity: capacity?.value, keepingFree: reserve)) {
+    return BackupDestination(whole, sink: DirectoryBackupSink(at: whole, capacity: capacity?.value, keepingFree: reserve)) {
       $0.hasPrefix("/") ? .directory($0) : nil
     }
   }
   /// Where a cluster on files is backed up unless it is told otherwise: in its directory, on a tenth of the disk at
   /// most.
-  public static func beside(_ directory: String) -> BackupPlace {
+  public static func beside(_ directory: String) -> BackupDestination {
     .directory(
       directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) })
   }

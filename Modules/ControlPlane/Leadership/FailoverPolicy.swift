@@ -4,7 +4,7 @@ public import BorealisCore
 ///
 /// Any number of them may run, and none leads: each proposes by a compare-and-swap of the appointment in the cluster's
 /// store, which lets the first one through. So no lease has to end before a lost machine is replaced.
-public struct Arbiter: Sendable {
+public struct FailoverPolicy: Sendable {
   /// Why a host is appointed.
   public enum Reason: String, Hashable, Sendable {
     case first = "no host was appointed yet"
@@ -18,9 +18,9 @@ public struct Arbiter: Sendable {
   /// A compare-and-swap that is to be tried.
   public struct Proposal: Hashable, Sendable {
     /// What the store has to have.
-    public var expected: Appointment?
+    public var expected: WriterAssignment?
     /// What it gets; hosts are told once the store has taken it.
-    public var appointment: Appointment
+    public var appointment: WriterAssignment
     /// Why.
     public var reason: Reason
   }
@@ -29,24 +29,24 @@ public struct Arbiter: Sendable {
   private static let (troubleMax, unreachableMax, settling) = (3 * second, 30 * second, 2 * second)
 
   /// What it has heard.
-  public var roll: HostRoll
+  public var roll: FailureDetector
   /// What the store had when it was read last; the outer nil: it was not read, or did not answer.
-  private var stored: Appointment??
+  private var stored: WriterAssignment??
   /// The appointed host has told of trouble since then.
-  private var trouble: (appointment: Appointment, since: Instant)?
+  private var trouble: (appointment: WriterAssignment, since: Instant)?
   private var firstHeardAt: Instant?
   /// The appointment that `decide` saw last.
-  private var watched: Appointment?
+  private var watched: WriterAssignment?
   /// Whether its host was silent here when it was appointed, and has been ever since.
   private var isStranger = false
   /// How many such hosts were appointed lately; each makes this control wait four times as long.
   private var strangers = 0
 
   /// Knows nothing yet.
-  public init(now: Instant) { roll = HostRoll(now: now) }
+  public init(now: Instant) { roll = FailureDetector(now: now) }
 
   /// Takes in what the store has, after a read or a swap.
-  public mutating func read(_ appointment: Appointment?, now: Instant) {
+  public mutating func read(_ appointment: WriterAssignment?, now: Instant) {
     stored = .some(appointment)
     roll.learn(appointment, now: now)
   }
@@ -66,7 +66,7 @@ public struct Arbiter: Sendable {
       return Proposal(expected: stored, appointment: current, reason: .forgotten)
     }
     return Proposal(
-      expected: stored, appointment: Appointment(term: (current?.term ?? 0) &+ 1, host: next), reason: reason)
+      expected: stored, appointment: WriterAssignment(term: (current?.term ?? 0) &+ 1, host: next), reason: reason)
   }
 
   private mutating func reasonToMove(_ hosts: [HostState], _ now: Instant) -> Reason? {
@@ -100,9 +100,9 @@ public struct Arbiter: Sendable {
   }
 
   /// Counts the appointments of hosts that this control does not hear, until one appointment has lasted.
-  private mutating func watch(_ current: Appointment, isHeard: Bool, _ now: Instant) {
+  private mutating func watch(_ current: WriterAssignment, isHeard: Bool, _ now: Instant) {
     if current != watched {
-      isStranger = !isHeard && watched != nil && now.nanoseconds(since: roll.listeningSince) >= HostRoll.silence
+      isStranger = !isHeard && watched != nil && now.nanoseconds(since: roll.listeningSince) >= FailureDetector.silence
       if isStranger { strangers = min(strangers + 1, 3) }
       watched = current
     }
@@ -111,7 +111,7 @@ public struct Arbiter: Sendable {
   }
 
   /// Judges an appointed host that this control does not hear; the control may be the one that is cut off.
-  private func reasonToMove(fromSilent current: Appointment, _ hosts: [HostState], _ now: Instant) -> Reason? {
+  private func reasonToMove(fromSilent current: WriterAssignment, _ hosts: [HostState], _ now: Instant) -> Reason? {
     guard let silence = roll.silence(of: current.host, now: now) else { return .ended }
     let age = now.nanoseconds(since: roll.appointedAt)
     // A network that comes back brings one host a moment before the other. So silence counts only for the time in
@@ -120,14 +120,14 @@ public struct Arbiter: Sendable {
       roll.plantedBug == .trustNewcomers ? .max : roll.steadiness(of: $0.name, now: now)
     }
     let doubt = min(silence, age, witnessed.max() ?? 0)
-    if doubt >= HostRoll.silence + Self.unreachableMax { return .unreachable }
+    if doubt >= FailureDetector.silence + Self.unreachableMax { return .unreachable }
     let isHeard = hosts.contains { $0.appointment == current ? $0.hearsWriter : age < Self.settling }
     guard !isHeard || roll.plantedBug == .ignoreWitnesses else { return nil }
     // Whoever has appointed a stranger hears it. Two such controls would take the writer from each other every second.
     let backOff = isStranger && roll.plantedBug != .neverBackOff ? 2 * strangers : 0
     // A witness that is cut off itself misses the writer a moment before it misses the nodes, so a minority waits.
-    let margin = 2 * hosts.count > roll.count ? 0 : HostRoll.silence / 2
-    return doubt >= min((HostRoll.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
+    let margin = 2 * hosts.count > roll.count ? 0 : FailureDetector.silence / 2
+    return doubt >= min((FailureDetector.silence << backOff) + margin, Self.unreachableMax) ? .silent : nil
   }
 
   /// The best tier first, and within that the hosts in turn; one that has failed only where there is no other.
@@ -139,3 +139,7 @@ public struct Arbiter: Sendable {
     return hosts.filter { $0.isCandidate && $0.reachesQuorum }.min { rank($0) < rank($1) }?.name
   }
 }
+
+/// The former name of `FailoverPolicy`.
+@available(*, deprecated, renamed: "FailoverPolicy")
+public typealias Arbiter = FailoverPolicy

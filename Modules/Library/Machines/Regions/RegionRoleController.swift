@@ -4,13 +4,13 @@ import BorealisSystem
 import BorealisTCP
 
 /// Has a Region's cluster do what its volume says: run the writer, or follow the primary.
-actor RegionDuty {
+actor RegionRoleController {
   /// Milliseconds between two looks, before something that has failed is tried again, and between copies of secrets.
   private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (25, 500, 10_000)
   /// How long a primary that starts listens for word of a later one, where somebody is not heard, in milliseconds.
   private static let listening: UInt64 = 3000
 
-  private let listensUntil = SystemClock.now.advanced(byMilliseconds: RegionDuty.listening)
+  private let listensUntil = SystemClock.now.advanced(byMilliseconds: RegionRoleController.listening)
   /// Whether the cluster has the writer, or is getting it.
   private var isAppointed = false
   /// Changes that are under way and take their time; looks begin no other one meanwhile.
@@ -29,9 +29,9 @@ actor RegionDuty {
   private var failure: String?
 
   func run(_ host: RegionHost) async {
-    repeat { await look(host) } while (try? await Task.sleep(for: .milliseconds(Self.looking))) != nil
+    repeat { await reconcile(host) } while (try? await Task.sleep(for: .milliseconds(Self.looking))) != nil
   }
-  private func look(_ host: RegionHost) async {
+  private func reconcile(_ host: RegionHost) async {
     let (view, others) = (host.replicator.view, host.watch.present)
     let known = host.options.following + (view.state?.record.members.map(\.address) ?? [])
     for address in known { if let address = try? TCPAddress(address) { host.desk.transport.dial(address) } }
@@ -103,7 +103,7 @@ actor RegionDuty {
   }
   private var hasStarted: Bool { !told.role.isEmpty }
   /// Runs an operator's change alone, once those under way have ended; ten seconds are waited for that.
-  func alone<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError) -> T
+  func serialized<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError) -> T
   {
     let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
     while changes > 0 {

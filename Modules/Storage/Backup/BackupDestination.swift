@@ -3,51 +3,51 @@ import BorealisCore
 import BorealisSystem
 
 /// Where backups are kept: a sink, and the address by which clones and restored volumes find it again.
-public struct BackupPlace: Sendable {
+public struct BackupDestination: Sendable {
   /// A path, `s3://bucket/prefix`, or a name of one's own.
   public let address: String
   /// The sink.
   public let sink: any BackupSink
   /// Opens other places of the same kind by their addresses; nil for an address of another kind.
-  let sibling: @Sendable (String) -> BackupPlace?
+  let sibling: @Sendable (String) -> BackupDestination?
 
   /// Describes a place.
   ///
   /// - Parameter sibling: opens the place of another address, for volumes that were made from a backup there.
   public init(
-    _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupPlace? = { _ in nil }
+    _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupDestination? = { _ in nil }
   ) {
     (self.address, self.sink, self.sibling) = (address, sink, sibling)
   }
   /// A new sink in memory, gone with the process, that holds `capacity` at most.
-  public static func inMemory(capacity: ByteCount = .mebibytes(256)) -> BackupPlace {
-    BackupPlace(
+  public static func inMemory(capacity: ByteCount = .mebibytes(256)) -> BackupDestination {
+    BackupDestination(
       "memory:" + hexadecimal(.random(in: 0...UInt64.max), digits: 16),
       sink: InMemoryBackupSink(capacity: capacity.value))
   }
 }
 
-extension BackupPlace {
+extension BackupDestination {
   var spool: SpoolingBackupSink? { sink as? SpoolingBackupSink }
   /// The place as other processes see it.
-  var unspooled: BackupPlace { spool.map { BackupPlace(address, sink: $0.far, sibling: sibling) } ?? self }
+  var unspooled: BackupDestination { spool.map { BackupDestination(address, sink: $0.far, sibling: sibling) } ?? self }
   /// Where the sink is a spool, forwards all that was written; throws the first failure.
   func forward() async throws(BackupError) {
     do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
   }
   /// The same place, written to through a spool in `near`, which nobody else may use meanwhile.
-  public func spooled(in near: any BackupSink) -> BackupPlace {
-    BackupPlace(address, sink: SpoolingBackupSink(near: near, far: sink), sibling: sibling)
+  public func spooled(in near: any BackupSink) -> BackupDestination {
+    BackupDestination(address, sink: SpoolingBackupSink(near: near, far: sink), sibling: sibling)
   }
 }
 
 /// The places that a cluster knows, in which the backups that its volume was made from are looked for.
 package struct KnownPlaces: Sendable {
-  package var places: [BackupPlace]
-  package init(_ places: [BackupPlace]) { self.places = places }
+  package var places: [BackupDestination]
+  package init(_ places: [BackupDestination]) { self.places = places }
 
   /// The place of an origin; `own` is that of the volume that names it.
-  package func place(at address: String, own: BackupPlace?) throws(BackupError) -> BackupPlace {
+  package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.address == address }) { return found }
     for known in places { if let found = known.sibling(address) { return found } }
@@ -95,3 +95,7 @@ extension Duration {
   /// Its nanoseconds; 0 where it is negative, and it saturates.
   package var nanoseconds: UInt64 { UInt64(clamping: attoseconds / 1_000_000_000) }
 }
+
+/// The former name of `BackupDestination`.
+@available(*, deprecated, renamed: "BackupDestination")
+public typealias BackupPlace = BackupDestination

@@ -7,12 +7,12 @@ import BorealisSystem
 ///
 /// Run one on each machine. They need not agree or elect one of them: the store lets one appointment through for each
 /// term. Without any, or without the store, everything that runs goes on, and only failovers between hosts wait.
-public final class ClusterControl: Sendable {
+public final class FailoverController: Sendable {
   private struct State: Sendable {
-    var arbiter = Arbiter(now: SystemClock.now)
-    var proposal: Arbiter.Proposal?
+    var arbiter = FailoverPolicy(now: SystemClock.now)
+    var proposal: FailoverPolicy.Proposal?
     /// The last appointment that this control has made.
-    var made: Arbiter.Proposal?
+    var made: FailoverPolicy.Proposal?
   }
   /// Time between two decisions, two reports, and two reads of the store, in milliseconds.
   private static let (deciding, reporting, reading): (UInt64, UInt64, UInt64) = (25, 500, 1000)
@@ -101,7 +101,7 @@ public final class ClusterControl: Sendable {
       proposed.wait(milliseconds: isAway ? 100 : Self.reading)
     }
   }
-  private func appoint(_ proposal: Arbiter.Proposal, after text: String?) throws(MetadataStoreError) {
+  private func appoint(_ proposal: FailoverPolicy.Proposal, after text: String?) throws(MetadataStoreError) {
     guard try keys.appoint(proposal.appointment, after: text) else { return proposed.raise() }
     state.withLock { state in
       state.arbiter.read(proposal.appointment, now: SystemClock.now)
@@ -115,3 +115,7 @@ public final class ClusterControl: Sendable {
     )
   }
 }
+
+/// The former name of `FailoverController`.
+@available(*, deprecated, renamed: "FailoverController")
+public typealias ClusterControl = FailoverController

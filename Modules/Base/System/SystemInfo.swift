@@ -1,9 +1,14 @@
 /// What this machine has.
-package enum Machine {
+package enum SystemInfo {
   /// Processors that run now; 1 where that cannot be found out.
   package static let processors = max(1, sysconf(Int32(_SC_NPROCESSORS_ONLN)))
   /// The path of the program that this process runs.
   package static var executable: String { Files.target(of: "/proc/self/exe") ?? CommandLine.arguments[0] }
+  /// The path of the program called `name` in the directory of this process's program.
+  package static func sibling(named name: String) -> String {
+    let path = executable
+    return (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + name
+  }
   /// Bytes of memory; 1 GiB where that cannot be found out.
   package static let memoryBytes: UInt64 = {
     let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))

@@ -3,24 +3,24 @@ import BorealisLeadership
 import BorealisSystem
 
 /// Has a host's cluster do what the appointment says: run the writer, or follow another host's.
-actor HostDuty {
+actor HostRoleController {
   /// Time between two looks, before a takeover is tried again, and between two copies of secrets, in milliseconds.
   private static let (looking, retrying, copying): (UInt64, UInt64, UInt64) = (25, 500, 10_000)
   /// Nobody is led to the readers of a host that has been silent for so many nanoseconds, and their clients are cut.
-  private static let readerSilence = 2 * HostRoll.silence
+  private static let readerSilence = 2 * FailureDetector.silence
   /// For so many milliseconds a host without secrets waits for one that has them, before it writes.
   private static let seeking: UInt64 = 10_000
 
   private let host: ClusterHost
   private var cluster: Cluster { host.cluster }
   /// The appointment for which this host has the writer, or is getting it.
-  private var served: Appointment?
+  private var served: WriterAssignment?
   /// Whether it is taking the writer over, or giving it up.
   private var isChanging = false
   /// Whether it has begun to give the writer up: that is carried through, even if it is appointed again meanwhile.
   private var isDismissed = false
   /// The appointment for which its last takeover has failed, why, and when it tries again.
-  private var failure: (appointment: Appointment, reason: String, retryAt: Instant)?
+  private var failure: (appointment: WriterAssignment, reason: String, retryAt: Instant)?
   /// Whether the store did not answer before its last try to open the volume.
   private var lackedStore = false
   /// The epoch of the writer whose secrets were copied last, and when they are copied again.
@@ -33,10 +33,10 @@ actor HostDuty {
   init(_ host: ClusterHost) { self.host = host }
 
   func run() async {
-    repeat { await look() } while (try? await Task.sleep(for: .milliseconds(Self.looking))) != nil
+    repeat { await reconcile() } while (try? await Task.sleep(for: .milliseconds(Self.looking))) != nil
   }
 
-  private func look() async {
+  private func reconcile() async {
     let (now, hasTwin) = (SystemClock.now, host.hasTwin)
     let roll = host.state.withLock { state in
       host.watch.feed(&state.roll, except: host.name, now: now)
@@ -65,7 +65,7 @@ actor HostDuty {
 
   // MARK: The writer
 
-  private func takeOver(_ appointment: Appointment) async {
+  private func takeOver(_ appointment: WriterAssignment) async {
     let (host, detectedAt) = (host, SystemClock.wallClock)
     let last = host.state.withLock { $0.lastWriter.take() }
     let hasEnded = last.map { !host.link.desk.transport.isListening($0.peer) } ?? true
@@ -137,7 +137,7 @@ actor HostDuty {
   // MARK: Other hosts
 
   /// Has the endpoints lead to the instances of the others, and cuts the clients of those that are gone.
-  private func offer(_ hosts: [HostWatch.Heard], _ appointment: Appointment?, _ now: Instant) {
+  private func offer(_ hosts: [HostWatch.Heard], _ appointment: WriterAssignment?, _ now: Instant) {
     let known = host.state.withLock { $0.remotes }
     var offered: [OfferedInstance] = []
     for other in hosts where other.report.address != nil && host.link.desk.transport.isListening(other.peer) {
@@ -184,7 +184,7 @@ actor HostDuty {
   }
 
   private func follow(_ other: HostWatch.Heard?, _ now: Instant) async {
-    guard let other, let writer = other.report.writer, now.nanoseconds(since: other.at) < HostRoll.silence,
+    guard let other, let writer = other.report.writer, now.nanoseconds(since: other.at) < FailureDetector.silence,
       host.link.desk.transport.isListening(other.peer)
     else { return await cluster.follow(nil) }
     let name = other.report.instances.first { $0.role == .writer }?.name ?? other.report.state.name
@@ -212,7 +212,7 @@ actor HostDuty {
   }
 
   /// Notes what the next report says.
-  private func report(_ appointment: Appointment?) async {
+  private func report(_ appointment: WriterAssignment?) async {
     let standing = await cluster.standing
     let isMine = appointment?.host == host.name
     let hasFailed = isMine && (standing.hasFailed && served == appointment || failure?.appointment == appointment)

@@ -4,7 +4,7 @@ import BorealisEndpointResolver
 
 // Custom endpoints, by Aurora's terms (Source: `CreateDBClusterEndpoint`, `ModifyDBClusterEndpoint`). Each changes
 // together with what listens for it, or not at all.
-extension ManagementDesk {
+extension ManagementService {
   func addEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule, port: UInt16?) async throws {
     if cluster.customEndpoints.contains(where: { $0.name == name }) {
       throw ManagementError(.refused, "there is an endpoint '\(name)' already; `endpoint modify` changes it")
