@@ -78,7 +78,8 @@ let package = Package(
     .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
     .target(
-      name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/Protocols/StorageBackend"),
+      name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"],
+      path: "Modules/Protocols/StorageBackend"),
     .target(
       name: "BorealisReplicationPolicy", dependencies: ["BorealisCore", "BorealisWire"],
       path: "Modules/Protocols/ReplicationPolicy"),
@@ -128,7 +129,8 @@ let package = Package(
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Storage/StorageFleet"),
     .target(
-      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"], path: "Modules/Storage/Archive"
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"],
+      path: "Modules/Storage/Archive"
     ),
     .target(
       name: "BorealisGlobal", dependencies: ["BorealisArchive", "BorealisCore", "BorealisVolume", "BorealisWire"],
@@ -403,7 +405,8 @@ let package = Package(
       dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
-    .testTarget(name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory"], path: "Tests/CrashTests"),
+    .testTarget(
+      name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory"], path: "Tests/CrashTests"),
     .testTarget(
       name: "EtcdTests",
       dependencies: [
@@ -519,6 +522,8 @@ let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
 if let suites = Context.environment["BOREALIS_SUITES"]?.split(separator: ",").map(String.init), !suites.isEmpty {
   package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
 }
+/// The test builds disable indexing to save time, but SwiftPM's test discovery needs an index of the test targets.
+let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
 
 for target in package.targets where target.type != .system {
   let isOptimised = isTestBuild && target.path?.hasPrefix("Examples/") == false && target.type != .test
@@ -532,6 +537,9 @@ for target in package.targets where target.type != .system {
     .enableUpcomingFeature("MemberImportVisibility"),
     .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
   ]
+  if target.type == .test, let indexStore {
+    target.swiftSettings?.append(.unsafeFlags(["-index-store-path", indexStore]))
+  }
   // Tests that count heap allocations are part of what they measure.
   if isOptimised || isTestBuild && target.name == "AllocationTests" {
     target.swiftSettings?.append(

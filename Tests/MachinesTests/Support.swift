@@ -77,7 +77,9 @@ final class TestMachines: Sendable {
   /// Starts a host; one that is no candidate only reads.
   func host(_ name: String, isCandidate: Bool = true, store: (any ClusterStore)? = nil) async throws -> ClusterHost {
     var options = ClusterHost.Options(name, nodes: addresses)
-    if isCandidate { options.candidacy = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store) }
+    if isCandidate {
+      options.candidacy = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store)
+    }
     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
     atEnd { await host.stop() }
     return host

@@ -82,12 +82,15 @@ import Testing
     #expect(layering("import Other", at: "Modules/Base/Wire/X.swift") == [])
     #expect(layering("private import CBorealisSystem", at: "Modules/Base/Core/X.swift") == [])
     #expect(
-      layering("// import Foundation\nlet s = \"\"\"\nimport Foundation\n\"\"\"", at: "Modules/Base/Core/X.swift") == [])
+      layering("// import Foundation\nlet s = \"\"\"\nimport Foundation\n\"\"\"", at: "Modules/Base/Core/X.swift") == []
+    )
     for code in ["import Foundation", "@preconcurrency import Foundation", "package import struct Foundation.Date"] {
       #expect(
-        layering(code, at: "Modules/Base/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)")
+        layering(code, at: "Modules/Base/Core/X.swift").first?.contains("must not import Foundation") == true, "\(code)"
+      )
     }
-    #expect(layering("import BorealisWire", at: "Modules/Base/Core/X.swift").first?.contains("does not depend on") == true)
+    #expect(
+      layering("import BorealisWire", at: "Modules/Base/Core/X.swift").first?.contains("does not depend on") == true)
     #expect(layering("import Glibc", at: "Plugins/File/X.swift") == ["import BorealisSystem: it has the C library"])
     #expect(layering("import BorealisSystem", at: "Modules/Base/Wire/X.swift").first?.contains("a machine") == true)
     #expect(layering("@_exported public import FilePlugin", at: "Modules/Library/Borealis/X.swift") == [])
@@ -122,7 +125,8 @@ import Testing
         """)
     #expect(
       TidyRules.arrows(crossed).map(\.message) == [
-        "A must not depend on B, which is outside the folders that it may use", "A must not depend on Suite, which is for tests",
+        "A must not depend on B, which is outside the folders that it may use",
+        "A must not depend on Suite, which is for tests",
         "A must not depend on Suite, which is outside the folders that it may use",
         "BorealisSystem must not depend on Middle, which is outside the folders that it may use",
         "BorealisVolumeHost must not depend on BorealisStorageNode: messages and orders cross that line",

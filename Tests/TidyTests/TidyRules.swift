@@ -84,7 +84,8 @@ enum TidyRules {
 
   /// The folders whose code has to do the same thing every time.
   static let machineFolders = [
-    "Modules/Base/Core/", "Modules/Base/Wire/", "Modules/Storage/StorageNode/", "Modules/Storage/Volume/", "Modules/Testing/Simulation/",
+    "Modules/Base/Core/", "Modules/Base/Wire/", "Modules/Storage/StorageNode/", "Modules/Storage/Volume/",
+    "Modules/Testing/Simulation/",
     "Modules/Storage/Global/", "Modules/ControlPlane/Leadership/",
   ]
 

@@ -34,7 +34,9 @@ public struct Backup: ClusterPart {
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
   /// Describes a backup.
-  public init(to place: BackupDestination? = nil, window: Duration = .days(1)) { (self.place, self.window) = (place, window) }
+  public init(to place: BackupDestination? = nil, window: Duration = .days(1)) {
+    (self.place, self.window) = (place, window)
+  }
   /// Is the cluster's backup.
   public func add(to configuration: inout ClusterConfiguration) { configuration.backup = self }
 }

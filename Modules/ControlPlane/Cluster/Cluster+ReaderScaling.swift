@@ -68,7 +68,9 @@ extension Cluster {
         "this machine has \(fixed(free, 1)) of \(SystemInfo.processors) processors free, and a reader would bring none"
     }
     let memory = scalerOfNewReaders.initial.memory
-    guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else { return nil }
+    guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else {
+      return nil
+    }
     return "this machine has \(ByteCount(free)) of memory free, and a reader wants \(memory)"
   }
   private func noteUnstartedReader(_ error: ClusterError) {

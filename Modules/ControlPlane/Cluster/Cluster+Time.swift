@@ -155,7 +155,9 @@ extension Cluster {
     origin.address = ""
     let left: ArchivePosition?
     do throws(ClusterError) {
-      left = try await serialized("a backtrack") { [origin] () async throws(ClusterError) in try await restart(on: origin) }
+      left = try await serialized("a backtrack") { [origin] () async throws(ClusterError) in
+        try await restart(on: origin)
+      }
     } catch {
       // After other failures the volume may show the point, and so need the hold.
       if case .refused = error { try? await history.release(origin.hold, at: origin.position, archiving.places) }

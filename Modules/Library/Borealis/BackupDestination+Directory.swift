@@ -13,7 +13,9 @@ extension BackupDestination {
   public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupDestination {
     let whole = absolute(path)
     let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: whole) ?? 0) / 4)
-    return BackupDestination(whole, sink: DirectoryBackupSink(at: whole, capacity: capacity?.value, keepingFree: reserve)) {
+    return BackupDestination(
+      whole, sink: DirectoryBackupSink(at: whole, capacity: capacity?.value, keepingFree: reserve)
+    ) {
       $0.hasPrefix("/") ? .directory($0) : nil
     }
   }

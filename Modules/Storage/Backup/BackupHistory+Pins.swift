@@ -105,7 +105,8 @@ extension BackupHistory {
   ///   - progress: called with the bytes that are copied so far.
   @discardableResult
   public func copySnapshot(
-    _ name: String, to target: BackupDestination, sources: [BackupDestination] = [], progress: @Sendable (UInt64) -> Void = { _ in }
+    _ name: String, to target: BackupDestination, sources: [BackupDestination] = [],
+    progress: @Sendable (UInt64) -> Void = { _ in }
   ) async throws(BackupError) -> BackupHistory {
     let (pin, card) = (try await snapshot(name), try await card())
     let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))

@@ -17,7 +17,8 @@ public struct BackupHistory: Sendable {
   /// The one history of a place, or the one whose identifier or cluster's name is `name`.
   ///
   /// - Throws: `.notFound` where there is none, or several; the text lists those that there are.
-  public static func find(_ name: String? = nil, in place: BackupDestination) async throws(BackupError) -> BackupHistory {
+  public static func find(_ name: String? = nil, in place: BackupDestination) async throws(BackupError) -> BackupHistory
+  {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
     if found.count == 1 { return found[0].history }
@@ -28,8 +29,9 @@ public struct BackupHistory: Sendable {
     throw BackupError(.notFound, "name one of the backups in \(place.address): \(list)")
   }
   /// All histories of a place, with the names of their clusters.
-  public static func all(in place: BackupDestination) async throws(BackupError) -> [(history: BackupHistory, cluster: String)]
-  {
+  public static func all(in place: BackupDestination) async throws(BackupError) -> [(
+    history: BackupHistory, cluster: String
+  )] {
     var found: [(BackupHistory, String)] = []
     for object in try await list(cards, in: place) {
       guard let number = UInt64(object.name.dropFirst(cards.count), radix: 16) else { continue }

@@ -88,5 +88,7 @@ final class HeirSlot: Sendable {
   /// The heir, also where it has ended: older read points still show inherited pages.
   var any: InheritedPageReader? { isSet.load(ordering: .acquiring) ? heir.withLock { $0 } : nil }
   /// The heir where pages may be inherited at a read point, or at the head where that is nil.
-  func active(at readPoint: LSN? = nil) -> InheritedPageReader? { any.flatMap { $0.isActive(at: readPoint) ? $0 : nil } }
+  func active(at readPoint: LSN? = nil) -> InheritedPageReader? {
+    any.flatMap { $0.isActive(at: readPoint) ? $0 : nil }
+  }
 }

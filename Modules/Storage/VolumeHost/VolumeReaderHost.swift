@@ -53,7 +53,9 @@ public final class VolumeReaderHost: MessageReceiver {
     try self.init(rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds)
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     heirs.set(
-      try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in try readRaw(page, at: nil, into: buffer) })
+      try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
+        try readRaw(page, at: nil, into: buffer)
+      })
   }
   /// The same for a reader that shows the pages as the nodes have them, whatever the volume inherits.
   package init(

@@ -38,7 +38,9 @@ extension VolumeWriterHost {
   /// `tryCommit` that makes the pages the volume's own.
   ///
   /// It waits for inherited pages that are changed in part.
-  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: InheritedPageReader) throws(VolumeError) -> LSN {
+  func tryCommit(_ transaction: borrowing MiniTransaction, isAwaited: Bool, as heir: InheritedPageReader)
+    throws(VolumeError) -> LSN
+  {
     try heir.turn.withLock { _ throws(VolumeError) in
       guard heir.isActive(), let owning = try heir.inheritance.owning(transaction, readHead, inherited: heir.pages.page)
       else {

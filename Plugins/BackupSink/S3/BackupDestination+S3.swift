@@ -7,7 +7,9 @@
     ///
     /// - Throws: where the address is none, or there are no credentials.
     public static func s3(_ address: String) throws(BackupSinkError) -> BackupDestination {
-      BackupDestination(address, sink: try S3BackupSink(address: address)) { $0.hasPrefix("s3://") ? try? .s3($0) : nil }
+      BackupDestination(address, sink: try S3BackupSink(address: address)) {
+        $0.hasPrefix("s3://") ? try? .s3($0) : nil
+      }
     }
   }
 #endif

@@ -21,7 +21,8 @@ extension ClusterHost {
     if appointment == nil { troubles.append("no host is appointed to write yet") }
     for other in others {
       let (host, silence) = (other.report.state.name, now.nanoseconds(since: other.at))
-      guard silence < FailureDetector.silence, case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
+      guard silence < FailureDetector.silence,
+        case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
       else {
         if other.report.state.isCandidate {
           troubles.append("host \(host) has not been heard for \(silence / 1_000_000_000) s")
@@ -145,7 +146,8 @@ extension ClusterHost {
     else { throw ManagementError(.refused, "the writer is being replaced already; try again when `status` shows one") }
     let askedAt = SystemClock.wallClock
     await cluster.prepareHandover()
-    let new = WriterAssignment(term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
+    let new = WriterAssignment(
+      term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
     try await onThread(throwing: { () throws(ManagementError) in
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()

@@ -175,7 +175,8 @@ public final class ClusterHost: Sendable {
   var hasTwin: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
     return watch.hosts.contains {
-      $0.report.state.name == name && $0.report.startedAt < own && now.nanoseconds(since: $0.at) < FailureDetector.silence
+      $0.report.state.name == name && $0.report.startedAt < own
+        && now.nanoseconds(since: $0.at) < FailureDetector.silence
         && link.desk.transport.isListening($0.peer)
     }
   }

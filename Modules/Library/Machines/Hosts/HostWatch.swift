@@ -35,7 +35,8 @@ final class HostWatch: Sendable {
   var hosts: [Heard] {
     let now = SystemClock.now
     func rank(_ one: Heard) -> (Int, UInt64) {
-      let isHeard = now.nanoseconds(since: one.at) < FailureDetector.silence && link.desk.transport.isListening(one.peer)
+      let isHeard =
+        now.nanoseconds(since: one.at) < FailureDetector.silence && link.desk.transport.isListening(one.peer)
       return isHeard ? (0, one.report.startedAt) : (1, .max - one.at.nanoseconds)
     }
     return Dictionary(grouping: heard.withLock { $0.values }, by: \.report.state.name).values

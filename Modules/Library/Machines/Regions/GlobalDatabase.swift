@@ -76,7 +76,8 @@ public final class GlobalDatabase: Sendable {
     var options = RegionHost.Options(name, listening: name)
     (options.following, options.mayFound) = (regions.filter { $0 != name }, mayFound)
     let cluster = clusters[try index(of: name)]
-    let host = try await RegionHost.begin(cluster, options, on: RPCEndpoint(lines.end(of: name)), observedBy: ClusterStart())
+    let host = try await RegionHost.begin(
+      cluster, options, on: RPCEndpoint(lines.end(of: name)), observedBy: ClusterStart())
     running.withLock { $0.hosts.append(host) }
   }
   private func awaitInstances() async throws(ClusterError) {

@@ -103,7 +103,8 @@ actor RegionRoleController {
   }
   private var hasStarted: Bool { !told.role.isEmpty }
   /// Runs an operator's change alone, once those under way have ended; ten seconds are waited for that.
-  func serialized<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError) -> T
+  func serialized<T: Sendable>(_ host: RegionHost, _ body: @Sendable () async throws -> T) async throws(ManagementError)
+    -> T
   {
     let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
     while changes > 0 {

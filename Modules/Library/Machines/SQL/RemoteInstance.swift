@@ -21,7 +21,9 @@ final class RemoteInstance: EngineInstance {
   private let onPosition: (@Sendable (LSN) -> Void)?
   private let state = Guarded(State())
 
-  init(_ instance: HostReport.Instance, of host: PeerID, _ desk: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil) {
+  init(
+    _ instance: HostReport.Instance, of host: PeerID, _ desk: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil
+  ) {
     self.onPosition = onPosition
     (name, role, address, run) = (
       InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run

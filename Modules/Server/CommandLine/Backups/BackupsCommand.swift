@@ -116,7 +116,9 @@ struct SnapshotCommand: ParsableCommand {
     @Option(help: ArgumentHelp("A directory, or s3://bucket/prefix.", valueName: "place")) var to: String
 
     func run() throws {
-      let (target, history, name) = (try BackupDestination(written: to), try source.open(isCompleted: false).history, name)
+      let (target, history, name) = (
+        try BackupDestination(written: to), try source.open(isCompleted: false).history, name
+      )
       let progress = Progress("copied")
       let copy = try wait {
         try await history.copySnapshot(name, to: target, sources: [.ofAnyKind]) { progress.show($0) }
