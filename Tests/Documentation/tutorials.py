@@ -1,0 +1,191 @@
+#!/usr/bin/env python3
+"""Runs the terminal sessions of the README and the tutorials, and compiles the manual's Swift examples.
+
+In README.md and Documentation/Start, a fenced block marked `console` is a terminal session. The commands of one page
+(the lines that begin with `$ `) run in order in one shell, with BUILD_DIR on the PATH. Only two things are changed:
+`/tmp/` becomes a temporary directory, and the tutorial's ports become free ones.
+
+Every command must succeed, unless the page shows it printing an SQL `ERROR`. Query results must be what the page shows.
+Other output contains times and LSNs, so it is only required to exist; --update rewrites it from the run. --update never
+rewrites a query result, so it cannot hide a lost row.
+
+The `swift` blocks of those pages are joined into one program per page and type-checked against BUILD_DIR/Modules. Other
+pages opt in block by block, with the line `<!-- typecheck -->` before the block.
+"""
+
+import argparse
+import contextlib
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TUTORIALS = [ROOT / "README.md", *sorted((ROOT / "Documentation/Start").glob("*.md"))]
+BLOCK = re.compile(r"^(?P<mark><!-- typecheck -->\n)?```(?P<language>\w*)\n(?P<body>.*?)^```$", re.M | re.S)
+COMMAND = re.compile(r"^\$ (?P<text>.*)\n(?P<shown>(?:(?!\$ ).*\n)*)", re.M)
+QUERY = re.compile(r"(psql|borealis (sql|at)) ")
+SHOWN_PORT = 15432  # The writer endpoint; the reader endpoint has the next port.
+SEPARATOR = "=== exit status "
+HANG_SECONDS = 300
+
+
+class Failure(Exception):
+    """A page says something that is not true."""
+
+
+@dataclass
+class Command:
+    """A command of a session, the output that the page shows, and where that output is in the page."""
+
+    text: str
+    shown: str
+    span: tuple[int, int]
+
+
+def commands_of(page: str) -> list[Command]:
+    found = []
+    for block in BLOCK.finditer(page):
+        if block["language"] == "console":
+            matches = list(COMMAND.finditer(page, *block.span("body")))
+            if not matches or matches[0].start() != block.start("body"):
+                raise Failure(f"a console block does not begin with a command:\n{block['body']}")
+            found += [Command(match["text"], match["shown"], match.span("shown")) for match in matches]
+    return found
+
+
+def free_port_pair(first: int) -> int:
+    for port in range(first, first + 500, 2):
+        with socket.socket() as writer, socket.socket() as reader, contextlib.suppress(OSError):
+            writer.bind(("127.0.0.1", port))
+            reader.bind(("127.0.0.1", port + 1))
+            return port
+    raise Failure(f"no two consecutive ports are free from {first} on")
+
+
+def substitute(text: str, pairs: dict[str, str]) -> str:
+    """Replaces all keys in one pass. A number is replaced only where it is not part of a longer one."""
+    pattern = "|".join(rf"\b{key}\b" if key.isdigit() else re.escape(key) for key in pairs)
+    return re.sub(pattern, lambda match: pairs[match[0]], text)
+
+
+def run_session(commands: list[Command], build: Path, first_port: int) -> list[tuple[str, int]]:
+    """Returns the output and exit status of each command that finished, with the page's own paths and ports."""
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("PG")}
+    environment |= {"PATH": f"{build}:{os.environ['PATH']}", "LC_ALL": "C.UTF-8", "PSQLRC": "/dev/null"}
+    with tempfile.TemporaryDirectory(prefix="borealis-") as work, tempfile.TemporaryFile("w+") as transcript:
+        os.chmod(work, 0o755)  # As /tmp: PostgreSQL runs as another user when the test runs as root.
+        port = free_port_pair(first_port)
+        pairs = {"/tmp/": f"{work}/", str(SHOWN_PORT): str(port), str(SHOWN_PORT + 1): str(port + 1)}
+        script = "".join(f'{substitute(command.text, pairs)}\necho "{SEPARATOR}$?"\n' for command in commands)
+        shell = subprocess.Popen(
+            ["bash", "-c", script],
+            cwd=work,
+            env=environment,
+            stdin=subprocess.DEVNULL,
+            stdout=transcript,
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
+        try:
+            shell.wait(HANG_SECONDS)
+        except subprocess.TimeoutExpired:
+            for log in sorted(Path(work).glob("*.log")):
+                print(f"{log.name}:\n{log.read_text()}", file=sys.stderr)
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(shell.pid, signal.SIGTERM)
+            shell.wait()
+            for cluster in Path(work).glob("*/cluster.json"):
+                subprocess.run([build / "borealis", "down", cluster.parent], capture_output=True, check=False)
+        transcript.seek(0)
+        text = substitute(transcript.read(), {actual: shown for shown, actual in pairs.items()})
+    return [(output, int(status)) for output, status in re.findall(rf"(.*?){SEPARATOR}(\d+)\n", text, re.S)]
+
+
+def trimmed(output: str) -> str:
+    return "".join(line.rstrip() + "\n" for line in output.rstrip().splitlines())
+
+
+def check_session(path: Path, build: Path, first_port: int, update: bool) -> int:
+    """Runs the session of a page, and returns the number of its commands."""
+    page = path.read_text()
+    commands = commands_of(page)
+    results = run_session(commands, build, first_port) if commands else []
+    for command, (output, status) in zip(commands, results, strict=False):
+        if (status != 0) != command.shown.startswith("ERROR"):
+            raise Failure(f"`{command.text}` exited with status {status}:\n{output}")
+        if QUERY.match(command.text):
+            if trimmed(output) != trimmed(command.shown):
+                raise Failure(f"`{command.text}` printed\n{output}but the page shows\n{command.shown}")
+        elif not update and bool(output.strip()) != bool(command.shown.strip()):
+            raise Failure(f"`{command.text}` printed\n{output}but the page shows\n{command.shown}(run with --update)")
+    if len(results) < len(commands):
+        raise Failure(f"`{commands[len(results)].text}` did not finish")
+    if update:
+        for command, (output, _) in reversed(list(zip(commands, results, strict=True))):
+            page = page[: command.span[0]] + trimmed(output) + page[command.span[1] :]
+        path.write_text(page)
+    return len(commands)
+
+
+def run_tool(arguments: list[str]) -> None:
+    result = subprocess.run(arguments, capture_output=True, text=True, timeout=HANG_SECONDS, check=False)
+    if result.returncode != 0:
+        raise Failure(f"a Swift example does not compile:\n{result.stdout}{result.stderr}")
+
+
+def check_swift(path: Path, build: Path, work: Path) -> int:
+    """Type-checks the Swift examples of a page, and returns their number."""
+    blocks = [
+        block["body"]
+        for block in BLOCK.finditer(path.read_text())
+        if block["language"] == "swift" and (block["mark"] or path in TUTORIALS)
+    ]
+    manifests = [block for block in blocks if block.startswith("// swift-tools-version")]
+    for manifest in manifests:
+        (work / "Package.swift").write_text(manifest)
+        run_tool(["swift", "package", "--package-path", str(work), "dump-package"])
+    if program := "\n".join(block for block in blocks if block not in manifests):
+        (work / "main.swift").write_text(program)
+        arguments = ["swiftc", "-typecheck", "-swift-version", "6", "-warnings-as-errors", "-I", str(build / "Modules")]
+        for folder in ("Modules", "Plugins"):
+            for module_map in sorted((ROOT / folder).rglob("module.modulemap")):
+                arguments += ["-Xcc", f"-fmodule-map-file={module_map}"]
+        run_tool([*arguments, str(work / "main.swift")])
+    return len(blocks)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", metavar="BUILD_DIR", type=Path, help="the directory with `borealis` and `Modules`")
+    parser.add_argument("--update", action="store_true", help="rewrite the output that the sessions show")
+    parser.add_argument("--only", choices=["sessions", "swift"], help="run one half of the checks")
+    parser.add_argument("--first-port", type=int, default=27400, help="where the search for free ports begins")
+    options = parser.parse_args()
+    build = options.build.resolve()
+    if not (build / "borealis").is_file():
+        parser.error(f"{build} does not contain the program borealis")
+    failures = commands = examples = 0
+    for path in [ROOT / "README.md", *sorted((ROOT / "Documentation").rglob("*.md"))]:
+        try:
+            if options.only != "swift" and path in TUTORIALS:
+                commands += check_session(path, build, options.first_port, options.update)
+            if options.only != "sessions":
+                with tempfile.TemporaryDirectory(prefix="borealis-") as work:
+                    examples += check_swift(path, build, Path(work))
+        except Failure as failure:
+            failures += 1
+            print(f"FAILED {path.relative_to(ROOT)}: {failure}", file=sys.stderr)
+    print(f"{commands} commands ran, {examples} Swift examples compiled, {failures} pages failed")
+    found_nothing = (options.only != "swift" and not commands) or (options.only != "sessions" and not examples)
+    return 1 if failures or found_nothing else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
