@@ -42,7 +42,7 @@ import Testing
     try await Cluster.with(Self.configuration) { cluster in
       let hurried = cluster.writer.with(statementTimeout: .milliseconds(100))
       let error = await #expect(throws: SQLError.self) { try await hurried.rows(Self.endless) }
-      #expect(error?.message.contains("did not end within") == true && error?.isRetryable == false)
+      #expect(error?.message.contains("exceeded the timeout") == true && error?.isRetryable == false)
       let streamed = await #expect(throws: SQLError.self) { for try await _ in hurried.query(Self.endless) {} }
       #expect(streamed?.isRetryable == false)
       // What runs when the time is over ends, and its transaction with it; the endpoint goes on.
@@ -93,12 +93,12 @@ import Testing
         group.addTask {
           for id in 1...200 {
             do {
-              _ = try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
+              _ = try await writer.transaction(maxAttempts: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
             } catch let error as SQLError {
               // Whether it was committed is looked up, as an application does.
               guard error.isOutcomeUnknown else { throw error }
               if try await writer.rows("SELECT 1 FROM t WHERE id = $1", id).isEmpty {
-                _ = try await writer.transaction(tries: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
+                _ = try await writer.transaction(maxAttempts: 100) { try $0.execute("INSERT INTO t VALUES ($1)", id) }
               }
             }
           }
@@ -115,7 +115,9 @@ import Testing
   @Test func theErrorOfTheBodyIsNotTriedAgain() async throws {
     struct Refusal: Error {}
     _ = try await Cluster.with(Self.configuration) { cluster in
-      await #expect(throws: Refusal.self) { try await cluster.writer.transaction(tries: 5) { _ in throw Refusal() } }
+      await #expect(throws: Refusal.self) {
+        try await cluster.writer.transaction(maxAttempts: 5) { _ in throw Refusal() }
+      }
     }
   }
 }

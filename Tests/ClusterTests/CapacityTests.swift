@@ -209,7 +209,7 @@ private struct DialledReaders: ReaderScaler {
     let cluster = try await start { scaling }
     await pass(seconds: 3, cluster)
     dial.number = 2
-    try await eventually { await cluster.status().readerScaling?.contains("a reader would bring none") == true }
+    try await eventually { await cluster.status().readerScaling?.contains("would not add any") == true }
     await pass(seconds: 2, cluster)
     #expect(cluster.instances.count == 1 && cluster.recentEvents.count { $0.description.hasPrefix("no reader") } == 1)
     await cluster.stop()

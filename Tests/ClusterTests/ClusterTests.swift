@@ -254,7 +254,7 @@ struct ClusterTests {
     try await cluster.remove("extra")
     await cluster.stop()
     let lines = await listener.value
-    #expect(lines.first == "extra takes connections as reader")
-    #expect(lines.suffix(2) == ["extra was removed", "the cluster has ended"])
+    #expect(lines.first == "extra is accepting connections as reader")
+    #expect(lines.suffix(2) == ["extra was removed", "the cluster has stopped"])
   }
 }

@@ -352,8 +352,10 @@ struct ControlTests {
         (endpoint("add", "x", ["static-members": "orders-9"]), "orders-9"),
         (endpoint("add", "x", ["static-members": ""]), "at least one"),
         (endpoint("add", "x", ["static-members": "orders-1", "excluded-members": "orders-2"]), "not both"),
-        (endpoint("add", "x", ["type": "writer"]), "any, reader"), (endpoint("add", "x", ["port": "0"]), "no port"),
-        (endpoint("add", "x", ["port": "5432"]), "no ports"), (endpoint("modify", "x"), "there are: some"),
+        (endpoint("add", "x", ["type": "writer"]), "any or reader"),
+        (endpoint("add", "x", ["port": "0"]), "not a valid port"),
+        (endpoint("add", "x", ["port": "5432"]), "do not listen on ports"),
+        (endpoint("modify", "x"), "there are: some"),
         (endpoint("remove", "cluster"), "there are: some"), (endpoint("paint", "some"), "add, modify or remove"),
       ] {
         let answer = try await ask(directory, request)

@@ -69,7 +69,7 @@
           while !end.isRaised.withLock({ $0 }) {
             let result = try await run(["sql", "--cluster", directory, "SELECT 1"], output: "\(directory).\(i)")
             // What was under way when the process was killed.
-            let isCut = ["before it had answered", "from the cluster failed", "socket is gone"].contains {
+            let isCut = ["before it replied", "from the cluster failed", "closed the socket"].contains {
               result.text.contains($0)
             }
             if result.code != 0, !isCut { failures.append(result.text) }

@@ -59,7 +59,7 @@
         withExtendedLifetime(client) {}
         return down.terminationStatus
       }
-      #expect(status == 0 && hasSaid("the cluster has ended"))
+      #expect(status == 0 && hasSaid("the cluster has stopped"))
     }
 
     @Test("a server that was out of open files answers when there are some again")

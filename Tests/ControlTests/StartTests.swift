@@ -55,10 +55,10 @@ struct StartTests {
   func absence() async throws {
     try await withDirectory { directory in
       let missing = try #require(refusal(directory + "/shpo"))
-      #expect(missing.description.contains("there is no directory") && !missing.description.contains("borealis up"))
+      #expect(missing.description.contains("does not exist") && !missing.description.contains("borealis up"))
       let file = directory + "/file"
       #expect(FileManager.default.createFile(atPath: file, contents: nil))
-      #expect(refusal(file)?.description.contains("is no directory") == true)
+      #expect(refusal(file)?.description.contains("is not a directory") == true)
       #expect(refusal(file + "/below")?.description.contains("below a file") == true)
       let empty = try #require(refusal(directory))
       #expect(empty.description.contains("holds no cluster") && !empty.description.contains("borealis up"))
@@ -113,7 +113,7 @@ struct StartTests {
       let client = try ControlClient(directory: directory, duringStart: true)
       var events: [String] = []
       try client.ask(ControlRequest("events")) { if case .event(_, _, let text) = $0 { events.append(text) } }
-      #expect(events.contains("the cluster takes connections"))
+      #expect(events.contains("the cluster is accepting connections"))
       #expect(throws: ControlError.self) { try client.ask(ControlRequest("status")) }
       try client.ask(ControlRequest("stop"))
       #expect(isStopWanted.withLock { $0 })

@@ -168,7 +168,7 @@ import Testing
       try await eu.insert(3)
       try await database.restore("us")
       try await expect([1, 2, 3], in: "us", of: database)
-      #expect(await refusal { try await eu.backtrack(to: .latest) }.contains("cannot be taken back"))
+      #expect(await refusal { try await eu.backtrack(to: .latest) }.contains("cannot be backtracked"))
     }
   }
 

@@ -78,7 +78,7 @@ final class TestMachines: Sendable {
   func host(_ name: String, isCandidate: Bool = true, store: (any ClusterStore)? = nil) async throws -> ClusterHost {
     var options = ClusterHost.Options(name, nodes: addresses)
     if isCandidate {
-      options.candidacy = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store)
+      options.failover = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store)
     }
     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
     atEnd { await host.stop() }

@@ -84,8 +84,19 @@
       let moved = try #require(entries.all("failoverCompleted").first)
       #expect(moved.metadata["oldWriter"] == "orders-1" && moved.metadata["instance"] == "orders-2")
       #expect(moved.metadata["cause"] == "writerEnded" && moved.metadata["epoch"] == "2")
-      #expect(moved.message == "failover from orders-1 to orders-2 is over: writerEnded")
+      #expect(moved.message == "failover from orders-1 to orders-2 has completed: writerEnded")
       #expect(all.last?.metadata["event"] == "clusterStopped")
+    }
+
+    @Test("a posted event is written with its own name, level and fields")
+    func posted() async throws {
+      let (cluster, entries) = (try await Cluster.inMemory("orders", readers: 0), MemoryLogHandler.Entries())
+      cluster.post("keyRotated", "key k1 was rotated", level: .warning, fields: ["key": "k1", "cluster": "other"])
+      await cluster.stop()
+      await cluster.log(to: Logger(label: "test") { _ in MemoryLogHandler(entries) })
+      let entry = try #require(entries.all("keyRotated").first)
+      #expect(entry.message == "key k1 was rotated" && entry.level == .warning)
+      #expect(entry.metadata["key"] == "k1" && entry.metadata["cluster"] == "orders")
     }
 
     @Test("the lines of servers' own logs are written, too, those before the call as well")

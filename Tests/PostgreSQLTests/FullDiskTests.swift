@@ -36,7 +36,7 @@ extension PostgreSQLTests {
     @Test func whoNeedsMoreRoomIsToldAndEverythingElseGoesOn() async throws {
       let room = Mutex(MountCapacity(total: .gibibytes(10), free: .gibibytes(9)))
       let change: (inout PostgreSQLOptions) -> Void = { options in
-        options.room = { room.withLock { $0 } }
+        options.freeSpace = { room.withLock { $0 } }
         options.reserve = .mebibytes(512)
       }
       try await withEngine(change) { engine in
@@ -82,7 +82,7 @@ extension PostgreSQLTests {
     /// Here they show nothing at all: 40 MiB more than what is kept for the log stay free, whatever is written.
     @Test func roomThatWasGrantedDoesNotCountAsFree() async throws {
       let room = Mutex(MountCapacity(total: .gibibytes(1), free: .gibibytes(1)))
-      let change: (inout PostgreSQLOptions) -> Void = { options in options.room = { room.withLock { $0 } } }
+      let change: (inout PostgreSQLOptions) -> Void = { options in options.freeSpace = { room.withLock { $0 } } }
       func rows(_ count: Int) -> String { "INSERT INTO g SELECT repeat('x', 1000) FROM generate_series(1, \(count))" }
       try await withEngine(change) { engine in
         let writer = try await TestWriter(engine, TestDisks())
@@ -148,7 +148,7 @@ extension PostgreSQLTests {
       let room = Mutex(MountCapacity(total: .gibibytes(10), free: .gibibytes(9)))
       let told = Mutex<[String?]>([])
       var options = PostgreSQLOptions()
-      options.room = { room.withLock { $0 } }
+      options.freeSpace = { room.withLock { $0 } }
       let limit = try #require(GrowthLimit(options) { text in told.withLock { $0.append(text) } })
       limit.begin()
       #expect(!limit.refusesGrowth)

@@ -1,48 +1,51 @@
 import BorealisBackup
 import BorealisCore
 
-/// How a cluster is backed up.
+/// The destination and the retention period of a cluster's continuous backup.
 ///
-/// Every cluster is, all the time; this part says where to, and for how long.
+/// Every cluster is backed up unless its configuration contains `Backup.off`.
 ///
 ///     Backup(to: .directory("/srv/backups"), window: .days(7))
 public struct Backup: ClusterPart {
-  /// Windows that are allowed.
-  ///
-  /// Source: Aurora user guide, "Backups".
+  /// The allowed retention periods, which are 1 to 35 days as in Aurora.
   public static let windows = Duration.days(1)...Duration.days(35)
-  /// No backup: nothing can be restored, cloned or taken back.
+  /// Turns the backup off, which also disables restore, snapshots, clones and backtrack.
   public static var off: Backup {
     var backup = Backup()
     backup.isOn = false
     return backup
   }
 
-  /// Where it goes; nil: beside the volume, which is the folder `backup` of its directory, or 256 MiB of memory.
-  public var place: BackupDestination?
-  /// How far back any commit can be restored, within `windows`.
+  /// The backup destination.
   ///
-  /// It shrinks where the place has no room for that.
+  /// If it is nil, the backup is kept beside the volume: in the folder `backup` of its directory, or in 256 MiB of
+  /// memory.
+  public var place: BackupDestination?
+  /// The retention period, within which any commit can be restored; it must be within `windows`.
+  ///
+  /// The restorable window shrinks if the destination runs out of space.
   public var window: Duration
-  /// The longest that a commit waits until it is sent to the place: what is lost with all copies of the volume.
+  /// The longest time that a commit waits before it is sent to the destination.
+  ///
+  /// While the destination keeps up, this is the recovery point objective for the loss of all copies of the volume.
   public var interval = Duration.seconds(5)
-  /// Places of backups that the volume was cloned or restored from, where they are of another kind than `place`.
+  /// The destinations of backups from which the volume was cloned or restored, if their kind differs from `place`.
   public var sources: [BackupDestination] = []
-  /// Whether there is a backup.
+  /// Whether the backup is turned on.
   public var isOn = true
   /// Changes what nobody but a test changes.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
-  /// Describes a backup.
+  /// Creates a backup configuration with a destination and a retention period.
   public init(to place: BackupDestination? = nil, window: Duration = .days(1)) {
     (self.place, self.window) = (place, window)
   }
-  /// Is the cluster's backup.
+  /// Sets the backup of `configuration`, replacing an earlier one.
   public func add(to configuration: inout ClusterConfiguration) { configuration.backup = self }
 }
 
 extension Duration {
-  /// So many times 24 hours.
+  /// Returns a duration of `count` times 24 hours.
   public static func days(_ count: Int) -> Duration { .seconds(86_400) * count }
 }
 

@@ -8,31 +8,32 @@ import BorealisStorageBackend
 import BorealisStorageFleet
 import BorealisSystem
 
-/// Breaks parts of a running cluster, for drills and tests.
+/// Injects faults into a running cluster, for failover drills and tests.
 ///
-/// Nothing here tells the cluster what was done: it has to find out as it would of a real failure.
+/// The cluster is not notified of a fault and has to detect it like a real failure. The methods throw `.notFound` for
+/// an unknown instance, node or zone, and `.refused` if they need a writer and this process has none.
 public struct Chaos: Sendable {
   let cluster: Cluster
 
-  /// Ends an instance as kill -9 would.
+  /// Kills an instance as `kill -9` would.
   public func kill(_ instance: InstanceIdentifier) async throws(ClusterError) {
     cluster.host.terminate(try run(instance))
   }
-  /// Ends the writer as kill -9 would; its name.
+  /// Kills the writer as `kill -9` would, and returns its name.
   @discardableResult
   public func killWriter() async throws(ClusterError) -> InstanceIdentifier {
     let name = try writer()
     cluster.host.terminate(try run(name))
     return name
   }
-  /// Ends the writer in the middle of its next commit: submitted, and nobody told.
+  /// Arranges for the writer to be killed after it submits its next commit and before it acknowledges it.
   @discardableResult
   public func killWriterDuringNextCommit() async throws(ClusterError) -> InstanceIdentifier {
     let name = try writer()
     cluster.host.inject(.terminateDuringNextCommit, into: try run(name))
     return name
   }
-  /// Cuts an instance off from the cluster's checks; it goes on running, and the cluster cannot know.
+  /// Makes an instance unreachable for health checks while it keeps running.
   public func isolate(_ instance: InstanceIdentifier) async throws(ClusterError) {
     cluster.host.inject(.isolate, into: try run(instance))
   }
@@ -40,15 +41,15 @@ public struct Chaos: Sendable {
   public func stopNode(_ node: NodeID) async throws(ClusterError) {
     try await setNodes([node], running: false)
   }
-  /// Starts a storage node again, on what it had made durable.
+  /// Restarts a storage node with the data that it had made durable.
   public func startNode(_ node: NodeID) async throws(ClusterError) { try await setNodes([node], running: true) }
-  /// Takes a zone away: its storage nodes, and its instances, which are not started before it is back.
+  /// Stops the storage nodes and the instances of a zone until `restoreZone(_:)` is called.
   public func loseZone(_ zone: String) async throws(ClusterError) {
     let id = try await cluster.zoneID(zone)
     try await setNodes(nodes(of: id), running: false)
     await cluster.setZone(id, isLost: true)
   }
-  /// Gives a zone back.
+  /// Restarts the storage nodes of a zone and allows its instances to restart.
   public func restoreZone(_ zone: String) async throws(ClusterError) {
     let id = try await cluster.zoneID(zone)
     try await setNodes(nodes(of: id), running: true)
@@ -79,7 +80,7 @@ public struct Chaos: Sendable {
   }
   private func writer() throws(ClusterError) -> InstanceIdentifier {
     guard let name = cluster.directory.members.first(where: { $0.role == .writer })?.instance else {
-      throw .refused("there is no writer here at the moment")
+      throw .refused("this process currently has no writer")
     }
     return name
   }
@@ -94,7 +95,7 @@ public struct Chaos: Sendable {
 }
 
 extension Cluster {
-  /// Breaks parts of this cluster, for drills and tests.
+  /// Fault injection for this cluster, for failover drills and tests.
   public nonisolated var chaos: Chaos { Chaos(cluster: self) }
 
   func zoneID(_ name: String) throws(ClusterError) -> ZoneID {

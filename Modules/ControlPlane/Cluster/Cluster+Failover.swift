@@ -7,18 +7,19 @@ import BorealisSystem
 import BorealisVolume
 
 extension Cluster {
-  /// Moves the writer's role to a reader: transactions under way end first, as far as they do in time.
+  /// Promotes a reader in a planned failover.
   ///
-  /// Before that the writer does, beside its clients, what the new one would have to do otherwise: PostgreSQL a
-  /// checkpoint.
+  /// The writer first does the work that would delay its successor, such as a PostgreSQL checkpoint, while it still
+  /// serves clients. Open transactions then get a limited time to finish. No acknowledged commit is lost. If a failed
+  /// writer is already being replaced, the method waits for that failover and returns its report.
   ///
-  /// Where a writer that has failed is being replaced, that is waited for, and is what was asked for. It returns when
-  /// the new writer takes connections: readers come to follow it by themselves, side by side, and no endpoint leads to
-  /// one before. Another failover does not wait for them.
+  /// The method returns when the new writer accepts connections. Readers reattach in the background, and no endpoint
+  /// routes to a reader until it has done so.
   ///
-  /// - Parameter target: who shall write; nil: the one that a failure would promote.
-  /// - Returns: what happened, and when.
-  /// - Throws: `.refused` where there is no reader that could take over, or too few storage nodes run; `.notFound`.
+  /// - Parameter target: The reader to promote, or nil for the one that an automatic failover would choose.
+  /// - Returns: The old and the new writer, and the time of each step.
+  /// - Throws: `.refused` if no reader can be promoted or the storage nodes lack a write quorum, and `.notFound` if
+  ///   `target` does not exist.
   @discardableResult
   public func failover(to target: InstanceIdentifier? = nil) async throws(ClusterError) -> FailoverReport {
     try await resume()
@@ -28,12 +29,12 @@ extension Cluster {
       try checkSuccessor(target)
       // Others may change the cluster meanwhile, and a writer that fails is replaced.
       if let old {
-        _ = activities.begin(old.identifier, "its last changes to be written, before the failover")
+        _ = activities.begin(old.identifier, "its last changes to be written before the failover")
         await perform(.prepareHandover, on: old)
         activities.end(old.identifier)
       }
     }
-    return try await serialized("a failover that was asked for") { () async throws(ClusterError) in
+    return try await serialized("a planned failover") { () async throws(ClusterError) in
       let now = members.first { $0.role == .writer }?.identifier
       if now != old?.identifier, target == nil || target == now, let report = failovers.last { return report }
       try checkSuccessor(target)
@@ -41,24 +42,27 @@ extension Cluster {
     }
   }
   private func checkSuccessor(_ target: InstanceIdentifier?) throws(ClusterError) {
-    if hosts?.isAppointed == false { throw .refused("the writer is on another host; `ClusterHost.failover` moves it") }
-    if isTaken { throw .refused("somebody else has opened the volume; start the cluster again to take it back") }
+    if hosts?.isAppointed == false {
+      throw .refused("the writer is on another host; use `ClusterHost.failover` to move it")
+    }
+    if isTaken { throw .refused("another writer has opened the volume; restart the cluster to take it back") }
     // The writer would end, and no other could begin; this one still reads.
     if let volume, !volume.hasWriteQuorum {
-      throw .refused("too few storage nodes run for another writer to begin; `status` shows which are down")
+      throw .refused(
+        "too few storage nodes are running for a new writer to start; `borealis status` shows which are down")
     }
     if let target {
       let i = try index(of: target)
-      guard members[i].role == .reader else { throw .refused("'\(target)' is the writer already") }
+      guard members[i].role == .reader else { throw .refused("'\(target)' is already the writer") }
       guard candidates.contains(target) else { throw .refused("'\(target)' is \(members[i].state.rawValue)") }
     } else if candidates.isEmpty {
-      throw .refused("there is no reader that could take over; add one first")
+      throw .refused("there is no reader to promote; add one first")
     }
   }
 
   /// Replaces a writer that has failed, unless that was done meanwhile.
   func replaceWriter() async throws(ClusterError) {
-    try await serialized("the writer is replaced") { () async throws(ClusterError) in
+    try await serialized("the replacement of the writer") { () async throws(ClusterError) in
       guard let old = members.first(where: { $0.role == .writer }), old.state == .failed, !isTaken else { return }
       guard hosts?.isAppointed != false else { return }
       let cause: FailoverReport.Cause =
@@ -137,7 +141,7 @@ extension Cluster {
     change(old.identifier) { $0.state = .changing }
     // What readers do to follow it would be for nothing.
     cancelJoins()
-    activities.change = "a failover from \(old.identifier), whose transactions end"
+    activities.change = "a failover from \(old.identifier), whose transactions are finishing"
     let isDrained = await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: old)
     directory.setAvailable(old.identifier, false)
     log.add(.instanceDrained(old.identifier, isEmpty: isDrained))
@@ -165,7 +169,7 @@ extension Cluster {
       members[i].become(.changing)
     }
     change(name) { $0.become(isRestart ? .failed : .changing) }
-    activities.change = "a failover to \(name), which becomes the writer"
+    activities.change = "a failover to \(name), which is being promoted"
     defer { activities.end(name) }
     do throws(ClusterError) {
       if !isRestart, member.needsStart { terminate(member) }
@@ -187,7 +191,7 @@ extension Cluster {
   }
   /// Opens the volume for the next writer, and lets nobody be led to readers of the one before.
   private func takeVolume(for next: Member, isRestart: Bool) async throws(ClusterError) -> VolumeEpoch {
-    activities.change = "a failover to \(next.identifier), for which the volume is opened"
+    activities.change = "a failover to \(next.identifier), for which the volume is being recovered"
     // Without a quorum it may take for ever, and what they have in memory is all that can be read.
     let withdrawn = host.volume?.hasWriteQuorum == true ? withdrawReaders() : []
     // The first host that is appointed creates the volume.

@@ -44,7 +44,7 @@ struct OtherHosts: Sendable {
   /// Whether its last try to get a writer has failed.
   var hasFailed = false
   /// Asked before each opening of the volume, which would fence the writer of a host that was appointed meanwhile.
-  var whyNotAppointed: @Sendable () async -> String? = { "this host is not appointed" }
+  var whyNotAppointed: @Sendable () async -> String? = { "this host is not assigned the writer role" }
 }
 
 // A cluster as one of several hosts: it runs its own instances as ever, and the writer only while it is appointed.
@@ -116,7 +116,7 @@ extension Cluster {
   ) async throws(ClusterError) -> (writer: InstanceIdentifier, fencedAt: UInt64) {
     hosts = OtherHosts(isAppointed: true, whyNotAppointed: whyNot)
     cancelJoins()
-    return try await serialized("this host takes the writer over") { () async throws(ClusterError) in
+    return try await serialized("the promotion of this host") { () async throws(ClusterError) in
       let able = candidates + members.filter { !$0.isHeld }.map(\.identifier)
       guard let next = able.first(where: { $0 == wanted }) ?? able.first else {
         hosts?.hasFailed = true
@@ -155,12 +155,12 @@ extension Cluster {
     if let writerOrder { host.withdraw(order: writerOrder) }
     guard let writer = members.first(where: { $0.role == .writer }) else { return }
     if isOrderly { directory.drain(writer.identifier) } else { directory.setAvailable(writer.identifier, false) }
-    tell("writer \(writer.identifier) gives way", .info)
+    tell("writer \(writer.identifier) is being demoted", .info)
   }
   /// Ends the writer of this host, which becomes a reader, and closes the volume.
   package func standDown(isOrderly: Bool) async {
     dismiss(isOrderly: isOrderly)
-    try? await serialized("this host gives the writer up") {
+    try? await serialized("the demotion of this host") {
       if let old = members.first(where: { $0.role == .writer }) {
         if isOrderly, old.state == .available {
           await handOver(old)

@@ -9,25 +9,31 @@ public import BorealisEndpointResolver
 
 // Changing a cluster while it runs.
 extension Cluster {
-  /// Adds a reader; returns when it takes connections.
+  /// Adds a reader and returns its name once it accepts connections.
   ///
-  /// Nothing is copied: it shares the volume. Other changes go on meanwhile, and a failover too: the reader then begins
-  /// again with the new writer. PostgreSQL's wait for transactions of the writer that have more than 64 savepoints
-  /// (`underWay` says so).
+  /// The reader shares the volume, so no data is copied. Other changes can run in the meantime; after a failover the
+  /// reader starts again with the new writer. A PostgreSQL reader waits for open transactions of the writer that have
+  /// more than 64 savepoints, which `underWay` reports.
   ///
-  /// - Throws: `.refused` where there are fifteen, the name is taken, or a setting is out of range.
+  /// - Parameters:
+  ///   - capacity: The instance class, or the scaler of a serverless instance.
+  ///   - tier: The promotion tier, from 0 (promoted first) to 15.
+  ///   - name: The name of the reader, or nil to generate one.
+  ///   - zone: One of the cluster's zones, or nil to use the zones in turn.
+  /// - Throws: `.refused` if there are already 15 readers, the name is taken or there is no writer; `.configuration` if
+  ///   a setting is invalid; `.engine` if the reader cannot start.
   @discardableResult
   public func addReader(
     _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard,
     identifier name: InstanceIdentifier? = nil, zone: String? = nil
   ) async throws(ClusterError) -> InstanceIdentifier {
-    let (identifier, arrival) = try await serialized("a reader is added") { () async throws(ClusterError) in
+    let (identifier, arrival) = try await serialized("the addition of a reader") { () async throws(ClusterError) in
       let identifier = name ?? nextIdentifier()
       var described = InstanceConfiguration(.reader, capacity, tier: tier, identifier: identifier, zone: zone)
       if described.zone == nil { described.zone = configuration.zones[members.count % configuration.zones.count] }
       try check(described)
       guard writerToFollow != nil else {
-        throw .refused("there is no writer at the moment; try again after the failover")
+        throw .refused("the cluster currently has no writer; try again after the failover")
       }
       return (identifier, enter(described, isKept: false))
     }
@@ -46,13 +52,13 @@ extension Cluster {
   private func check(_ described: InstanceConfiguration) throws(ClusterError) {
     let readers = members.count { $0.role == .reader }
     guard readers < ClusterConfiguration.readersMax else {
-      throw .refused("the cluster has \(readers) readers, as many as it may have; remove one first")
+      throw .refused("the cluster has \(readers) readers, which is the maximum; remove one first")
     }
     if let name = described.identifier, members.contains(where: { $0.identifier == name }) {
-      throw .refused("there is an instance '\(name)' already; choose another name")
+      throw .refused("an instance named '\(name)' already exists; choose another name")
     }
     if let name = described.identifier, directory.customEndpoints.contains(where: { $0.name == name.name }) {
-      throw .refused("there is an endpoint '\(name)'; choose another name")
+      throw .refused("an endpoint named '\(name)' already exists; choose another name")
     }
     try validate(described)
   }
@@ -65,21 +71,25 @@ extension Cluster {
     do throws(ClusterConfigurationError) { try alone.validate() } catch { throw .configuration(error) }
   }
 
-  /// Removes an instance; its transactions end first, as far as they do within a second.
+  /// Removes an instance, giving its open transactions at most one second to finish.
   ///
-  /// Removing the writer is a failover first. - Throws: `.refused` for the last instance, and for the last one of a
-  /// custom endpoint's list; `.notFound`.
+  /// Removing the writer causes a planned failover first.
+  ///
+  /// - Throws: `.refused` for the last instance and for the only static member of a custom endpoint, and `.notFound` if
+  ///   the instance does not exist.
   public func remove(_ name: InstanceIdentifier) async throws(ClusterError) {
     let i = try index(of: name)
     guard members.count > 1 else { throw .refused("'\(name)' is the last instance; stop the cluster instead") }
     _ = try customEndpoints(without: name)
     if members[i].role == .writer { try await failover() }
-    try await serialized("\(name) is removed") { () async throws(ClusterError) in try await removeReader(name) }
+    try await serialized("the removal of \(name)") { () async throws(ClusterError) in try await removeReader(name) }
   }
   /// Part of a change.
   func removeReader(_ name: InstanceIdentifier) async throws(ClusterError) {
     let i = try index(of: name)
-    guard members[i].role == .reader else { throw .refused("'\(name)' has become the writer again; try once more") }
+    guard members[i].role == .reader else {
+      throw .refused("'\(name)' has become the writer again; repeat the request")
+    }
     let removed = members[i]
     // Who is gone is in no list: the description of the cluster would be refused at its next start.
     directory.setCustomEndpoints(try customEndpoints(without: name))
@@ -108,19 +118,22 @@ extension Cluster {
     return endpoints
   }
 
-  /// Changes an instance's tier or size.
+  /// Changes the promotion tier or the capacity of an instance; a nil argument keeps the current value.
   ///
-  /// The instance keeps the size that it has, as far as the new scaler allows. Its cache changes at once, and so does
-  /// the number of connections of this process; a server has its own memory and limit anew with its next start.
+  /// The instance keeps its current size as far as the new scaler allows. Its page cache and the limit on in-process
+  /// connections change immediately. A server engine applies its own memory and connection limits at its next start.
+  ///
+  /// - Throws: `.notFound` if the instance does not exist, `.refused` if the tier is outside 0 to 15, and
+  ///   `.configuration` if the capacity is invalid.
   public func modify(
     _ name: InstanceIdentifier, tier: PromotionTier? = nil, capacity: (any CapacityScaler)? = nil
   ) async throws(ClusterError) {
-    try await serialized("\(name) is changed") { () async throws(ClusterError) in
+    try await serialized("the modification of \(name)") { () async throws(ClusterError) in
       let i = try index(of: name)
       if let capacity { try validate(InstanceConfiguration(.reader, capacity, identifier: name)) }
       if let tier {
         guard PromotionTier.range.contains(tier.value) else {
-          throw .refused("tier \(tier) is out of range; give 0 (promoted first) to 15 (last)")
+          throw .refused("tier \(tier) is out of range; use 0 (promoted first) to 15 (promoted last)")
         }
         members[i].tier = tier
       }
@@ -133,12 +146,12 @@ extension Cluster {
     }
   }
 
-  /// Adds a custom endpoint, or changes the one of that name.
+  /// Adds a custom endpoint or replaces the one with the same name; open connections are not affected.
   ///
-  /// Connections that are open stay.
+  /// - Throws: `.configuration` if the name or the members are invalid.
   public func setEndpoint(_ endpoint: CustomEndpoint) async throws(ClusterError) {
     // Among the other changes: an instance that is being added may want the same name.
-    try await serialized("endpoint '\(endpoint.name)' is changed") { () async throws(ClusterError) in
+    try await serialized("the modification of endpoint '\(endpoint.name)'") { () async throws(ClusterError) in
       var described = ClusterConfiguration(identifier)
       described.zones = configuration.zones
       described.storage.replication = configuration.storage.replication
@@ -148,7 +161,9 @@ extension Cluster {
       directory.setCustomEndpoints(described.customEndpoints)
     }
   }
-  /// Removes a custom endpoint; connections that are open stay.
+  /// Removes a custom endpoint; open connections are not affected.
+  ///
+  /// - Throws: `.notFound` if there is no such endpoint.
   public func removeEndpoint(_ name: String) async throws(ClusterError) {
     _ = try endpoint(name)
     directory.setCustomEndpoints(directory.customEndpoints.filter { $0.name != name })

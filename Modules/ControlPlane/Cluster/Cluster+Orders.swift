@@ -41,7 +41,7 @@ extension Cluster {
         guard case .volume(let failure) = error, failure.isLate, !isStopped, SystemClock.now < deadline,
           fleet.topology.allSatisfy({ fleet.access.transport.isListening(.node($0.node)) })
         else { throw error }
-        beginning.enter("opening the volume, for which the storage nodes' disks are slow")
+        beginning.enter("opening the volume; the disks of the storage nodes are slow")
       }
     }
   }
@@ -64,7 +64,7 @@ extension Cluster {
     -> InstanceRun
   {
     guard !isStopped else { throw .stopped }
-    guard hosts?.isAppointed != false else { throw .refused("another host is to write") }
+    guard hosts?.isAppointed != false else { throw .refused("another host is assigned the writer role") }
     let order = order(member, to: .write(epoch))
     writerOrder = order.number
     defer { writerOrder = nil }
@@ -134,7 +134,7 @@ extension ClusterError {
     case .volume(let failure): self = .volume(failure)
     case .engine(let failure): self = .engine(failure)
     case .backup(let failure): self = .refused("\(failure)")
-    case .withdrawn: self = .refused("its writer has ended")
+    case .withdrawn: self = .refused("the writer has stopped")
     }
   }
 }

@@ -8,16 +8,18 @@ import BorealisSystem
 //
 // The volume stays open, with the least cache: repair and the backup go on, and waking has only an engine to start.
 extension Cluster {
-  /// Whether its instances have ended because nobody used them; the next client wakes it.
+  /// Whether the instances were stopped because they were idle; the next connection resumes the cluster.
   public var isPaused: Bool { members.contains { $0.state == .paused } }
   /// Whether it is paused or about to be, without waiting for the actor.
   package nonisolated var isDormant: Bool { directory.isDormant }
 
-  /// Wakes a paused cluster, and returns when its writer takes connections; any client does the same by connecting.
+  /// Resumes a paused cluster and returns when its writer accepts connections.
+  ///
+  /// A client that connects has the same effect.
   public func resume() async throws(ClusterError) {
     directory.noteWanted()
     guard directory.isDormant else { return }
-    try await serialized("the cluster wakes") {}
+    try await serialized("the resumption of the cluster") {}
   }
   /// Tells that a client has come of whom the cluster would not know, as one that the kernel has led.
   package nonisolated func noteClient() { directory.noteWanted() }
@@ -29,7 +31,7 @@ extension Cluster {
 
   /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
-    try await serialized("the cluster pauses", waking: false) {
+    try await serialized("the pausing of the cluster", waking: false) {
       // Clients of other hosts could not wake it.
       guard hosts == nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
@@ -91,7 +93,7 @@ extension Cluster {
       if volume?.isFenced == true {
         isTaken = true
         log.add(.volumeTaken)
-        throw .refused("somebody else has opened the volume")
+        throw .refused("another writer has opened the volume")
       }
       let epoch =
         if let volume, !volume.hasEnded { volume.epoch } else { try await takeVolume(for: writer.capacity).epoch }
@@ -100,7 +102,7 @@ extension Cluster {
     } catch {
       // A failover finds another writer, or tries this one again.
       hasVolume = false
-      fail(writer.identifier, "it could not be woken: \(error)")
+      fail(writer.identifier, "it could not be resumed: \(error)")
       throw error
     }
     if members.contains(where: { $0.role == .reader && !$0.isHeld }) { directory.expectReaders() }

@@ -65,13 +65,13 @@ extension Cluster {
     let readers = Double(added + 1)
     if let free = readerScaling.processorsFree, free < settings.processorsFree * readers {
       return
-        "this machine has \(fixed(free, 1)) of \(SystemInfo.processors) processors free, and a reader would bring none"
+        "this machine has \(fixed(free, 1)) of \(SystemInfo.processors) CPUs free, and another reader would not add any"
     }
     let memory = scalerOfNewReaders.initial.memory
     guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else {
       return nil
     }
-    return "this machine has \(ByteCount(free)) of memory free, and a reader wants \(memory)"
+    return "this machine has \(ByteCount(free)) of memory free, and a reader needs \(memory)"
   }
   private func noteUnstartedReader(_ error: ClusterError) {
     guard !isStopped else { return }
@@ -105,7 +105,7 @@ extension Cluster {
   }
   private func removeIfLeft(_ name: InstanceIdentifier) async throws(ClusterError) {
     guard !isChanging else { return }
-    try await serialized("\(name) is removed", waking: false) { () async throws(ClusterError) in
+    try await serialized("the removal of \(name)", waking: false) { () async throws(ClusterError) in
       await directory.awaitFollowers()
       let leaving = members.filter { $0.identifier == name && $0.leavingSince != nil }
       guard !leaving.isEmpty, await !hasClients(leaving.filter { $0.state == .available }) else { return }

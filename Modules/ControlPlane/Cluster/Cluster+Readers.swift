@@ -47,7 +47,7 @@ extension Cluster {
     if isStart, member.silence == 0 { terminate(member) }
     do throws(ClusterError) {
       guard let writer = writerToFollow, joins[name]?.isCancelled == false else {
-        throw .refused("there is no writer at the moment; try again after the failover")
+        throw .refused("the cluster currently has no writer; try again after the failover")
       }
       let order = order(member, to: .follow(writer.epoch, upTo: writer.vdl, writer: writer.address))
       joins[name]?.order = order.number

@@ -18,7 +18,7 @@ extension Cluster {
 
   /// Opens the volume, or creates it, for no engine.
   package func openForFollowing() async throws(ClusterError) {
-    try await serialized("the volume is opened") { () async throws(ClusterError) in
+    try await serialized("the opening of the volume") { () async throws(ClusterError) in
       hosts?.whyNotAppointed = { nil }
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
       _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
@@ -60,7 +60,7 @@ extension Cluster {
     -> RestorePoint
   {
     guard let volume = openedVolume, !archiving.isOn else {
-      throw BackupError(.cluster, "the volume is not open, or has a backup")
+      throw BackupError(.cluster, "the volume is not open, or it already has a backup")
     }
     var settings = archiving
     (settings.place, settings.isOn) = (place, true)

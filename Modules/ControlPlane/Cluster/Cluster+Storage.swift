@@ -24,7 +24,7 @@ extension Cluster {
     if statistics.isFull { return "its disk is full" }
     guard statistics.damageFound > 0 else { return nil }
     return
-      "\(statistics.damageFound) damaged places were found on its disk, \(statistics.damageRepaired) of them mended from its peers"
+      "\(statistics.damageFound) damaged blocks were found on its disk, and \(statistics.damageRepaired) of them were repaired from its peers"
   }
   /// Why a node was left out when the storage was opened, or has lost its disk since; nil where neither is so.
   func whyUnopened(_ node: NodeID) -> String? {

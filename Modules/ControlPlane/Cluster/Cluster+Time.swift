@@ -9,7 +9,7 @@ import BorealisStorageNode
 import BorealisSystem
 import BorealisVolumeHost
 
-/// Where the backup of a running cluster ended at some moment.
+/// The position up to which the backup of a running cluster was complete at some moment.
 public struct BackupEnd: Hashable, Sendable, Codable {
   package let history: UInt64
   let lsn: UInt64
@@ -19,11 +19,11 @@ public struct BackupEnd: Hashable, Sendable, Codable {
   package var head: ArchivePosition { ArchivePosition(LSN(lsn), run: run) }
 }
 
-/// What a backtrack has done.
+/// The result of a backtrack.
 public struct BacktrackReport: Hashable, Sendable, Codable {
   /// The commit that the cluster shows now.
   public let to: RestorePoint
-  /// The last commit before the backtrack: another one to `.lsn(from.lsn)` goes forth again.
+  /// The last commit before the backtrack; a backtrack to `.lsn(from.lsn)` undoes it.
   public let from: RestorePoint
 }
 
@@ -32,16 +32,18 @@ extension Cluster {
   /// How long the backup is held for a volume in memory whose process is killed.
   private static let passingHold = Duration.days(7)
 
-  /// Waits until everything that was acknowledged is in the backup, and can be restored.
+  /// Waits until every commit that was acknowledged before the call is in the backup and can be restored.
   ///
-  /// - Throws: where the backup is switched off, or its sink has refused for some seconds.
+  /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
   @discardableResult
   public nonisolated func archive() async throws(BackupError) -> BackupEnd {
     let time = SystemClock.wallClock
     let (history, head) = try await host.archive()
     return BackupEnd(history: history, lsn: head.lsn.value, run: head.run, time: time)
   }
-  /// The cluster's backup, with all that was acknowledged: to list it, to verify it, and for its snapshots.
+  /// Returns the backup of this cluster, to list it, verify it and manage its snapshots.
+  ///
+  /// The method first calls `archive()`, and throws its errors.
   public nonisolated func backups() async throws(BackupError) -> BackupHistory {
     BackupHistory(try await archive().history, in: archiving.place)
   }
@@ -51,9 +53,11 @@ extension Cluster {
     return (history, try await history.resolve(point, head: end.head, complete: end.time))
   }
 
-  /// Keeps a commit under a name until that is deleted, also after the window and the cluster have ended.
+  /// Creates a named snapshot of a commit, which outlasts the retention period and the cluster until it is deleted.
   ///
-  /// Nothing is copied. Durable in the backup's place on return.
+  /// No data is copied. The snapshot is durable in the backup destination when the method returns.
+  ///
+  /// - Throws: `BackupError` if `point` cannot be restored or the snapshot cannot be stored.
   @discardableResult
   public nonisolated func snapshot(_ name: String, at point: PointInTime = .latest) async throws(BackupError)
     -> RestorePoint
@@ -63,14 +67,17 @@ extension Cluster {
     return found.described
   }
 
-  /// Starts another cluster that shows this one as it was at `point`; from then on neither sees the other's changes.
+  /// Starts a copy-on-write clone of this cluster as it was at `point`; neither cluster sees the other's later changes.
   ///
-  /// Nothing is copied: the clone reads from this cluster's backup what it has not changed, and has a hold there. A
-  /// clone in memory gives that up when it stops.
+  /// The clone reads the pages that it has not changed from this cluster's backup, and places a hold on them. An
+  /// in-memory clone releases the hold when it stops.
   ///
   /// - Parameters:
-  ///   - configuration: the clone, on storage that has no volume yet; with this cluster's engine where it names none.
-  ///   - isIndependent: its pages are copied in the background, and then it needs this cluster's backup no more.
+  ///   - configuration: The clone, on storage that has no volume yet. It uses this cluster's engine if it names none.
+  ///   - point: The time, LSN or snapshot to clone.
+  ///   - isIndependent: Whether to copy all pages in the background, after which the clone no longer needs this
+  ///     cluster's backup.
+  /// - Throws: `BackupError` if `point` cannot be restored, the engines differ or the clone cannot start.
   public nonisolated func clone(
     _ configuration: ClusterConfiguration, at point: PointInTime = .latest, isIndependent: Bool = false
   ) async throws(BackupError) -> Cluster {
@@ -79,13 +86,15 @@ extension Cluster {
     clone.backup.sources += archiving.places.places
     return try await Cluster.start(clone, from: history, at: found, isCopied: isIndependent, defaultEngine: engine)
   }
-  /// A clone in memory with one instance and one copy: a branch for a test.
+  /// Starts an in-memory clone with one instance and one copy of the data, for example for a test.
   public nonisolated func clone(_ identifier: String, at point: PointInTime = .latest) async throws(BackupError)
     -> Cluster
   {
     try await clone(ClusterConfiguration(identifier) { Storage(.inMemory, replication: .single) }, at: point)
   }
-  /// Shows the cluster as it was at `point`, to be read; this cluster goes on as it is.
+  /// Opens a read-only view of the cluster as it was at `point`, without affecting the cluster.
+  ///
+  /// - Throws: `BackupError` if `point` cannot be restored.
   public nonisolated func at(_ point: PointInTime) async throws(BackupError) -> PastView {
     let name = "\(identifier.prefix(40))-at-\(hexadecimal(.random(in: 0..<1 << 24), digits: 6))"
     let view = ClusterConfiguration(name) {
@@ -96,11 +105,12 @@ extension Cluster {
     return PastView(try await clone(view, at: point))
   }
 
-  /// Starts a new cluster as a backup has one at `point`.
+  /// Restores a backup at `point` into a new cluster, on storage that has no volume yet.
   ///
-  /// It answers at once, and copies the pages in the background.
+  /// The new cluster serves queries immediately and copies its pages in the background.
   ///
-  /// - Parameter configuration: the new cluster, on storage that has no volume yet.
+  /// - Throws: `BackupError` if `point` cannot be restored, the backup was made with another engine, or the cluster
+  ///   cannot start.
   public static func restore(
     _ configuration: ClusterConfiguration, from history: BackupHistory, to point: PointInTime = .latest,
     defaultEngine engine: any ComputeEngine
@@ -114,7 +124,8 @@ extension Cluster {
   ) async throws(BackupError) -> Cluster {
     let (card, engine) = (try await history.card(), described.engine ?? defaultEngine)
     guard card.engine == engine.name else {
-      throw BackupError(.refused, "the backup is of \(card.engine), and the new cluster's engine is \(engine.name)")
+      throw BackupError(
+        .refused, "the backup was made with the engine \(card.engine), but the new cluster uses \(engine.name)")
     }
     var configuration = described
     configuration.storage.nodes.pageSize = card.pageSize
@@ -140,14 +151,17 @@ extension Cluster {
   }
   package func setAtEnd(_ body: @escaping @Sendable () async -> Void) { atEnd = body }
 
-  /// Takes the cluster back to `point`, in place, or forth to a state that an earlier backtrack has left.
+  /// Rewinds the cluster to `point` in place, or moves it forward to a state that an earlier backtrack left.
   ///
-  /// Connections are lost as in a failover, and endpoints stay. Nothing is lost: the state that is left stays in the
-  /// backup for as long as the window. After a crash the cluster is where it was, or at `point`.
+  /// Connections are lost as in a failover, and the endpoints remain. The previous state stays in the backup for the
+  /// retention period. After a crash during the call, the cluster is either in its previous state or at `point`.
+  ///
+  /// - Throws: `BackupError` if `point` cannot be restored, the cluster is a Region of a global database, or it has no
+  ///   writer that can commit.
   @discardableResult
   public func backtrack(to point: PointInTime) async throws(BackupError) -> BacktrackReport {
     guard configuration.storage.volume.gate == nil else {
-      throw BackupError(.refused, "a Region of a global database cannot be taken back in place; clone it at that point")
+      throw BackupError(.refused, "a Region of a global database cannot be backtracked; clone it at that point instead")
     }
     let (history, found) = try await resolve(point)
     var origin = try await history.origin(
@@ -171,7 +185,7 @@ extension Cluster {
   /// Ends all engines, has the volume show `origin`, and starts them again; gives the position that it has left.
   private func restart(on origin: VolumeOrigin) async throws(ClusterError) -> ArchivePosition? {
     guard hasWriter, volume?.hasWriteQuorum == true, let writer = members.first(where: { $0.role == .writer }) else {
-      throw .refused("the cluster has no writer that could commit; `status` shows why")
+      throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
     }
     for i in members.indices {
       directory.setAvailable(members[i].identifier, false)
@@ -200,14 +214,14 @@ extension Cluster {
   }
 }
 
-/// A cluster as it was at some moment, to be read.
+/// A read-only view of a cluster at a point in time.
 ///
-/// It ends with `close`, or when nobody has it any more.
+/// The view ends when `close()` is called or the last reference to it is released.
 public final class PastView: Sendable {
   private let cluster: Cluster
-  /// Leads to the instance that shows the past, which refuses writes.
+  /// The endpoint of the view's instance, which rejects writes with `.readOnly`.
   ///
-  /// Keep the view for as long as you use this.
+  /// Keep a reference to the view for as long as you use the endpoint.
   public let endpoint: ClusterEndpoint
 
   init(_ cluster: Cluster) {
@@ -221,6 +235,6 @@ public final class PastView: Sendable {
     defer { withExtendedLifetime(self) {} }
     return try await endpoint.rows(sql, parameters: parameters)
   }
-  /// Ends the view, and gives up its hold in the backup.
+  /// Closes the view and releases its hold on the backup.
   public func close() async { await cluster.stop() }
 }

@@ -13,24 +13,25 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-/// A running cluster: one volume shared by one writer and up to fifteen readers, with endpoints that follow them.
+/// A running cluster, in which one writer and up to 15 readers share one volume behind stable endpoints.
 ///
 ///     let cluster = try await Cluster.inMemory("orders")
 ///     try await cluster.writer.execute("create table t (id integer primary key, v text)")
 ///     for try await row in cluster.reader.query("select count(*) from t") { print(row) }
 ///     await cluster.stop()
 ///
-/// The cluster watches its instances, replaces a writer that fails by a reader (the old one is fenced by the volume's
-/// epoch and can commit nothing any more), and starts what has ended again. None of this is on the path of a statement:
-/// that goes from a connection to its instance and to the storage nodes.
+/// The cluster monitors its instances, promotes a reader when the writer fails, and restarts instances that have
+/// stopped. The volume epoch fences the old writer, which can no longer commit. Changes to the cluster run one at a
+/// time, and throw `ClusterError.stopped` after `stop()`. Statements do not pass through this actor: they go from a
+/// connection to its instance and on to the storage nodes.
 public actor Cluster {
   /// The cluster's name.
   public nonisolated let identifier: String
-  /// The configuration that it was started with.
+  /// The configuration with which the cluster was started; it does not reflect later changes.
   public nonisolated let configuration: ClusterConfiguration
-  /// The endpoint of the writer.
+  /// The cluster endpoint, which always routes to the current writer.
   public nonisolated let writer: ClusterEndpoint
-  /// The endpoint of the readers, or the writer where there is none.
+  /// The reader endpoint, which routes to the readers, or to the writer if there is no reader.
   public nonisolated let reader: ClusterEndpoint
   /// The storage nodes.
   public nonisolated let fleet: StorageFleet
@@ -100,19 +101,24 @@ public actor Cluster {
 
   // MARK: Starting and stopping
 
-  /// Starts the cluster that `configuration` describes: creates its volume, or opens the one that is there.
+  /// Starts the cluster that `configuration` describes, creating its volume or opening the existing one.
   ///
-  /// Returns when the writer and the readers take connections. A reader whose engine cannot be started holds up nobody:
-  /// it is an instance that has failed (`.instanceFailed` says why), and is tried further.
+  /// The method returns when the writer and the readers accept connections. A reader whose engine cannot start does not
+  /// fail the call: the cluster reports `.instanceFailed` and keeps retrying it.
+  ///
   /// - Parameters:
-  ///   - configuration: what to start.
-  ///   - engine: the engine, where the configuration names none.
+  ///   - configuration: The cluster to start.
+  ///   - engine: The engine to use if the configuration names none.
+  /// - Throws: `.configuration` if the configuration is invalid, `.storage` or `.volume` if the storage cannot be
+  ///   opened, and `.engine` if the writer cannot start. Nothing keeps running after an error.
   public static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine
   ) async throws(ClusterError) -> Cluster {
     try await start(configuration, defaultEngine: engine, observedBy: ClusterStart())
   }
-  /// Starts the cluster, and tells `start` how that goes, which can give it up.
+  /// Starts the cluster and reports the progress to `start`, through which the caller can cancel it.
+  ///
+  /// - Throws: `.stopped` if the start was cancelled, and the errors of `start(_:defaultEngine:)`.
   public static func start(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
@@ -215,9 +221,10 @@ public actor Cluster {
       capacity: described.capacity.initial, lastSeen: now, caughtUpAt: now)
   }
 
-  /// Ends the cluster in good order: transactions under way end, a second at most.
+  /// Stops the cluster gracefully, giving open transactions at most one second to finish.
   ///
-  /// What is acknowledged is durable anyway.
+  /// Acknowledged commits are already durable. The method can be called repeatedly, and every call returns once the
+  /// cluster has stopped.
   public func stop() async {
     // Whoever else wants the end waits for it, too.
     if ending == nil { ending = Task { await end() } }
@@ -259,13 +266,17 @@ public actor Cluster {
 
   // MARK: Endpoints and events
 
-  /// The endpoint of one instance, whatever its role.
+  /// Returns the endpoint of one instance, regardless of its role.
+  ///
+  /// The name is not checked here. A statement on an unknown instance fails with `.unavailable`.
   public nonisolated func instance(_ instance: InstanceIdentifier) -> ClusterEndpoint {
     ClusterEndpoint(.instance(instance), directory)
   }
-  /// The instances of now, by name.
+  /// The current instances, sorted by name.
   public nonisolated var instances: [InstanceIdentifier] { directory.allMembers.map(\.instance).sorted() }
-  /// A custom endpoint by its name.
+  /// Returns the custom endpoint with the given name.
+  ///
+  /// - Throws: `.notFound` if there is no such endpoint.
   public nonisolated func endpoint(_ name: String) throws(ClusterError) -> ClusterEndpoint {
     guard let found = directory.customEndpoints.first(where: { $0.name == name }) else {
       let names = directory.customEndpoints.map(\.name).joined(separator: ", ")
@@ -273,25 +284,23 @@ public actor Cluster {
     }
     return ClusterEndpoint(.custom(found), directory)
   }
-  /// The custom endpoints that there are now.
+  /// The current custom endpoints.
   public nonisolated var customEndpoints: [CustomEndpoint] { directory.customEndpoints }
-  /// Everything that happens from now on, in order; ends with the cluster.
+  /// A new stream of all future events in order, which finishes when the cluster stops.
   ///
-  /// A listener that is a thousand events behind loses the oldest.
+  /// A subscriber never slows the cluster down. One that falls 1,000 events behind loses the oldest.
   public nonisolated var events: AsyncStream<ClusterEvent> { log.stream() }
-  /// The last thousand events.
+  /// The last 1,000 events, oldest first.
   public nonisolated var recentEvents: [ClusterEvent] { log.recent }
-  /// What is under way and has not ended yet: the change that others wait for, and instances that wait for something,
-  /// with the seconds since when.
+  /// Descriptions of the change in progress and of the instances that are waiting, each with its age in seconds.
   public nonisolated var underWay: [String] { activities.list.map { "\($0.text) (\($0.seconds) s)" } }
   /// The same without times.
   package nonisolated var activityTexts: [String] { activities.list.map(\.text) }
-  /// What the instances write to their own logs, where they are servers: the last thousand lines, and then each as it
-  /// comes; ends with the cluster.
+  /// A new stream of the log lines of server engines such as PostgreSQL, which starts with the last 1,000 lines.
   ///
-  /// A listener that is a thousand lines behind loses the oldest.
+  /// The stream finishes when the cluster stops. A subscriber that falls 1,000 lines behind loses the oldest.
   public nonisolated var serverLog: AsyncStream<ServerLogEntry> { servers.stream(withRecent: true) }
-  /// The failovers so far.
+  /// The reports of the failovers since the cluster was started, oldest first.
   public var failoverReports: [FailoverReport] { failovers }
 
   // MARK: One change at a time

@@ -2,18 +2,18 @@ public import BorealisComputeEngine
 
 // The same calls as applications like to write them.
 extension ClusterEndpoint {
-  /// Runs statements and throws rows away; the values are those of `$1`, `$2`, …, in the first one.
+  /// Runs one or more statements and discards their rows; `parameters` are `$1`, `$2`, … of the first statement.
   ///
-  /// Returns, when they are durable, the rows changed by the last one.
+  /// - Returns: The number of rows that the last statement changed, once the changes are durable.
   @discardableResult
   public func execute(_ sql: String, parameters: [any SQLConvertible]) async throws(SQLError) -> Int {
     try await execute(sql, values: parameters.map(\.sqlValue))
   }
-  /// Runs a statement and gives all its rows; the values are those of `$1`, `$2`, ….
+  /// Runs one statement with the values of `$1`, `$2`, … and returns all its rows.
   public func rows(_ sql: String, parameters: [any SQLConvertible]) async throws(SQLError) -> [SQLRow] {
     try await rows(sql, values: parameters.map(\.sqlValue))
   }
-  /// Runs a statement when its rows are asked for; the values are those of `$1`, `$2`, ….
+  /// Returns the rows of a statement as a stream; the statement runs when the iteration starts.
   public func query(_ sql: String, parameters: [any SQLConvertible]) -> SQLRows {
     query(sql, values: parameters.map(\.sqlValue))
   }
@@ -25,42 +25,54 @@ extension ClusterEndpoint {
   public func execute(literal text: SQLText) async throws(SQLError) -> Int {
     try await execute(text.sql, values: text.parameters)
   }
-  /// Runs a statement whose interpolations are parameters, and gives all its rows.
+  /// Runs a statement whose interpolations are parameters, and returns all its rows.
   public func rows(literal text: SQLText) async throws(SQLError) -> [SQLRow] {
     try await rows(text.sql, values: text.parameters)
   }
-  /// Runs a statement whose interpolations are parameters when its rows are asked for.
+  /// Returns the rows of a statement whose interpolations are parameters as a stream.
   public func query(literal text: SQLText) -> SQLRows { query(text.sql, values: text.parameters) }
 
-  /// Runs `body` as one transaction, and again where that failed and is safe to repeat: after a failover, or where
-  /// somebody else held what it needs.
+  /// Runs `body` as one transaction, and retries it after errors that are safe to retry, such as a failover.
   ///
-  /// Nothing is done twice: an unknown outcome is thrown. So is the error of the last try.
+  /// The transaction commits at most once, but `body` can run several times. There is no delay between attempts other
+  /// than the wait for an available instance.
   ///
-  /// - Parameter tries: how often it is begun at most, 1 or more.
+  /// - Parameters:
+  ///   - maxAttempts: The maximum number of attempts. A value below 1 is a programming error and traps.
+  ///   - kind: Whether the transaction may write.
+  ///   - body: The statements of the transaction.
+  /// - Throws: The first error that is not retryable, including an unknown outcome; the error of the last attempt; or
+  ///   `CancellationError`.
   public func transaction<T: Sendable>(
-    tries: Int, _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
+    maxAttempts: Int, _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
-    precondition(tries > 0, "a transaction is tried once or more")
+    precondition(maxAttempts > 0, "maxAttempts must be at least 1")
     for number in 1... {
       do { return try await transaction(kind, body) } catch {
-        guard number < tries, let failure = error as? SQLError, failure.isRetryable else { throw error }
+        guard number < maxAttempts, let failure = error as? SQLError, failure.isRetryable else { throw error }
         try Task.checkCancellation()
       }
     }
-    fatalError("a transaction was neither committed nor given up")
+    fatalError("the attempts of a transaction ended without a result")
+  }
+  /// The former name of `transaction(maxAttempts:_:_:)`.
+  @available(*, deprecated, renamed: "transaction(maxAttempts:_:_:)")
+  public func transaction<T: Sendable>(
+    tries: Int, _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
+  ) async throws -> T {
+    try await transaction(maxAttempts: tries, kind, body)
   }
 
-  /// The same endpoint with other times.
+  /// Returns this endpoint with a statement timeout and its own connection pool.
   ///
   /// - Parameters:
-  ///   - connectTimeout: how long a call waits for an instance that can be connected to; nil: as before.
-  ///   - statementTimeout: how long a statement or a transaction may take once there is a connection, and how long each
-  ///     look for more rows of a `query`. Then it is ended, and changes nothing.
+  ///   - connectTimeout: The time that a call waits for an available instance, or nil to keep the current value.
+  ///   - statementTimeout: The time allowed for a statement, a transaction or each fetch of a `query` once there is a
+  ///     connection. After it, the call is cancelled and fails with `.engine` without changing anything.
   public func with(connectTimeout: Duration? = nil, statementTimeout: Duration) -> ClusterEndpoint {
     with(timeout: connectTimeout?.wholeMilliseconds ?? connectTimeoutMilliseconds, statementTimeout: statementTimeout)
   }
-  /// The same endpoint, whose calls wait so long for an instance that can be connected to.
+  /// Returns this endpoint with another connect timeout, which is rounded down to milliseconds.
   public func with(connectTimeout: Duration) -> ClusterEndpoint {
     with(connectTimeoutMilliseconds: connectTimeout.wholeMilliseconds)
   }

@@ -5,36 +5,39 @@ public import BorealisEndpointResolver
 import BorealisSystem
 import Synchronization
 
-/// One of a cluster's endpoints, to connect to or to run statements on.
+/// An endpoint of a cluster, on which an application runs statements or opens connections.
 ///
-/// Statements run here use connections that the endpoint keeps; each is balanced by itself. While nobody can be
-/// connected to, as during a failover, they wait (`connectTimeoutMilliseconds`). A statement that was sent is never
-/// sent again by itself: its error says whether that is safe (`isRetryable`).
+/// Statements use a connection pool of the endpoint, and each statement is load-balanced separately. While no instance
+/// is available, as during a failover, a call waits for up to `connectTimeoutMilliseconds` and then throws
+/// `.unavailable`. A statement that was sent is never repeated automatically; `SQLError.isRetryable` reports whether
+/// repeating it is safe.
 ///
-/// What is read here shows what was committed through the same cluster's endpoints before: a reader that is some
-/// milliseconds behind is waited for (`Consistency.session`).
+/// By default, a read sees every commit that was made earlier through the endpoints of the same `Cluster` value (see
+/// `Consistency.session`).
 public final class ClusterEndpoint: Sendable {
-  /// What a statement on a reader shows at least.
+  /// The commits that a statement on a reader is guaranteed to see.
   public enum Consistency: Sendable {
-    /// What this program was told to be committed, through endpoints of this `Cluster`; a reader that is behind is
-    /// waited for, for a second at a time, until the time to connect is over: then the statement fails with
-    /// `.unavailable`. Connections of `connect()` wait for nothing.
+    /// All commits that were acknowledged through the endpoints of this `Cluster` value (read-your-writes).
+    ///
+    /// A statement waits for a lagging reader for one second at a time, and fails with `.unavailable` after the connect
+    /// timeout. Connections from `connect()` do not wait.
     case session
-    /// What the reader happens to show.
+    /// The commits that the reader has applied so far, without waiting.
     case eventual
   }
-  /// What a statement on a reader shows where the writer may be far away.
+  /// The consistency of a read when the writer may be in another process or Region.
   public enum GlobalConsistency: Sendable {
-    /// All that anybody had committed when it began; it asks the writer first, and fails where that is out of reach.
+    /// All commits of all clients before the statement began; it costs a round trip to the writer, and fails without
+    /// one.
     case global
   }
   private static let visibleMilliseconds: UInt64 = 1000
   /// Connections kept for each instance while nobody uses them.
   static let idleMax = 16
 
-  /// Which endpoint.
+  /// The name and the type of the endpoint.
   public let endpoint: Endpoint
-  /// How long a call waits for an instance that can be connected to.
+  /// The time that a call waits for an available instance, in milliseconds; the default is 10,000.
   public let connectTimeoutMilliseconds: UInt64
   let directory: EndpointDirectory
   let zone: ZoneID?
@@ -69,7 +72,9 @@ public final class ClusterEndpoint: Sendable {
     }
   }
 
-  /// The same endpoint for those who connect from a zone, with another time limit, or another consistency.
+  /// Returns this endpoint with another client zone, connect timeout or consistency, and its own connection pool.
+  ///
+  /// A nil argument keeps the current value.
   public func with(
     zone: ZoneID? = nil, connectTimeoutMilliseconds: UInt64? = nil, consistency: Consistency? = nil
   ) -> ClusterEndpoint {
@@ -78,7 +83,7 @@ public final class ClusterEndpoint: Sendable {
       endpoint, directory, from: zone ?? self.zone, timeout: timeout, consistency ?? self.consistency,
       latest: consistency == nil ? latest(within: timeout) : nil, statementTimeout: statementTimeout)
   }
-  /// The same endpoint for those who have to see the commits of all programs and Regions.
+  /// Returns this endpoint with reads that see the commits of all processes and Regions.
   @_disfavoredOverload
   public func with(consistency: GlobalConsistency) -> ClusterEndpoint {
     ClusterEndpoint(
@@ -95,25 +100,29 @@ public final class ClusterEndpoint: Sendable {
   private func latest(within timeout: UInt64) -> ClusterEndpoint? {
     latest.map { $0.connectTimeoutMilliseconds == timeout ? $0 : $0.with(connectTimeoutMilliseconds: timeout) }
   }
-  /// The instances that it leads to now.
+  /// The instances to which the endpoint currently routes.
   public var members: [EndpointMember] { directory.members(of: endpoint) }
 
   /// Whether the cluster is paused or wakes: time limits for connecting begin when that is over, or after a minute.
   package var isWaking: Bool { directory.isWaking }
 
-  /// The engine of an instance that it leads to now, chosen as for a connection; nil while there is none.
+  /// The engine of the instance that a new connection would use, or nil if no instance is available.
   ///
-  /// For what an engine offers besides connections. It is the instance's of now: ask again after a failover.
+  /// Use it for features of an engine other than connections. Read the property again after a failover.
   public var currentEngine: (any EngineInstance)? { directory.choose(endpoint, from: zone)?.engine }
 
-  /// A new connection, to be closed by the caller; balanced over the endpoint's instances.
+  /// Opens a connection to one of the endpoint's instances; the caller must close it.
   ///
-  /// - Throws: `.unavailable` where no instance could be connected to in time, `.tooManyConnections`.
+  /// - Throws: `.unavailable` if no instance accepted a connection within the connect timeout, and
+  ///   `.tooManyConnections` if the instance has reached its limit.
   public func connect() async throws(SQLError) -> any SQLConnection {
     try await acquire(reuse: false).connection
   }
 
-  /// Runs statements and throws rows away; returns, when they are durable, the rows changed by the last one.
+  /// Runs one or more statements and discards their rows; the parameters are `$1`, `$2`, … of the first statement.
+  ///
+  /// - Returns: The number of rows that the last statement changed, once the changes are durable.
+  /// - Throws: `SQLError`. If its `isOutcomeUnknown` is true, the changes may have been committed.
   @discardableResult
   public func execute(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> Int {
     try await execute(sql, values: parameters.map(\.sqlValue))
@@ -127,7 +136,7 @@ public final class ClusterEndpoint: Sendable {
     noteAcknowledged(by: lent.engine)
     return changed
   }
-  /// Runs a statement and gives all its rows.
+  /// Runs one statement and returns all its rows, which are held in memory.
   public func rows(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> [SQLRow] {
     try await rows(sql, values: parameters.map(\.sqlValue))
   }
@@ -141,7 +150,7 @@ public final class ClusterEndpoint: Sendable {
     noteAcknowledged(by: lent.engine)
     return rows
   }
-  /// Runs a statement when its rows are asked for, and gives them as they are found.
+  /// Returns the rows of a statement as a stream; the statement runs, and can fail, when the iteration starts.
   public func query(_ sql: String, _ parameters: any SQLConvertible...) -> SQLRows {
     query(sql, values: parameters.map(\.sqlValue))
   }
@@ -159,9 +168,12 @@ public final class ClusterEndpoint: Sendable {
       }
     }
   }
-  /// Runs `body` as one transaction on one connection: all of it is committed, or, where it throws, nothing.
+  /// Runs `body` as one transaction, and returns its result once the commit is durable.
   ///
-  /// `body` runs on the connection's thread, once at most.
+  /// `body` runs at most once, on the connection's thread, where it may block.
+  ///
+  /// - Throws: The error of `body`, after a rollback, or `SQLError`. If `isOutcomeUnknown` is true, the transaction may
+  ///   have been committed as a whole.
   public func transaction<T: Sendable>(
     _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
@@ -211,7 +223,8 @@ public final class ClusterEndpoint: Sendable {
             last = error
           }
         } else {
-          last = SQLError(.unavailable, "\(entry.instance) is more than a second behind what was committed here")
+          last = SQLError(
+            .unavailable, "\(entry.instance) lags more than one second behind the commits of this process")
         }
       }
       if isWaking { deadline = SystemClock.now.advanced(byMilliseconds: max(100, connectTimeoutMilliseconds)) }
@@ -220,8 +233,8 @@ public final class ClusterEndpoint: Sendable {
         if isFull, let last { throw last }
         throw SQLError(
           .unavailable,
-          "no instance of endpoint '\(endpoint)' could be connected to within \(connectTimeoutMilliseconds) ms"
-            + (last.map { "; the last try: \($0.message)" } ?? ""))
+          "no instance of endpoint '\(endpoint)' accepted a connection within \(connectTimeoutMilliseconds) ms"
+            + (last.map { "; the last attempt failed: \($0.message)" } ?? ""))
       }
       do { try await Task.sleep(for: .milliseconds(isFull ? 10 : 2)) } catch {
         throw SQLError(

@@ -3,9 +3,11 @@ public import BorealisComputeEngine
 public import BorealisStorageBackend
 public import BorealisVolume
 
-/// Why a cluster could not do what it was asked to.
+/// The reason why a cluster could not start or could not make a change.
+///
+/// This enum gains no more cases. Errors that need a new code are a `ManagementError` with a `reason`.
 public enum ClusterError: Error, Sendable, CustomStringConvertible {
-  /// The configuration describes no cluster that could run.
+  /// The configuration is invalid.
   case configuration(ClusterConfigurationError)
   /// The storage nodes cannot be started.
   case storage(StorageBackendError)
@@ -13,14 +15,14 @@ public enum ClusterError: Error, Sendable, CustomStringConvertible {
   case volume(VolumeError)
   /// An instance cannot be started or changed.
   case engine(EngineError)
-  /// There is no such instance, zone, node or endpoint; the text names it and those that there are.
+  /// The instance, zone, node or endpoint does not exist; the text lists those that do.
   case notFound(String)
-  /// The change is not allowed as the cluster is now; the text says why and what is.
+  /// The current state of the cluster does not allow the change; the text explains why.
   case refused(String)
   /// The cluster was stopped.
   case stopped
 
-  /// One line for people.
+  /// A message for operators, whose wording can change between releases.
   public var description: String {
     switch self {
     case .configuration(let error): "\(error)"

@@ -7,81 +7,91 @@ import BorealisStorageFleet
 import BorealisSystem
 public import BorealisVolume
 
-/// Something that happened in a cluster.
+/// An event in a cluster, such as a failover or the loss of a storage node.
+///
+/// Every event has a `name` and `fields`. Events that have a case in `Kind` also carry typed values there.
 public struct ClusterEvent: Sendable, CustomStringConvertible {
-  /// What happened.
+  /// The type of an event, with its values.
   ///
-  /// More kinds may come: switch with a `default`.
+  /// This enum gains no more cases. A newer event has the kind `hosts` and is identified by its `name`.
   public enum Kind: Sendable {
-    /// The cluster takes connections.
+    /// The cluster accepts connections.
     case clusterStarted
-    /// The cluster has ended.
+    /// The cluster has stopped; this is its last event.
     case clusterStopped
-    /// An instance takes connections.
+    /// An instance accepts connections.
     case instanceStarted(InstanceIdentifier, InstanceRole)
-    /// An instance was added; `bytesCopied` is what it read from storage until it took connections.
+    /// An instance was added; `bytesCopied` is the number of bytes that it read from storage during its start.
     case instanceAdded(InstanceIdentifier, bytesCopied: UInt64)
-    /// An instance that is to be removed takes no connections any more; its transactions may end.
+    /// An instance that is being removed accepts no new connections; its open transactions can finish.
     case instanceRemovalBegan(InstanceIdentifier)
     /// An instance was removed.
     case instanceRemoved(InstanceIdentifier)
     /// An instance has failed.
     case instanceFailed(InstanceIdentifier, InstanceRole, reason: String)
-    /// An instance could not be started again; it is tried further.
+    /// An instance could not be restarted; the cluster keeps retrying.
     case instanceRestartFailed(InstanceIdentifier, reason: String)
     /// A reader follows the new writer.
     case readerFollows(InstanceIdentifier)
-    /// An instance has more or less than before.
+    /// The capacity of an instance has changed.
     case capacityChanged(InstanceIdentifier, InstanceCapacity)
-    /// The reader scaler has changed the number of readers that endpoints lead to.
+    /// The reader scaler has changed the number of readers to which endpoints route.
     case readersScaled(from: Int, to: Int)
-    /// The reader scaler wants more readers, and gets none.
+    /// The reader scaler requested a reader that could not be added.
     case readerNotAdded(reason: String)
-    /// All instances have ended, since nobody used the cluster.
+    /// All instances were stopped because the cluster was idle.
     case paused
-    /// The writer of a paused cluster takes connections again, after so long a start.
+    /// A paused cluster accepts connections again; `milliseconds` is the time that it took to resume.
     case resumed(milliseconds: UInt64)
     /// A failover has begun.
     case failoverBegan(FailoverReport.Cause, from: InstanceIdentifier)
-    /// An instance that is to be replaced has no transaction under way any more, or there was no more time for them:
-    /// those that are left are cut.
+    /// An instance that is being replaced was drained; if `isEmpty` is false, its remaining transactions are aborted.
     case instanceDrained(InstanceIdentifier, isEmpty: Bool)
-    /// A failover is over.
+    /// A failover has completed.
     case failoverCompleted(FailoverReport)
-    /// A failover could not be completed; it is tried further.
+    /// A failover could not be completed; the cluster keeps retrying.
     case failoverStalled(reason: String)
-    /// Instances, or a change of the cluster, wait for something that takes its time; for people.
+    /// Instances or a change of the cluster are waiting; both texts are meant for operators.
     case waiting(String, for: String)
-    /// An instance that runs has again what it was waiting for, such as room for its tables; for people.
+    /// A running instance is no longer waiting for a resource, such as free space.
     case waitEnded(InstanceIdentifier, for: String)
-    /// Somebody outside of this cluster has opened its volume: it takes no writes until it is started again.
+    /// A writer outside this cluster has opened the volume; the cluster rejects writes until it is restarted.
     case volumeTaken
     /// A storage node was started or stopped.
     case storageNode(String, isRunning: Bool)
-    /// A storage node was not opened when the cluster was started; the volume goes on with the others.
+    /// A storage node could not be opened when the cluster started; the volume continues with the other nodes.
     case storageNodeNotOpened(String, reason: String)
-    /// Something happened to what the storage nodes keep on their disks.
+    /// A storage node has found, lost or repaired data on its disk.
     case storage(StorageFleetEvent)
-    /// The volume tells something: repair, growth, trouble of a node.
+    /// An event of the volume, such as a repair, growth or a problem with a node.
     case volume(VolumeEvent)
-    /// The backup tells something.
+    /// An event of the backup.
     case backup(BackupEvent)
-    /// Something has changed among the hosts of a cluster that has several; for people.
+    /// A message with a severity: a change among the hosts of the cluster, or an event from `Cluster.post`.
     case hosts(String, LogLevel)
   }
-  /// When, in nanoseconds since 1970.
+  /// The time of the event, in nanoseconds since 1970-01-01 UTC.
   public let time: UInt64
-  /// What happened.
+  /// The type of the event with its typed values.
   public let kind: Kind
-  /// What was measured of an instance whose scaler has changed its size; nil for other events.
+  /// The measured load that caused a scaler to resize an instance, or nil for other events.
   public let load: InstanceLoad?
+  /// The type of the event: the name of the case of `kind`, or the name that was passed to `Cluster.post`.
+  public let name: Name
+  /// The values of the event as text, under keys such as `instance`, `reason` and `epoch`.
+  ///
+  /// A later release can add keys.
+  public let fields: [String: String]
 
   package init(_ kind: Kind, load: InstanceLoad? = nil) {
-    self.load = load
-    time = SystemClock.wallClock
-    self.kind = kind
+    (time, self.kind, self.load) = (SystemClock.wallClock, kind, load)
+    (name, fields) = (kind.name, kind.fields)
   }
-  /// How much it matters.
+  init(_ name: Name, _ message: String, level: LogLevel, fields: [String: String]) {
+    (time, kind, load) = (SystemClock.wallClock, .hosts(message, level), nil)
+    (self.name, self.fields) = (name, fields)
+  }
+  /// The severity of the event.
   public var level: LogLevel {
     switch kind {
     case .instanceFailed, .instanceRestartFailed, .failoverBegan, .storageNodeNotOpened, .readerNotAdded: .warning
@@ -113,35 +123,37 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     default: .info
     }
   }
-  /// One line for people.
+  /// A message for operators, whose wording can change between releases.
+  ///
+  /// The message is one line, except for the timeline of a completed failover.
   public var description: String {
     switch kind {
-    case .clusterStarted: "the cluster takes connections"
-    case .clusterStopped: "the cluster has ended"
-    case .instanceStarted(let instance, let role): "\(instance) takes connections as \(role)"
+    case .clusterStarted: "the cluster is accepting connections"
+    case .clusterStopped: "the cluster has stopped"
+    case .instanceStarted(let instance, let role): "\(instance) is accepting connections as \(role)"
     case .instanceAdded(let instance, let bytes): "\(instance) was added; \(bytes) bytes were read from storage"
     case .instanceRemovalBegan(let instance): "\(instance) is being removed"
     case .instanceRemoved(let instance): "\(instance) was removed"
     case .instanceFailed(let instance, let role, let reason): "\(role) \(instance) has failed: \(reason)"
-    case .instanceRestartFailed(let instance, let reason): "\(instance) could not be started again: \(reason)"
+    case .instanceRestartFailed(let instance, let reason): "\(instance) could not be restarted: \(reason)"
     case .readerFollows(let instance): "\(instance) follows the new writer"
     case .capacityChanged(let instance, let capacity):
       "\(instance) has \(capacity)" + (load.map { reason($0, for: capacity) } ?? "")
-    case .readersScaled(let from, let to): "readers are scaled from \(from) to \(to)"
+    case .readersScaled(let from, let to): "the number of readers was scaled from \(from) to \(to)"
     case .readerNotAdded(let reason): "no reader was added: \(reason)"
-    case .paused: "the cluster is paused; the next client wakes it"
-    case .resumed(let milliseconds): "the cluster is awake after \(milliseconds) ms"
-    case .failoverBegan(let cause, let from): "failover from \(from) begins: \(cause.rawValue)"
+    case .paused: "the cluster is paused; the next connection resumes it"
+    case .resumed(let milliseconds): "the cluster resumed in \(milliseconds) ms"
+    case .failoverBegan(let cause, let from): "failover from \(from) has started: \(cause.rawValue)"
     case .instanceDrained(let instance, let isEmpty):
-      "\(instance) \(isEmpty ? "has no transaction under way any more" : "still has transactions under way: they are cut")"
+      "\(instance) \(isEmpty ? "has finished its transactions" : "still has open transactions, which are aborted")"
     case .failoverCompleted(let report): report.timeline
     case .failoverStalled(let reason): "failover cannot be completed yet: \(reason)"
     case .waiting(let who, let reason): "\(who): waiting for \(reason)"
-    case .waitEnded(let instance, let want): "\(instance) has \(want) again"
-    case .volumeTaken: "somebody else has opened the volume; start the cluster again to take it back"
+    case .waitEnded(let instance, let want): "\(instance) is no longer waiting for \(want)"
+    case .volumeTaken: "another writer has opened the volume; restart the cluster to take it back"
     case .storageNode(let node, let isRunning): "storage node \(node) \(isRunning ? "runs" : "is down")"
     case .storageNodeNotOpened(let node, let reason):
-      "storage node \(node) could not be opened, and a spare takes its place where there is one: \(reason)"
+      "storage node \(node) could not be opened; a spare replaces it if one is available: \(reason)"
     case .storage(let event): "\(event)"
     case .volume(let event): "\(event)"
     case .backup(let event): "\(event)"
@@ -149,7 +161,7 @@ public struct ClusterEvent: Sendable, CustomStringConvertible {
     }
   }
   private func reason(_ load: InstanceLoad, for capacity: InstanceCapacity) -> String {
-    ": \(plain(capacity.acu)) ACU after \(plain(load.capacity.acu)), for \(fixed(load.processorsUsed, 2)) processors, "
+    ": \(plain(capacity.acu)) ACU after \(plain(load.capacity.acu)), for \(fixed(load.processorsUsed, 2)) CPUs, "
       + "\(load.memoryUsed) of memory, a working set of \(load.workingSet) and \(load.connections) connections"
   }
 }

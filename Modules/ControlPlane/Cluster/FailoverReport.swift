@@ -1,37 +1,37 @@
 public import BorealisClusterModel
 
-/// What a failover did, and when: all times in nanoseconds since 1970.
+/// The result and the timeline of a failover; all times are in nanoseconds since 1970-01-01 UTC.
 public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertible {
   /// Why it happened.
   public enum Cause: String, Hashable, Sendable, Codable {
-    /// Somebody asked for it.
+    /// An operator or a program requested the failover.
     case planned
-    /// The writer has ended.
+    /// The writer stopped or crashed.
     case writerEnded
-    /// The writer did not answer any more.
+    /// The writer stopped responding to health checks.
     case writerUnresponsive
     /// The writer's zone was lost.
     case zoneLost
   }
-  /// Why.
+  /// The cause of the failover.
   public var cause: Cause
   /// The writer before.
   public var oldWriter: String
   /// The writer after.
   public var newWriter: String
-  /// The volume epoch before, and after: the old writer cannot commit below it.
+  /// The volume epoch of the old writer.
   public var oldEpoch: UInt64
-  /// The volume epoch after.
+  /// The volume epoch of the new writer; storage nodes reject writes from lower epochs.
   public var newEpoch: UInt64
-  /// Last sign of life of the old writer; when it was asked for, where it was planned.
+  /// The time of the old writer's last successful health check, or of the request for a planned failover.
   public var failedAt: UInt64
-  /// When the cluster knew; where it was planned, when the old writer was prepared: clients notice nothing before.
+  /// The time at which the failure was detected, or at which the old writer was ready for a planned failover.
   public var detectedAt: UInt64
-  /// When the volume was the new writer's: the old one fenced, and the volume recovered.
+  /// The time at which the old writer had been fenced and the volume recovered.
   public var fencedAt: UInt64
-  /// When the new writer's engine worked.
+  /// The time at which the engine of the new writer was running.
   public var promotedAt: UInt64
-  /// When the cluster endpoint led to it.
+  /// The time from which the cluster endpoint routed to the new writer.
   public var endpointMovedAt: UInt64
 
   package init(
@@ -43,20 +43,21 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
     (self.fencedAt, self.promotedAt, self.endpointMovedAt) = (fencedAt, promotedAt, endpointMovedAt)
   }
 
-  /// How long there was no writer: from the last sign of life, or, where it was planned, from the end of preparations,
-  /// to the endpoint's move, in milliseconds.
+  /// The time without a writer, in milliseconds.
+  ///
+  /// It runs from `failedAt`, or from `detectedAt` for a planned failover, to `endpointMovedAt`.
   public var milliseconds: Double {
     Double(endpointMovedAt &- (cause == .planned ? detectedAt : failedAt)) / 1_000_000
   }
 
-  /// The time line in one line, for people.
+  /// The timeline in one line.
   public var description: String {
     func after(_ time: UInt64) -> UInt64 { (time &- min(time, failedAt)) / 1_000_000 }
     return
       "\(oldWriter) -> \(newWriter), epoch \(newEpoch): \(cause == .planned ? "prepared" : "detected") after \(after(detectedAt)), "
       + "fenced \(after(fencedAt)), promoted \(after(promotedAt)), endpoint moved \(after(endpointMovedAt)) ms"
   }
-  /// The time line, a line each, for people.
+  /// The timeline with one line for each step.
   public var timeline: String {
     func line(_ name: String, _ time: UInt64) -> String {
       let tenths = (time &- min(time, failedAt)) / 100_000
@@ -65,7 +66,7 @@ public struct FailoverReport: Hashable, Sendable, Codable, CustomStringConvertib
     }
     return [
       "failover (\(cause.rawValue)): \(oldWriter), epoch \(oldEpoch) -> \(newWriter), epoch \(newEpoch)",
-      line(cause == .planned ? "asked for" : "last sign of life", failedAt),
+      line(cause == .planned ? "requested" : "last sign of life", failedAt),
       line(cause == .planned ? "prepared" : "detected", detectedAt),
       line("fenced and recovered", fencedAt), line("promoted", promotedAt), line("endpoint moved", endpointMovedAt),
     ].joined(separator: "\n")

@@ -23,6 +23,7 @@ func withStatementTimeout<T: Sendable>(
   clock.cancel()
   guard case .failure(let error) = result, await clock.value, !error.isOutcomeUnknown else { return try result.get() }
   throw SQLError(
-    .engine, "the statement did not end within \(limit) and was ended", engineCode: error.engineCode, sql: error.sql,
+    .engine, "the statement exceeded the timeout of \(limit) and was cancelled", engineCode: error.engineCode,
+    sql: error.sql,
     instance: error.instance)
 }

@@ -5,7 +5,7 @@ import BorealisComputeEngine
 final class UnstartedInstance: EngineInstance {
   private let name: InstanceIdentifier
   init(_ name: InstanceIdentifier) { self.name = name }
-  private var unstarted: EngineError { EngineError(.terminated, name, "the instance was not started yet") }
+  private var unstarted: EngineError { EngineError(.terminated, name, "the instance has not started yet") }
 
   var role: InstanceRole { .reader }
   var address: EngineAddress? { nil }

@@ -104,7 +104,7 @@ package final class LocalInstanceHost: InstanceHost {
 
   package func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition) {
     guard let archiver = state.withLock({ $0.archiver }) else {
-      throw BackupError(.cluster, "the cluster does not run, or its writer is on another host")
+      throw BackupError(.cluster, "the cluster is not running, or its writer is on another host")
     }
     let (history, head) = try await archiver.flush()
     return (history.number, head)
@@ -214,7 +214,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
   package func hasOtherClients(_ run: InstanceRun) async -> Bool { await engine(of: run)?.hasOtherClients() ?? false }
   private static func forgotten(_ run: InstanceRun) -> EngineError {
-    EngineError(.terminated, run.instance, "the instance has ended")
+    EngineError(.terminated, run.instance, "the instance has stopped")
   }
 
   package func terminate(_ run: InstanceRun) {

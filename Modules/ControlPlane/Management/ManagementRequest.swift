@@ -2,74 +2,74 @@ import BorealisBackup
 import BorealisCluster
 import BorealisEndpointResolver
 
-/// What an operator asks of a cluster, through whatever door.
+/// A management request for a cluster, which `ManagementService` validates and performs.
 ///
-/// The desk checks the names in it.
+/// This enum gains no more cases. Newer requests are a `ManagementOperation`.
 public enum ManagementRequest: Hashable, Sendable, Codable {
-  /// Describe the cluster; answered with `.status`.
+  /// Describes the cluster; the reply is `.status`.
   case status
-  /// Add a reader of a class; answered with its name. What is nil is chosen by the cluster.
+  /// Adds a reader and replies with its name; `size` is an instance class, `tier` is 0 to 15, and nil is the default.
   case addReader(name: String?, size: String?, tier: Int?, zone: String?)
-  /// Remove an instance; where it is the writer, after a failover.
+  /// Removes an instance, after a failover if it is the writer.
   case removeInstance(String)
-  /// Give an instance another class or promotion tier; what is nil stays.
+  /// Changes the class or the promotion tier of an instance; nil keeps the current value.
   case modifyInstance(String, size: String?, tier: Int?)
-  /// Move the writer to an instance, or to the one that a failure would promote; answered with `.failover`.
+  /// Promotes a reader, or for nil the one that an automatic failover would choose; the reply is `.failover`.
   case failover(to: String?)
-  /// Add a custom endpoint, which listens on `port` where the engine is a server (nil: on any).
+  /// Adds a custom endpoint; with a server engine it listens on `port` (1 to 65535), or for nil on a free port.
   case addEndpoint(String, EndpointRule, port: UInt16?)
-  /// Change whom a custom endpoint leads to.
+  /// Changes the instances to which a custom endpoint routes.
   case modifyEndpoint(String, EndpointRule)
-  /// Remove a custom endpoint.
+  /// Removes a custom endpoint.
   case removeEndpoint(String)
-  /// Write down what the cluster has used so far, for a bill.
+  /// Stores the usage so far, for billing.
   case saveUsage
-  /// Wait until all that was acknowledged can be restored; answered with `.archived`.
+  /// Waits until all acknowledged commits can be restored; the reply is `.archived`.
   case archive
-  /// Take the cluster back, or forth, in place; answered with `.backtrack`.
+  /// Backtracks the cluster in place; the reply is `.backtrack`.
   case backtrack(to: PointInTime)
-  /// Break a part, for a drill; answered with the name of what was hit.
+  /// Injects a fault and replies with the name of its target.
   case fault(Fault, target: String?)
-  /// Something of the global database that the cluster is a Region of.
+  /// A request for the global database of which the cluster is a Region.
   case global(GlobalRequest)
-  /// Have the cluster stop; answered before it has.
+  /// Asks the cluster to stop; the reply comes before it has stopped.
   case stop
 
-  /// Whom a custom endpoint leads to; what is nil stays, or is "any" and "all" for a new endpoint.
+  /// The members of a custom endpoint; nil keeps the current value, or means all instances for a new endpoint.
   public struct EndpointRule: Hashable, Sendable, Codable {
-    /// The roles that it takes.
+    /// The roles to which the endpoint routes.
     public var kind: CustomEndpoint.Kind?
-    /// Its instances, where it is a list.
+    /// The only instances to which the endpoint routes; it cannot be combined with `excludedMembers`.
     public var staticMembers: [String]?
-    /// The instances that it leaves out, where it takes all others.
+    /// The instances to which the endpoint does not route.
     public var excludedMembers: [String]?
     /// Makes a rule.
     public init(kind: CustomEndpoint.Kind? = nil, staticMembers: [String]? = nil, excludedMembers: [String]? = nil) {
       (self.kind, self.staticMembers, self.excludedMembers) = (kind, staticMembers, excludedMembers)
     }
   }
-  /// What a drill can do.
+  /// A fault for a failover drill.
   public enum Fault: String, CaseIterable, Sendable, Codable {
-    /// Ends whoever writes, as kill -9 would.
+    /// Kills the current writer as `kill -9` would.
     case killWriter = "kill-writer"
-    /// Ends whoever writes in the middle of its next commit.
+    /// Kills the current writer during its next commit.
     case killDuringCommit = "kill-during-commit"
     /// Ends the target, an instance.
     case kill
-    /// Cuts the target, an instance, off from the cluster's checks.
+    /// Makes the target instance unreachable for health checks.
     case isolate
     /// Ends the target, a storage node.
     case killNode = "kill-node"
     /// Starts the target, a storage node.
     case startNode = "start-node"
-    /// Takes the target, a zone, away.
+    /// Stops the storage nodes and instances of the target zone.
     case zoneDown = "zone-down"
-    /// Gives the target, a zone, back.
+    /// Restarts the target zone.
     case zoneUp = "zone-up"
   }
 }
 
-/// What the desk answers.
+/// The reply to a `ManagementRequest`.
 public enum ManagementReply: Hashable, Sendable, Codable {
   /// The cluster's state.
   case status(ClusterStatus)
@@ -83,30 +83,38 @@ public enum ManagementReply: Hashable, Sendable, Codable {
   case global(GlobalStatus)
   /// The switchover, or the failover to another Region, has ended.
   case regionChange(RegionChange)
-  /// The request was carried out, on what is named.
+  /// The request has completed; the value names the affected object, or is empty.
   case done(String)
 }
 
-/// Why the desk did not carry a request out.
+/// The reason why a management request or operation failed.
 public struct ManagementError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
-  /// The kinds of failure.
+  /// The category of an error; this enum gains no more cases, and `Reason` refines it.
   public enum Code: String, Sendable, Codable {
-    /// The request makes no sense for any cluster.
+    /// The request is invalid for any cluster.
     case invalidArgument
     /// It names something that this cluster does not have.
     case notFound
-    /// It is not allowed as the cluster is now.
+    /// The current state of the cluster does not allow the request.
     case refused
-    /// It was begun and failed; the text says what stays of it.
+    /// The request was started and failed; part of it may be in effect.
     case failed
   }
   /// The kind of failure.
   public let code: Code
   /// What happened and what to do.
   public let description: String
+  /// The specific cause, or nil if `code` is all that is known.
+  ///
+  /// Releases without reasons ignore this value and see only `code` and `description`.
+  public let reason: Reason?
 
-  /// Makes an error.
-  public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
+  /// Creates an error without a specific reason.
+  public init(_ code: Code, _ description: String) { (self.code, self.description, reason) = (code, description, nil) }
+  /// Creates an error with a specific reason, and the code that describes it best to programs that do not know it.
+  public init(_ code: Code, _ description: String, reason: Reason) {
+    (self.code, self.description, self.reason) = (code, description, reason)
+  }
   package init(_ error: any Error) {
     if let known = error as? ManagementError {
       self = known

@@ -7,11 +7,12 @@ import BorealisEndpointResolver
 extension ManagementService {
   func addEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule, port: UInt16?) async throws {
     if cluster.customEndpoints.contains(where: { $0.name == name }) {
-      throw ManagementError(.refused, "there is an endpoint '\(name)' already; `endpoint modify` changes it")
+      throw ManagementError(
+        .refused, "an endpoint named '\(name)' already exists; use `borealis endpoint modify` to change it")
     }
-    if port == 0 { throw ManagementError(.invalidArgument, "'0' is no port; give 1 to 65535") }
+    if port == 0 { throw ManagementError(.invalidArgument, "'0' is not a valid port; use 1 to 65535") }
     try await cluster.setEndpoint(CustomEndpoint(name, rule.kind ?? .any, try members(rule) ?? .allExcept([])))
-    do { try await surroundings.onEndpoints(port.map { [name: $0] } ?? [:]) } catch {
+    do { try await hooks.onEndpoints(port.map { [name: $0] } ?? [:]) } catch {
       try await cluster.removeEndpoint(name)
       throw error
     }
@@ -19,14 +20,14 @@ extension ManagementService {
   func modifyEndpoint(_ name: String, _ rule: ManagementRequest.EndpointRule) async throws {
     let known = try endpoint(name)
     try await cluster.setEndpoint(CustomEndpoint(name, rule.kind ?? known.kind, try members(rule) ?? known.members))
-    do { try await surroundings.onEndpoints([:]) } catch {
+    do { try await hooks.onEndpoints([:]) } catch {
       try await cluster.setEndpoint(known)
       throw error
     }
   }
   func removeEndpoint(_ name: String) async throws {
     try await cluster.removeEndpoint(try endpoint(name).name)
-    try await surroundings.onEndpoints([:])
+    try await hooks.onEndpoints([:])
   }
 
   private func endpoint(_ name: String) throws -> CustomEndpoint {
@@ -45,7 +46,7 @@ extension ManagementService {
     case (let list?, nil): return .only(identifiers(list))
     case (nil, let list?): return .allExcept(identifiers(list))
     case (_?, _?):
-      throw ManagementError(.invalidArgument, "an endpoint has static members or excluded members, not both")
+      throw ManagementError(.invalidArgument, "an endpoint can have static members or excluded members, but not both")
     }
   }
 }

@@ -4,49 +4,57 @@ import BorealisClusterModel
 import BorealisCore
 import BorealisEndpointResolver
 
-/// Carries out what operators ask of one cluster. Every door, such as the command line's socket, leads here.
+/// Handles the management requests for one cluster, on behalf of front ends such as the command line.
 public actor ManagementService {
-  /// What belongs to the cluster besides itself, and has to follow its changes.
+  /// Callbacks through which the owner of a cluster keeps its files and listeners consistent with the cluster.
   public struct Hooks: Sendable {
-    /// Adds to a status what the cluster itself does not know.
+    /// Adds information that the cluster itself does not have to a status.
     public var onStatus: @Sendable (ClusterStatus) async -> ClusterStatus = { $0 }
-    /// Called after each change that should outlast the process.
+    /// Called after each change that should survive a restart.
     ///
-    /// Where it throws, the change stays.
+    /// If it throws, the request fails, but the change remains in effect.
     public var onChange: @Sendable () async throws -> Void = {}
-    /// Called after each change of the custom endpoints, one at a time, with the ports that were asked for by name.
+    /// Called after each change of the custom endpoints, one call at a time, with the requested ports by endpoint name.
     ///
-    /// Where it throws, what was added or changed is taken back. By default nothing listens, and ports are refused.
+    /// If it throws, an addition or modification is rolled back. The default rejects every port.
     public var onEndpoints: @Sendable ([String: UInt16]) async throws -> Void = { ports in
       guard !ports.isEmpty else { return }
       throw ManagementError(
-        .refused, "nothing listens for this cluster's endpoints: they have no ports; leave the port out")
+        .refused, "the endpoints of this cluster do not listen on ports; omit the port")
     }
-    /// Called when somebody wants the use so far to be where bills are made from.
+    /// Called on a request to store the usage from which bills are calculated.
     public var onSaveUsage: @Sendable () async throws -> Void = {}
-    /// Called when somebody asks the cluster to stop.
+    /// Called on a request to stop the cluster; the service does not stop the cluster itself.
     public var onStop: @Sendable () -> Void = {}
     /// Carries out what concerns other hosts of the cluster; it gives nil for this one's own affairs.
     package var forward: @Sendable (ManagementRequest) async throws(ManagementError) -> ManagementReply? = { _ in nil }
-    /// Nothing follows.
+    /// The handlers of the operations that this process supports, by the name of the operation.
+    public var operations: [String: ManagementOperation.Handler] = [:]
+    /// Sends an operation to another host, or returns nil if this host is to perform it.
+    package var forwardOperation: @Sendable (ManagementOperation) async throws(ManagementError) -> [String: String]? = {
+      _ in nil
+    }
+    /// Creates hooks with the default behavior and no operations.
     public init() {}
   }
   /// The cluster.
   public nonisolated let cluster: Cluster
-  let surroundings: Hooks
+  let hooks: Hooks
   /// The last change of endpoints that was begun; the next one waits for it.
   private var endpointChange: Task<Void, any Error>?
 
-  /// Makes the desk of a cluster that runs.
-  public init(_ cluster: Cluster, _ surroundings: Hooks = Hooks()) {
+  /// Creates the management service of a running cluster.
+  public init(_ cluster: Cluster, _ hooks: Hooks = Hooks()) {
     self.cluster = cluster
-    self.surroundings = surroundings
+    self.hooks = hooks
   }
 
-  /// Carries a request out; returns when it is done and its surroundings have followed.
+  /// Performs a request, and returns when the change and its hooks have completed.
+  ///
+  /// - Throws: `ManagementError`. After the code `.failed`, part of the change may be in effect.
   public func handle(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
-    switch try await surroundings.forward(request) {
-    case .status(let status): .status(await surroundings.onStatus(status))
+    switch try await hooks.forward(request) {
+    case .status(let status): .status(await hooks.onStatus(status))
     case let reply?: reply
     case nil: try await handleHere(request)
     }
@@ -57,7 +65,7 @@ public actor ManagementService {
       let reply = try await carryOut(request)
       switch request {
       case .status, .saveUsage, .archive, .backtrack, .fault, .stop: break
-      default: try await surroundings.onChange()
+      default: try await hooks.onChange()
       }
       return reply
     } catch { throw ManagementError(error) }
@@ -65,7 +73,7 @@ public actor ManagementService {
 
   private func carryOut(_ request: ManagementRequest) async throws -> ManagementReply {
     switch request {
-    case .status: return .status(await surroundings.onStatus(cluster.status()))
+    case .status: return .status(await hooks.onStatus(cluster.status()))
     case .addReader(let name, let size, let tier, let zone):
       let added = try await cluster.addReader(
         try capacity(size ?? InstanceClass.localSmall.name), tier: tier.map { PromotionTier($0) } ?? .standard,
@@ -74,7 +82,7 @@ public actor ManagementService {
     case .removeInstance(let name):
       try await cluster.remove(InstanceIdentifier(name))
       // It has left the endpoints' lists, too.
-      try await inTurn { try await self.surroundings.onEndpoints([:]) }
+      try await inTurn { try await self.hooks.onEndpoints([:]) }
       return .done(name)
     case .modifyInstance(let name, let size, let tier):
       try await cluster.modify(
@@ -91,7 +99,7 @@ public actor ManagementService {
       try await inTurn { try await self.removeEndpoint(name) }
       return .done(name)
     case .saveUsage:
-      try await surroundings.onSaveUsage()
+      try await hooks.onSaveUsage()
       return .done("")
     case .archive: return .archived(try await cluster.archive())
     case .backtrack(let point): return .backtrack(try await cluster.backtrack(to: point))
@@ -99,9 +107,9 @@ public actor ManagementService {
     case .global:
       throw ManagementError(
         .refused,
-        "the cluster is no Region of a global database; `borealis up --region NAME --listen ADDRESS` makes it one")
+        "the cluster is not a Region of a global database; `borealis up --region NAME --listen ADDRESS` makes it one")
     case .stop:
-      surroundings.onStop()
+      hooks.onStop()
       return .done("")
     }
   }
@@ -131,13 +139,13 @@ public actor ManagementService {
     func node() throws -> NodeID {
       let digits = target.drop { $0 == "n" }
       if let value = UInt32(digits) { return NodeID(value) }
-      throw ManagementError(.invalidArgument, "'\(digits)' is no storage node; give n0, n1, …")
+      throw ManagementError(.invalidArgument, "'\(digits)' is not a storage node; use a name such as n0 or n1")
     }
     switch fault {
     case .killWriter, .killDuringCommit:
       throw ManagementError(
         .invalidArgument,
-        "'\(name)' takes no target: it ends whoever writes at the moment; 'kill \(target)' ends that instance")
+        "'\(name)' takes no target, because it kills the current writer; 'kill \(target)' kills that instance")
     case .kill: try await chaos.kill(InstanceIdentifier(target))
     case .isolate: try await chaos.isolate(InstanceIdentifier(target))
     case .killNode: try await chaos.stopNode(try node())

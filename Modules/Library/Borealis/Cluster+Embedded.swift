@@ -27,10 +27,10 @@ extension ClusterEndpoint {
 }
 
 extension Cluster {
-  /// Starts the cluster that `configuration` describes, with SQLite where it names no engine.
+  /// Starts the cluster that `configuration` describes, with SQLite unless it names another engine.
   ///
-  /// Creates the volume, or opens the one that is there; returns when its writer takes connections and each reader has
-  /// been started.
+  /// The method creates the volume or opens the existing one, and returns when the writer accepts connections and each
+  /// reader has been started. It throws the errors of `start(_:defaultEngine:)`.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Cluster {
     try await start(configuration, defaultEngine: SQLiteEngine())
   }
@@ -55,9 +55,7 @@ extension Cluster {
     try await restore(
       configuration, from: try await BackupHistory.find(name, in: place), to: point, defaultEngine: SQLiteEngine())
   }
-  /// Runs `body` on a cluster that ends with it, however it ends.
-  ///
-  /// Returns, when nothing of the cluster runs any more, what `body` gives.
+  /// Starts a cluster, runs `body`, and stops the cluster before it returns the result or rethrows the error of `body`.
   public static func with<T: Sendable>(
     _ configuration: ClusterConfiguration, _ body: (Cluster) async throws -> T
   ) async throws -> T {
@@ -67,7 +65,9 @@ extension Cluster {
     await cluster.stop()
     return try result.get()
   }
-  /// A cluster in memory, gone with the process: six storage nodes in three zones, a writer, and `readers` readers.
+  /// Starts an in-memory SQLite cluster with six storage nodes in three zones, a writer and 0 to 15 readers.
+  ///
+  /// Its data is lost when the cluster stops.
   public static func inMemory(_ identifier: String, readers: Int = 1) async throws(ClusterError) -> Cluster {
     try await start(
       ClusterConfiguration(identifier) {

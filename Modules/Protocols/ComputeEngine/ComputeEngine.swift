@@ -2,39 +2,38 @@ public import BorealisClusterModel
 public import BorealisCore
 import BorealisVolumeHost
 
-/// A SQL engine: runs the instances of a cluster on its shared volume.
+/// A SQL engine that runs the instances of a cluster on its shared volume.
 ///
-/// The cluster decides who writes and opens the volume for it; the engine only uses what it is given. SQLite runs in
-/// the process; an engine that is a server of its own is started, watched and stopped behind the same methods.
+/// The cluster chooses the writer and opens the volume; the engine uses the storage that it is given. SQLite runs in
+/// the process. A server engine is started, monitored and stopped through the same methods.
 ///
 /// ## Contract
 ///
-/// 1. `start` returns when the instance takes connections. On a volume that has never been used, a writer makes what
-///   the engine needs. Where it throws, it has closed the storage that it was given and left nothing running. A start,
-///   or an `attach`, whose storage is closed meanwhile fails soon: nobody needs that instance any more.
-/// 2. What a commit has acknowledged is durable on the volume. After the volume is fenced or `terminate` was called, no
-///    commit is acknowledged any more; those under way fail, with `isOutcomeUnknown` where they may have taken effect.
-/// 3. A reader shows committed transactions, whole and in order, and refuses writes with `.readOnly`.
-/// 4. `attach` gives an instance other storage: as the new writer (promotion), or as a reader of a new writer. When it
-///    returns the instance works on that, and the old storage is closed. Connections are lost when the role changes,
-///    and outlast a change of the writer that a reader follows, between their transactions.
-/// 5. `checkHealth` returns within its time limit or throws `.unresponsive`; it works on the engine itself, not on a
-///   copy of its state.
-/// 6. `terminate` returns at once and ends the instance as kill -9 would: nothing is flushed, no transaction ends well.
-///    `stop` lets transactions under way end, up to a limit. Both are final, and may be called again.
-/// 7. All methods may be called from any task, and none blocks its thread.
-/// 8. Parameters are `$1`, `$2`, …, and the first value is that of `$1`, wherever it stands. A statement with fewer
-///   values than parameters, or more, fails.
-/// 9. When the task of a call is cancelled, its statement ends soon, with an error that is not retryable and without
-///   effect, or as if nothing had happened. The connection goes on.
+/// 1. `start` returns when the instance accepts connections. A writer initializes a volume that has never been used. If
+///    `start` throws, it has closed the storage and left nothing running. If the storage is closed during `start` or
+///    `attach`, the call fails promptly.
+/// 2. An acknowledged commit is durable on the volume. No commit is acknowledged after the volume is fenced or
+///    `terminate` is called. Commits in progress then fail, with `isOutcomeUnknown` if they may have taken effect.
+/// 3. A reader shows complete committed transactions in commit order, and rejects writes with `.readOnly`.
+/// 4. `attach` moves an instance to other storage, either to promote it or to follow a new writer. When it returns, the
+///    instance uses the new storage and the old storage is closed. Connections are lost when the role changes. A
+///    reader's connections survive a change of the writer if they are between transactions.
+/// 5. `checkHealth` returns within its timeout or throws `.unresponsive`. It tests the engine itself, not cached state.
+/// 6. `terminate` returns immediately and has the effect of `kill -9`: nothing is flushed and no transaction completes.
+///    `stop` gives open transactions a limited time to finish. Both are final and idempotent.
+/// 7. Every method can be called from any task, and none blocks its thread.
+/// 8. Parameters are written `$1`, `$2`, …, and the first value belongs to `$1` wherever that appears. A statement
+///    fails if the number of values differs from the number of parameters.
+/// 9. When the calling task is cancelled, its statement ends promptly: it either fails with a non-retryable error and
+///    has no effect, or completes normally. The connection remains usable.
 ///
-/// `ComputeEngineConformance` checks these sentences.
+/// `ComputeEngineConformance` tests this contract.
 public protocol ComputeEngine: Sendable {
   /// The engine's name: `sqlite`, `postgresql`.
   var name: String { get }
   /// Starts an instance.
   func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance
-  /// The file by which clients of a cluster's instances verify their certificates; nil where there are none.
+  /// Returns the path of the CA certificate with which clients verify the instances, or nil if they do not use TLS.
   func certificateAuthority(of cluster: String) -> String?
 }
 
@@ -43,27 +42,25 @@ extension ComputeEngine {
   public func certificateAuthority(of cluster: String) -> String? { nil }
 }
 
-/// What a new instance is given.
+/// The settings and the storage of a new instance.
 public struct InstanceStart: Sendable {
   /// The cluster's identifier.
   public let cluster: String
   /// The instance.
   public let instance: InstanceIdentifier
-  /// Where it runs.
+  /// The zone in which the instance runs.
   public let zone: ZoneID
-  /// What it may use.
+  /// The initial memory and CPU allowance.
   public let capacity: InstanceCapacity
-  /// The least and the most that it may come to have: what cannot change while it runs goes by these.
+  /// The range within which the instance can be resized; base settings that are fixed at startup on it.
   public var bounds: ClosedRange<InstanceCapacity>
-  /// The volume as this instance has it; owned by the instance from now on.
+  /// The instance's access to the volume, which the instance owns and must close.
   public let storage: EngineStorage
-  /// Takes each line of the instance's own log, where its engine is a server, as long as it runs; called on any thread,
-  /// and does not block.
+  /// Receives each log line of a server engine; it can be called on any thread and does not block.
   public let onLog: @Sendable (LogLevel, String) -> Void
-  /// Takes what a start or an attachment waits for, where that may take long, as the end of "NAME waits for …"; also
-  /// what an instance that runs is in want of, and then an empty text when it is not any more.
+  /// Receives a noun phrase for what the instance is waiting for, or an empty string when the wait is over.
   ///
-  /// Called on any thread, and does not block.
+  /// The phrase completes "NAME waits for …". The closure can be called on any thread and does not block.
   public let onWait: @Sendable (String) -> Void
 
   /// Makes the order to start an instance.
@@ -83,7 +80,7 @@ public struct InstanceStart: Sendable {
   }
 }
 
-/// The shared volume, as one instance has it.
+/// One instance's access to the shared volume.
 public enum EngineStorage: Sendable {
   /// Open for writing: this is the one writer.
   case writer(Volume)
@@ -130,54 +127,50 @@ public struct EngineAddress: Hashable, Sendable, CustomStringConvertible {
 
 /// A running instance of an engine.
 public protocol EngineInstance: AnyObject, Sendable {
-  /// What it does now.
+  /// The current role.
   var role: InstanceRole { get }
-  /// Where its clients connect to; nil for an engine in the process.
+  /// The address on which the instance listens, or nil for an in-process engine.
   var address: EngineAddress? { get }
-  /// What it has done.
+  /// The counters of the instance.
   var statistics: EngineStatistics { get }
-  /// Everything that this instance shows is at or below this LSN; what it has acknowledged, too. nil: it cannot say.
+  /// An LSN at or above everything that the instance shows or has acknowledged, or nil if it is unknown.
   var position: LSN? { get }
-  /// The age of what a reader shows, as long as it does not show all, in milliseconds; nil: it shows what its storage
-  /// does.
+  /// The replica lag in milliseconds, or nil if the engine adds no lag to that of its storage.
   var lagMilliseconds: Double? { get }
-  /// Waits until this instance shows everything up to `lsn`; whether it does.
+  /// Waits until the instance shows all commits up to `lsn`, and returns false if the timeout expires first.
   func waitUntilVisible(_ lsn: LSN, timeoutMilliseconds: UInt64) async -> Bool
-  /// Asks the engine for a sign of life.
+  /// Checks that the engine responds.
   ///
-  /// - Throws: `.terminated` where it has ended, `.fenced` where another writer has its volume, `.unresponsive` where
-  ///   no answer came in time.
+  /// - Throws: `.terminated` if it has stopped, `.fenced` if another writer has opened the volume, and `.unresponsive`
+  ///   if the timeout expires.
   func checkHealth(timeoutMilliseconds: UInt64) async throws(EngineError)
-  /// Goes on with other storage: promotion, or a reader that follows a new writer.
+  /// Moves the instance to other storage, to promote it or to follow a new writer.
   func attach(_ storage: EngineStorage) async throws(EngineError)
-  /// Has more or less of everything from now on; connections stay.
+  /// Changes the memory and CPU allowance without closing connections.
   func resize(to capacity: InstanceCapacity) async
-  /// Has other bounds from now on; `resize` follows.
+  /// Changes the range within which the instance can be resized; a call of `resize` follows.
   func setBounds(_ bounds: ClosedRange<InstanceCapacity>)
-  /// Measures what it uses; called four times a second.
+  /// Measures the CPU and memory usage; the cluster calls it four times per second.
   func measure() async -> EngineUsage
-  /// Whether somebody besides the connections of `connect` would be cut off by its end, or is about to connect.
-  ///
-  /// It looks now, and says yes where it cannot tell.
+  /// Returns whether clients other than those of `connect` are connected or connecting, or true if that is unknown.
   func hasOtherClients() async -> Bool
-  /// A new connection, with which the caller runs SQL in this process.
+  /// Opens a connection for use in this process.
   func connect() async throws(SQLError) -> any SQLConnection
-  /// Does what would otherwise be left to the next writer, before a planned failover; clients go on meanwhile.
+  /// Does work that would delay the next writer, before a planned failover and while clients keep running.
   ///
-  /// It ends by itself, also where the engine cannot do it: then the next writer takes longer to begin.
+  /// The method must return even if the work fails, in which case the next writer takes longer to start.
   func prepareHandover() async
-  /// Begins no transaction any more and waits for those under way; whether all ended in time.
+  /// Rejects new transactions, waits for the open ones, and returns whether they all finished within the timeout.
   func drain(timeoutMilliseconds: UInt64) async -> Bool
-  /// Leaves the volume, after `drain`, so that the next writer finds nothing to recover; where that takes longer, as it
-  /// is.
+  /// Leaves the volume in a state that needs no recovery, if that is possible within the timeout.
   ///
-  /// `attach` follows, or the end.
+  /// The cluster calls it after `drain`, and then calls `attach` or stops the instance.
   func finishHandover(timeoutMilliseconds: UInt64) async
-  /// Ends the instance in good order.
+  /// Stops the instance gracefully.
   func stop() async
-  /// Ends the instance as kill -9 would.
+  /// Kills the instance as `kill -9` would.
   func terminate()
-  /// Plays a fault, for drills and tests.
+  /// Injects a fault, for failover drills and tests.
   func inject(_ fault: EngineFault)
 }
 
@@ -202,14 +195,14 @@ extension EngineInstance {
 
 /// What a drill can do to an instance besides ending it.
 public enum EngineFault: Hashable, Sendable {
-  /// Ends as kill -9 would, at the next commit: when it was submitted, and before anybody was told that it is durable.
+  /// The instance is killed after it submits its next commit and before it acknowledges it.
   case terminateDuringNextCommit
   /// Answers no health check and takes no new connection, but goes on running: an instance that the cluster cannot
   /// reach.
   case isolate
 }
 
-/// What an instance has done, and has at the moment.
+/// The counters and gauges of an instance.
 public struct EngineStatistics: Hashable, Sendable {
   /// Transactions committed; statements on their own count as one each.
   public var commits: UInt64 = 0
@@ -225,7 +218,7 @@ public struct EngineStatistics: Hashable, Sendable {
   public var connectionsOpened: UInt64 = 0
   /// When the last statement ended, in nanoseconds of monotonic time; 0 where there was none.
   public var lastUse: UInt64 = 0
-  /// Bytes of a writer's databases; nil where the engine does not tell.
+  /// The size of a writer's databases in bytes, or nil if the engine does not report it.
   public var dataBytes: UInt64?
   /// Bytes of `dataBytes` that are free, to be used again.
   public var freeDataBytes: UInt64?
@@ -233,9 +226,9 @@ public struct EngineStatistics: Hashable, Sendable {
   public init() {}
 }
 
-/// What an instance takes of its machine, beside the page cache of its volume.
+/// The resources that an instance uses, excluding the page cache of its volume.
 public struct EngineUsage: Hashable, Sendable {
-  /// Processor time so far; it never falls while the instance has the same storage.
+  /// The cumulative CPU time in nanoseconds, which never decreases while the instance has the same storage.
   public var processorNanoseconds: UInt64
   /// Bytes of memory at the moment.
   public var memoryBytes: UInt64
@@ -245,13 +238,13 @@ public struct EngineUsage: Hashable, Sendable {
   }
 }
 
-/// Why an engine could not do what the cluster asked of it.
+/// The reason why an engine could not start, attach or pass a health check.
 public struct EngineError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable {
     /// The engine is not installed, or cannot be started here.
     case cannotStart
-    /// What is on the volume is no database of this engine, or a damaged one.
+    /// The volume holds a damaged database, or one of another engine.
     case unusableStorage
     /// The instance has ended.
     case terminated

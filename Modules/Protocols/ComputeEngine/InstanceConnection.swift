@@ -91,7 +91,7 @@ extension InstanceConnection {
   package func current() async throws(SQLError) -> Thread {
     guard let attachment = await settledAttachment() else {
       close()
-      throw lost("the instance has ended")
+      throw lost("the instance has stopped")
     }
     let generation = attachment.generation
     let (known, isLost) = state.values.withLock { state -> (Thread?, Bool) in
@@ -156,7 +156,9 @@ extension InstanceConnection {
   }
 
   /// The error of a statement that the instance does not let begin.
-  package func refusal(of sql: String?) -> SQLError { lost("the instance has ended or is ending; connect again", sql) }
+  package func refusal(of sql: String?) -> SQLError {
+    lost("the instance has stopped or is stopping; connect again", sql)
+  }
   /// The error of a connection that is lost.
   package func lost(_ why: String, _ sql: String? = nil, isOutcomeUnknown: Bool = false) -> SQLError {
     SQLError(.connectionLost, why, sql: sql, instance: instance.name, isOutcomeUnknown: isOutcomeUnknown)

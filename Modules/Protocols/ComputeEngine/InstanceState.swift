@@ -80,7 +80,7 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
   /// Whether the instance has ended.
   package var isTerminated: Bool { values.withLock { $0.isTerminated } }
   /// The error that an instance gives the cluster once it has ended.
-  package var ended: EngineError { EngineError(.terminated, identifier, "the instance has ended") }
+  package var ended: EngineError { EngineError(.terminated, identifier, "the instance has stopped") }
   /// Throws `.fenced` where the storage is a writer's, and another writer has opened the volume.
   package func checkNotFenced(_ storage: EngineStorage) throws(EngineError) {
     guard case .writer(let volume) = storage, volume.isFenced else { return }
@@ -94,7 +94,8 @@ package final class InstanceState<Attachment: EngineAttachment, Own: Sendable>: 
     let refusal: SQLError? = values.withLock { state in
       if state.isTerminated || state.isIsolated || state.isDraining {
         return SQLError(
-          .connectionLost, "the instance takes no connections: it has ended or is ending", instance: identifier.name)
+          .connectionLost, "the instance does not accept connections: it has stopped or is stopping",
+          instance: identifier.name)
       }
       guard state.statistics.connections < state.bounds.connectionsMax else {
         return SQLError(

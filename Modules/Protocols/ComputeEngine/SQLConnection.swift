@@ -2,17 +2,17 @@ public import BorealisClusterModel
 
 /// What a transaction may do.
 public enum TransactionKind: Sendable {
-  /// Reads, all at one moment.
+  /// A read-only transaction that sees one consistent snapshot.
   case read
-  /// Reads and writes; waits for its turn first where the engine has turns.
+  /// A read-write transaction; with SQLite it first waits for the write lock.
   case write
 }
 
-/// The statements of one transaction, on the thread that runs it: every call blocks.
+/// Runs the statements of one transaction; it is valid only inside the transaction's closure, and every call blocks.
 public protocol SQLSession {
-  /// Runs statements and throws rows away; the parameters are those of the first one.
+  /// Runs one or more statements and discards their rows; the parameters belong to the first statement.
   ///
-  /// Returns the rows changed by the last.
+  /// - Returns: The number of rows that the last statement changed.
   @discardableResult
   func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int
   /// Runs one statement and gives all its rows.
@@ -20,9 +20,9 @@ public protocol SQLSession {
 }
 
 extension SQLSession {
-  /// Runs statements and throws rows away; the parameters are those of the first one.
+  /// Runs one or more statements and discards their rows; the parameters belong to the first statement.
   ///
-  /// Returns the rows changed by the last.
+  /// - Returns: The number of rows that the last statement changed.
   @discardableResult
   public func execute(_ sql: String, _ parameters: any SQLConvertible...) throws(SQLError) -> Int {
     try execute(sql, parameters: parameters.map(\.sqlValue))
@@ -35,21 +35,22 @@ extension SQLSession {
 
 /// A connection to one instance.
 ///
-/// Calls of several tasks are run one after the other. Nothing is returned before it is durable. When the instance ends
-/// or changes its role, the connection is lost: each call fails with `.connectionLost` from then on.
+/// Concurrent calls run one after another. A commit is acknowledged only once it is durable. When the instance stops or
+/// changes its role, the connection is lost, and every later call fails with `.connectionLost`. Parameters are written
+/// `$1`, `$2`, … with every engine.
 public protocol SQLConnection: AnyObject, Sendable {
-  /// The instance it leads to.
+  /// The instance to which the connection belongs.
   var instance: InstanceIdentifier { get }
-  /// Whether the instance is still there; false is final.
+  /// Whether the connection can still be used; once it is false, it stays false.
   var isUsable: Bool { get }
-  /// Whether a transaction was begun with a statement, and is open.
+  /// Whether a transaction that was started with a statement such as `BEGIN` is open.
   var isInTransaction: Bool { get }
-  /// Runs statements and throws rows away; returns, when they are durable, the rows changed by the last one.
+  /// Runs one or more statements, discards their rows, and returns the number of rows that the last one changed.
   @discardableResult
   func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int
   /// Runs a statement and gives all its rows.
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow]
-  /// Runs a statement that gives its rows as they are found.
+  /// Starts a statement whose rows are fetched in batches.
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource
   /// Runs `body` as one transaction: all of it is committed, or, where it throws, nothing.
   ///
@@ -57,12 +58,12 @@ public protocol SQLConnection: AnyObject, Sendable {
   func transaction<T: Sendable>(
     _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T
-  /// Ends the connection; what was not committed is rolled back.
+  /// Closes the connection and rolls back its open transaction.
   func close()
 }
 
 extension SQLConnection {
-  /// Runs statements and throws rows away; returns, when they are durable, the rows changed by the last one.
+  /// Runs one or more statements, discards their rows, and returns the number of rows that the last one changed.
   @discardableResult
   public func execute(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> Int {
     try await execute(sql, parameters: parameters.map(\.sqlValue))
@@ -71,7 +72,7 @@ extension SQLConnection {
   public func rows(_ sql: String, _ parameters: any SQLConvertible...) async throws(SQLError) -> [SQLRow] {
     try await rows(sql, parameters: parameters.map(\.sqlValue))
   }
-  /// Runs a statement when its rows are asked for, and gives them as they are found.
+  /// Returns the rows of a statement as a stream; the statement runs when the iteration starts.
   public func query(_ sql: String, _ parameters: any SQLConvertible...) -> SQLRows {
     let values = parameters.map(\.sqlValue)
     return SQLRows { () async throws(SQLError) in try await self.source(of: sql, parameters: values) }
@@ -84,13 +85,13 @@ extension SQLConnection {
   }
 }
 
-/// Where the rows of one running statement come from; used by one task at a time.
+/// The source of the rows of a running statement; only one task may use it at a time.
 public protocol SQLRowSource: AnyObject, Sendable {
-  /// The next rows, at least one; none after the last.
+  /// Returns the next batch of rows, which is empty only after the last row.
   func next() async throws(SQLError) -> [SQLRow]
 }
 
-/// The rows of a statement, as they come; it is run anew by each loop.
+/// The rows of a statement as an asynchronous sequence; each iteration runs the statement again.
 public struct SQLRows: AsyncSequence, Sendable {
   /// A row.
   public typealias Element = SQLRow

@@ -1,45 +1,45 @@
-/// Why a statement failed, in terms that all engines share, with the engine's own code.
+/// The failure of a statement, with a code that all engines share and the engine's own code.
 public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The kinds of failure.
+  /// The category of an error; this enum gains no more cases, and `engineCode` refines it.
   public enum Code: String, Hashable, Sendable {
-    /// Somebody else holds what it needs; the same transaction may succeed when it is run again.
+    /// The transaction conflicts with another one, and may succeed if it is retried.
     case busy
-    /// A write on an instance that only reads.
+    /// A write was attempted on a reader.
     case readOnly
-    /// A constraint of the schema does not allow it.
+    /// A constraint was violated.
     case constraint
-    /// The statement is wrong: syntax, a name that does not exist, a type.
+    /// The statement has a syntax error, an unknown name or a wrong type.
     case statement
-    /// The transaction is too large, or there is no room.
+    /// The transaction is too large, or there is no free space.
     case full
-    /// The connection is gone: its instance has ended, changed its role, or was fenced. Connect again.
+    /// The instance has stopped, changed its role or been fenced; open a new connection.
     case connectionLost
-    /// No instance can be connected to at the moment.
+    /// No instance is currently available.
     case unavailable
-    /// The instance has all the connections that its class allows.
+    /// The instance has reached the connection limit of its class.
     case tooManyConnections
-    /// A column holds another type than the one asked for.
+    /// A column cannot be read as the requested type.
     case mismatch
     /// An argument is outside its range.
     case invalidArgument
-    /// What only the engine has a name for: see `engineCode`.
+    /// Any other error of the engine (see `engineCode`), or a statement timeout.
     case engine
   }
   /// The kind of failure.
   public let code: Code
   /// What happened, in the engine's words.
   public let message: String
-  /// The engine's own code, `SQLITE_BUSY (5)`; empty where the engine was not asked.
+  /// The engine's own code, such as `SQLITE_BUSY (5)`, or an empty string if the error did not come from the engine.
   public let engineCode: String
   /// The statement; nil where none was run.
   public let sql: String?
   /// The instance it was run on; nil where none was found.
   public var instance: String?
-  /// Whether the transaction may have been committed all the same.
+  /// Whether the transaction may have been committed despite the error.
   ///
-  /// It was submitted when the instance ended: look for what it wrote before running it again.
+  /// The commit had been submitted when the instance stopped. Check for its changes before you repeat it.
   public let isOutcomeUnknown: Bool
-  /// Whether it will be so for good: the cluster was stopped, or the task that asks was cancelled.
+  /// Whether a retry cannot succeed, because the cluster was stopped or the calling task was cancelled.
   public let isFinal: Bool
 
   /// Makes an error.
@@ -55,7 +55,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
     self.instance = instance
     self.isOutcomeUnknown = isOutcomeUnknown
   }
-  /// Whether the whole transaction may be run again without the danger of doing it twice.
+  /// Whether the error is transient and the whole transaction can be repeated without the risk of committing it twice.
   public var isRetryable: Bool {
     guard !isOutcomeUnknown, !isFinal else { return false }
     switch code {
@@ -68,7 +68,7 @@ public struct SQLError: Error, Hashable, Sendable, CustomStringConvertible {
     let part = sql.prefix(200)
     return part.endIndex == sql.endIndex ? sql : part + " ..."
   }
-  /// One line for people.
+  /// The message with the engine's code, the instance and the first 200 characters of the statement.
   public var description: String {
     var text = "\(message)"
     if !engineCode.isEmpty { text += " [\(engineCode)]" }

@@ -10,23 +10,25 @@ public struct SQLRow: Sendable, Hashable, CustomStringConvertible {
     self.columns = columns
     self.values = values
   }
-  /// The value of a column by its number from 0.
+  /// The value at a zero-based column index; an index out of range traps.
   public subscript(index: Int) -> SQLValue { values[index] }
   /// The value of the first column of that name; nil where there is none.
   public subscript(name: String) -> SQLValue? { columns.firstIndex(of: name).map { values[$0] } }
-  /// A column as a type.
+  /// Returns the value at a zero-based column index as a Swift type; use an optional type to allow NULL.
   ///
-  /// - Throws: `.mismatch` where it holds something else, `.invalidArgument` where there is no such column.
+  /// - Throws: `.mismatch` if the value cannot be converted, and `.invalidArgument` if there is no such column.
   public func get<T: SQLConvertible>(_ index: Int, as type: T.Type = T.self) throws(SQLError) -> T {
     guard values.indices.contains(index) else {
       throw SQLError(.invalidArgument, "there is no column \(index)")
     }
     guard let value = T(sqlValue: values[index]) else {
-      throw SQLError(.mismatch, "column \(index) holds \(values[index]), no \(T.self)")
+      throw SQLError(.mismatch, "column \(index) holds \(values[index]), which cannot be read as \(T.self)")
     }
     return value
   }
-  /// A column by its name as a type.
+  /// Returns the value of the first column with the given name as a Swift type.
+  ///
+  /// - Throws: `.mismatch` if the value cannot be converted, and `.invalidArgument` if there is no such column.
   public func get<T: SQLConvertible>(_ name: String, as type: T.Type = T.self) throws(SQLError) -> T {
     guard let index = columns.firstIndex(of: name) else {
       throw SQLError(.invalidArgument, "there is no column \(name)")

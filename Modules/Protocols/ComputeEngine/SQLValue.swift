@@ -2,13 +2,13 @@
 public enum SQLValue: Hashable, Sendable {
   /// NULL.
   case null
-  /// INTEGER.
+  /// A signed 64-bit integer.
   case integer(Int64)
-  /// REAL.
+  /// A 64-bit floating-point number.
   case real(Double)
-  /// TEXT.
+  /// A Unicode string.
   case text(String)
-  /// BLOB.
+  /// A sequence of bytes.
   case blob([UInt8])
 }
 
@@ -38,11 +38,11 @@ extension SQLValue: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral, Expr
   }
 }
 
-/// A type that a column can be read as, and a parameter given as.
+/// A type that can be passed as a parameter and read from a column.
 public protocol SQLConvertible: Sendable {
-  /// The value as an engine keeps it.
+  /// The value that is passed to the engine.
   var sqlValue: SQLValue { get }
-  /// Reads a column; nil where the column holds something else.
+  /// Converts the value of a column, or returns nil if this type cannot represent it.
   init?(sqlValue: SQLValue)
 }
 

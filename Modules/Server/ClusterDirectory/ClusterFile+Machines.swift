@@ -43,7 +43,7 @@ extension ClusterFile {
     guard let host else { return nil }
     guard let nodes else { throw ControlError("\(Self.path(in: directory)) has \"host\", and no \"nodes\"") }
     var options = ClusterHost.Options(host.name, nodes: nodes, security: security(in: directory))
-    options.candidacy = ClusterHost.FailoverOptions(
+    options.failover = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     return options
   }

@@ -10,32 +10,32 @@ enum ClusterAbsence {
     guard stat(directory, &status) == 0 else {
       let code = errno
       switch code {
-      case ENOENT: return ControlError("there is no directory \(directory): is the path right?")
-      case ENOTDIR: return ControlError("\(directory) is below a file, not a directory: is the path right?")
-      default: return ControlError("\(directory) cannot be looked at: \(String(cString: strerror(code)))")
+      case ENOENT: return ControlError("the directory \(directory) does not exist; check the path")
+      case ENOTDIR: return ControlError("\(directory) is below a file, not a directory; check the path")
+      default: return ControlError("\(directory) cannot be accessed: \(String(cString: strerror(code)))")
       }
     }
     guard status.st_mode & S_IFMT == S_IFDIR else {
-      return ControlError("\(directory) is no directory: give the one in which the cluster is kept")
+      return ControlError("\(directory) is not a directory; specify the directory of the cluster")
     }
     let (user, own) = (status.st_uid, geteuid())
     if failure.systemCode == EACCES || own != 0 && own != user {
       let owner = name(ofUser: user)
       return ControlError(
         user == own
-          ? "\(directory) is closed to its own user: \(String(cString: strerror(failure.systemCode)))"
-          : "\(directory) belongs to user \(owner), and so does a cluster in it: only \(owner) can see and change it")
+          ? "\(directory) is not accessible to its owner: \(String(cString: strerror(failure.systemCode)))"
+          : "\(directory) belongs to user \(owner), so only \(owner) can inspect or change a cluster in it")
     }
     let state = ClusterLease.state(of: directory)
     // Before it has its first `cluster.json`, too.
     if case .held(let process) = state {
       let who = process > 0 ? "process \(process)" : ProcessTable.holder(ofLock: ClusterLease.path(in: directory))
       return ControlError(
-        "the cluster in \(directory) is about to be started, or to end, by \(who ?? "another process"): try again in a moment",
+        "the cluster in \(directory) is being started or stopped by \(who ?? "another process"); try again in a moment",
         .changing)
     }
     guard access(ClusterFile.path(in: directory), F_OK) == 0 else {
-      return ControlError("\(directory) holds no cluster: is the path right?")
+      return ControlError("\(directory) holds no cluster; check the path")
     }
     let word = ShellWord.quoted(directory)
     let start = "`borealis \((try? ClusterFile.load(from: directory))?.host == nil ? "up" : "host") \(word)` starts it"
@@ -44,7 +44,7 @@ enum ClusterAbsence {
     case .left(let process):
       return ControlError(
         "the cluster in \(directory) does not run any more: its process \(process) was killed. \(start) again, with all "
-          + "that was acknowledged; `borealis down \(word)` clears up after it", .killed)
+          + "acknowledged commits; `borealis down \(word)` cleans up after it", .killed)
     }
   }
 
@@ -57,8 +57,8 @@ enum ClusterAbsence {
     return ControlError(
       "process \(process), which runs the cluster in \(directory), does not answer (\(seconds) s): "
         + (isStopped
-          ? "it was stopped, and `kill -CONT \(process)` has it go on"
-          : "its disk hangs, or the machine has no time for it. `kill -9 \(process)` ends it; what was acknowledged is safe")
+          ? "it is suspended, and `kill -CONT \(process)` resumes it"
+          : "its disk hangs, or the machine is overloaded. `kill -9 \(process)` ends it; acknowledged commits are safe")
     )
   }
 

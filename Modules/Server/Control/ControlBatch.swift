@@ -19,7 +19,7 @@ struct ControlBatch {
     let lengths = (request.arguments["lengths"] ?? "").split(separator: " ").compactMap { Int($0) }
     let size = text.utf8.count
     guard lengths.allSatisfy({ (0...size).contains($0) }), lengths.reduce(0, +) == size else {
-      throw ControlError("a batch of statements is cut in wrong places")
+      throw ControlError("the statement boundaries of a batch are invalid")
     }
     statements = []
     statements.reserveCapacity(lengths.count)

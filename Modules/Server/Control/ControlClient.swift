@@ -38,7 +38,7 @@ public final class ControlClient {
       if error.isLate { throw silence(seconds) }
     }
     switch answer {
-    case nil: throw ControlError("the process that ran the cluster in \(directory) is about to end", .changing)
+    case nil: throw ControlError("the process that ran the cluster in \(directory) is shutting down", .changing)
     case .error(let text, ControlServer.changing, _, _) where !duringStart: throw ControlError(text, .changing)
     // An error as well: processes of earlier versions know no such request, and are there.
     default: break
@@ -86,7 +86,7 @@ public final class ControlClient {
       default: body(reply)
       }
     }
-    throw ControlError("the cluster has ended before it had answered", .changing)
+    throw ControlError("the cluster stopped before it replied", .changing)
   }
   /// `ask`, for what a cluster that does not hang answers at once.
   ///

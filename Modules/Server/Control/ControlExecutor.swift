@@ -48,8 +48,8 @@ public final class ControlExecutor: SQLExecutor {
       throw SQLiteError(
         code: 18,
         message:
-          "the statement has \(sql.utf8.count >> 20) MiB, and \(Self.statementMax >> 20) are the most that a running cluster "
-          + "takes; nothing was changed")
+          "the statement has \(sql.utf8.count >> 20) MiB, but a running cluster accepts at most "
+          + "\(Self.statementMax >> 20) MiB; nothing was changed")
     }
     if isBroken {
       client = try ControlClient(directory: directory)

@@ -4,7 +4,8 @@ import Foundation
 /// A request to a running cluster: one line of JSON on its socket.
 public struct ControlRequest: Codable, Sendable, Hashable {
   /// What to do: `status`, `events`, `add-reader`, `remove`, `modify`, `failover`, `chaos`, `endpoint` (with the action
-  /// `add`, `modify` or `remove`), `connect`, `sql`, `batch` (see `ControlBatch`), `import`, `stop`.
+  /// `add`, `modify` or `remove`), `connect`, `sql`, `batch` (see `ControlBatch`), `import`, `stop`,
+  /// `operation` (a `ManagementOperation` in the argument `json`).
   public var command: String
   /// Arguments by name.
   public var arguments: [String: String]

@@ -19,7 +19,7 @@ struct ControlReception {
       var next = try socket.read(ControlRequest.self)
       while let request = next {
         switch subject() {
-        case .running(let desk): return try ControlSession(socket, desk).run(request)
+        case .running(let service): return try ControlSession(socket, service).run(request)
         case .starting(let start, let onStop): try answer(request, during: start, onStop)
         case .stopping(let since):
           let seconds = SystemClock.now.nanoseconds(since: since) / 1_000_000_000

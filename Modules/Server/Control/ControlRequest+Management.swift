@@ -53,27 +53,31 @@ extension ControlRequest {
       let name = try required("fault")
       guard let fault = ManagementRequest.Fault(rawValue: name) else {
         let known = ManagementRequest.Fault.allCases.map(\.rawValue).joined(separator: ", ")
-        throw ControlError("'\(name)' is no fault; there are \(known)")
+        throw ControlError("'\(name)' is not a known fault; the faults are \(known)")
       }
       return .fault(fault, target: arguments["target"])
     case "stop": return .stop
     case "request":
       guard let request = try? JSONDecoder().decode(ManagementRequest.self, from: Data(try required("json").utf8))
       else {
-        throw ControlError("this cluster does not know that request; are both of one version?")
+        throw ControlError(
+          "this cluster does not support that request; check that the tool and the cluster run the same release")
       }
       return request
-    default: throw ControlError("'\(command)' is no request that this cluster knows; are both of one version?")
+    default:
+      throw ControlError(
+        "this cluster does not support the request '\(command)'; check that the tool and the cluster run the same release"
+      )
     }
   }
   func required(_ name: String) throws(ControlError) -> String {
-    guard let value = arguments[name] else { throw ControlError("the request needs '\(name)'") }
+    guard let value = arguments[name] else { throw ControlError("the request lacks the argument '\(name)'") }
     return value
   }
 
   private func tier() throws(ControlError) -> Int? {
     guard let text = arguments["tier"] else { return nil }
-    guard let value = Int(text) else { throw ControlError("'\(text)' is no number for 'tier'") }
+    guard let value = Int(text) else { throw ControlError("'\(text)' is not a valid tier; use a number from 0 to 15") }
     return value
   }
   private func endpoint(_ name: String) throws(ControlError) -> ManagementRequest {
@@ -83,12 +87,12 @@ extension ControlRequest {
     switch arguments["action"] {
     case "add":
       guard let text = arguments["port"] else { return .addEndpoint(name, rule, port: nil) }
-      guard let port = UInt16(text) else { throw ControlError("'\(text)' is no port; give 1 to 65535") }
+      guard let port = UInt16(text) else { throw ControlError("'\(text)' is not a valid port; use 1 to 65535") }
       return .addEndpoint(name, rule, port: port)
     case "modify": return .modifyEndpoint(name, rule)
     case "remove": return .removeEndpoint(name)
     case let other:
-      throw ControlError("'\(other ?? "")' is nothing that can be done to an endpoint: add, modify or remove it")
+      throw ControlError("'\(other ?? "")' is not an endpoint action; use add, modify or remove")
     }
   }
 }
@@ -100,6 +104,6 @@ extension ManagementRequest.EndpointRule {
     self.init(
       kind: type.flatMap { CustomEndpoint.Kind(rawValue: $0) }, staticMembers: staticMembers.map(names),
       excludedMembers: excludedMembers.map(names))
-    if let type, kind == nil { throw ControlError("'\(type)' is no type of a custom endpoint; there are: any, reader") }
+    if let type, kind == nil { throw ControlError("'\(type)' is not a custom endpoint type; use any or reader") }
   }
 }

@@ -27,9 +27,9 @@ public final class ControlServer: Sendable {
   /// Listens in `directory` for a cluster that runs; only the same user can connect.
   ///
   /// - Throws: where another process listens there.
-  public convenience init(_ desk: ManagementService, directory: String) throws(ControlError) {
-    try self.init(directory, .running(desk))
-    keepSocket(for: desk.cluster)
+  public convenience init(_ service: ManagementService, directory: String) throws(ControlError) {
+    try self.init(directory, .running(service))
+    keepSocket(for: service.cluster)
   }
   /// Listens in `directory` for a cluster that is being started; only the same user can connect.
   ///
@@ -54,14 +54,14 @@ public final class ControlServer: Sendable {
     listener = made
     if let failure {
       // `deinit` closes it.
-      throw ControlError("cannot listen at \(path): \(String(cString: strerror(failure)))")
+      throw ControlError("cannot listen on \(path): \(String(cString: strerror(failure)))")
     }
     thread.withLock { $0 = WorkerThread { [weak self, listener] in ControlServer.accept(listener) { self } } }
   }
   deinit { stop() }
 
   /// A socket at `path` that only the same user can connect to, and the system's number for why it does not listen.
-  private static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
+  static func makeListener(at path: String) -> (listener: Int32, failure: Int32?) {
     let listener = LineSocket.make()
     let mask = umask(0o177)
     let bound = LineSocket.withAddress(path) { bind(listener, $0, $1) }
@@ -88,10 +88,10 @@ public final class ControlServer: Sendable {
     }
   }
 
-  /// Takes requests to the desk from now on: its cluster has been started.
-  public func serve(_ desk: ManagementService) {
-    subject.withLock { $0 = .running(desk) }
-    keepSocket(for: desk.cluster)
+  /// Takes requests to the service from now on: its cluster has been started.
+  public func serve(_ service: ManagementService) {
+    subject.withLock { $0 = .running(service) }
+    keepSocket(for: service.cluster)
   }
   /// Tells everybody who comes from now on that the cluster is being stopped; who is there already may end what is
   /// under way.

@@ -35,7 +35,8 @@ extension ControlSession {
     let instances = cluster.instances.map(\.name)
     if instances.contains(name) { return cluster.instance(InstanceIdentifier(name)) }
     let known = ["cluster", "reader"] + cluster.customEndpoints.map(\.name) + instances
-    throw ControlError("there is no endpoint and no instance '\(name)'; there are \(known.joined(separator: ", "))")
+    throw ControlError(
+      "there is no endpoint or instance named '\(name)'; the valid names are \(known.joined(separator: ", "))")
   }
 
   /// The connection for a statement; nil where the statement has only ended a transaction that was lost.
@@ -165,7 +166,7 @@ extension ControlSession {
     if boundary == .rollback { return true }
     throw SQLError(
       .connectionLost,
-      "the connection was lost, and with it the transaction under way: nothing of it was committed; "
+      "the connection was lost, and with it the open transaction: none of its changes were committed; "
         + (transaction == .lost ? "ROLLBACK, or begin again" : "begin again"), sql: sql)
   }
 

@@ -8,17 +8,17 @@ import Foundation
 final class ControlSession {
   let socket: LineSocket
   let cluster: Cluster
-  private let desk: ManagementService
+  private let service: ManagementService
   var connection: (any SQLConnection)?
   /// Which endpoint it is to.
   var endpoint = "cluster"
   /// What the client has begun on it.
   var transaction = Transaction.none
 
-  init(_ socket: LineSocket, _ desk: ManagementService) {
+  init(_ socket: LineSocket, _ service: ManagementService) {
     self.socket = socket
-    self.desk = desk
-    cluster = desk.cluster
+    self.service = service
+    cluster = service.cluster
   }
   deinit { connection?.close() }
 
@@ -42,6 +42,8 @@ final class ControlSession {
       isUnknown = error.isOutcomeUnknown
     } else if let error = error as? SQLiteError {
       (code, isUnknown) = ("(\(error.extendedCode))", error.isOutcomeUnknown)
+    } else if let reason = (error as? ManagementError)?.reason {
+      code = reason.rawValue
     }
     // The client has the statement.
     let text = (error as? SQLError).map { "\($0.withoutStatement)" } ?? "\(error)"
@@ -77,14 +79,17 @@ final class ControlSession {
     case "import":
       try importDatabase(try request.required("path"), isReplacing: arguments["replace"] == "yes")
       return ""
+    case "operation":
+      let (service, text) = (service, try request.required("json"))
+      return try waitAndTell { await service.answer(operation: text) }
     default: return try manage(try request.management())
     }
   }
 
-  /// Takes a request to the desk, and its reply to the client.
+  /// Takes a request to the service, and its reply to the client.
   private func manage(_ request: ManagementRequest) throws -> String {
-    let desk = desk
-    switch try waitAndTell({ try await desk.handle(request) }) {
+    let service = service
+    switch try waitAndTell({ try await service.handle(request) }) {
     case .done(let name): return name
     case .status(let status):
       try socket.write(ControlReply.status(status))
@@ -114,7 +119,7 @@ final class ControlSession {
   private func importDatabase(_ path: String, isReplacing: Bool) throws {
     guard let instance = cluster.writer.currentEngine as? SQLiteEngineInstance, let vfs = instance.vfs else {
       throw ControlError(
-        "this process has no writer of SQLite at the moment; with several hosts, import on the writer's")
+        "this process currently has no SQLite writer; in a multi-host deployment, import on the writer's host")
     }
     let session = try SQLiteSession(vfs, instance.databasePath)
     defer { session.close() }

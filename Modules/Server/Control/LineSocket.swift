@@ -24,13 +24,13 @@ final class LineSocket {
   /// Connects to a cluster's socket.
   init(path: String) throws(ControlError) {
     let made = LineSocket.make()
-    guard made >= 0 else { throw ControlError("a socket cannot be made: \(String(cString: strerror(errno)))") }
+    guard made >= 0 else { throw ControlError("a socket cannot be created: \(String(cString: strerror(errno)))") }
     descriptor = made
     lineMax = .max
     let result = LineSocket.withAddress(path) { connect(made, $0, $1) }
     let code = errno
     guard result == 0 else {
-      throw ControlError("nobody listens at \(path): \(String(cString: strerror(code)))", systemCode: code)
+      throw ControlError("no process is listening on \(path): \(String(cString: strerror(code)))", systemCode: code)
     }
   }
   static func make() -> Int32 {
@@ -109,7 +109,7 @@ final class LineSocket {
       let count = rest.withUnsafeBytes { send(descriptor, $0.baseAddress, $0.count, flags) }
       guard count > 0 else {
         if errno == EINTR { continue }
-        throw ControlError("the other side of the socket is gone: \(String(cString: strerror(errno)))", .changing)
+        throw ControlError("the peer has closed the socket: \(String(cString: strerror(errno)))", .changing)
       }
       rest = rest.dropFirst(count)
     }
@@ -122,7 +122,8 @@ final class LineSocket {
   func read<T: Decodable>(_ type: T.Type) throws(ControlError) -> T? {
     guard let line = try readLine() else { return nil }
     do { return try JSONDecoder().decode(type, from: Data(line)) } catch {
-      throw ControlError("what came over the socket is not understood: \(error); are both sides of one version?")
+      throw ControlError(
+        "a message on the socket cannot be decoded: \(error); check that both sides run the same release")
     }
   }
   /// Whether the other side has closed it, or has ended.

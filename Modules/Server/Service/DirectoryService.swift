@@ -146,6 +146,11 @@ package struct DirectoryService: Sendable {
       }
     #endif
     if let host { surroundings.forward = { request async throws(ManagementError) in try await host.forward(request) } }
+    if let host {
+      surroundings.forwardOperation = { operation async throws(ManagementError) in
+        try await host.forward(operation: operation)
+      }
+    }
     if let region = launcher.region {
       surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
     }

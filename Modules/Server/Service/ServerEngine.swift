@@ -45,8 +45,10 @@ package struct ServerEngine {
       }
       let path = URL(fileURLWithPath: directory).standardizedFileURL.path
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
-      options.room = sharedRoom
-      if file.storage == nil, file.nodes == nil { options.room = { MountCapacity(ofDiskWith: path, copies: copies) } }
+      options.freeSpace = sharedRoom
+      if file.storage == nil, file.nodes == nil {
+        options.freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
+      }
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
       (cluster, isOfHost) = (file.identifier, file.listeningHost != nil)
     default:

@@ -28,11 +28,13 @@ private struct RowDecoder: Decoder {
     KeyedDecodingContainer(Columns<Key>(row: row))
   }
   func unkeyedContainer() throws -> any UnkeyedDecodingContainer {
-    throw SQLError(.mismatch, "a row is no list: decode a type whose properties have the names of columns")
+    throw SQLError(
+      .mismatch, "a row cannot be decoded as a list; decode a type whose properties are named after the columns")
   }
   func singleValueContainer() throws -> any SingleValueDecodingContainer {
     guard row.values.count == 1 else {
-      throw SQLError(.mismatch, "a single value needs a row of one column, and there are \(row.values.count)")
+      throw SQLError(
+        .mismatch, "decoding a single value requires a row with one column, but the row has \(row.values.count)")
     }
     return Column(value: row.values[0], name: row.columns[0], codingPath: [])
   }
@@ -59,7 +61,7 @@ private struct Columns<Key: CodingKey>: KeyedDecodingContainerProtocol {
   func superDecoder() throws -> any Decoder { RowDecoder(row: row) }
   func superDecoder(forKey key: Key) throws -> any Decoder { throw isFlat(key) }
   private func isFlat(_ key: Key) -> SQLError {
-    SQLError(.mismatch, "column \(key.stringValue) holds one value, and nothing that has parts")
+    SQLError(.mismatch, "column \(key.stringValue) holds a single value, which cannot be decoded as a nested type")
   }
 }
 
@@ -90,11 +92,13 @@ private struct Column: SingleValueDecodingContainer, Decoder {
     return found
   }
   private func mismatch(_ type: any Any.Type) -> SQLError {
-    SQLError(.mismatch, "column \(name) holds \(value), no \(type)")
+    SQLError(.mismatch, "column \(name) holds \(value), which cannot be read as \(type)")
   }
 
   func container<Key: CodingKey>(keyedBy type: Key.Type) throws -> KeyedDecodingContainer<Key> { throw isFlat }
   func unkeyedContainer() throws -> any UnkeyedDecodingContainer { throw isFlat }
   func singleValueContainer() throws -> any SingleValueDecodingContainer { self }
-  private var isFlat: SQLError { SQLError(.mismatch, "column \(name) holds one value, and nothing that has parts") }
+  private var isFlat: SQLError {
+    SQLError(.mismatch, "column \(name) holds a single value, which cannot be decoded as a nested type")
+  }
 }

@@ -52,7 +52,7 @@
       guard SQLiteVFS.readsURIs else {
         throw DatabaseError(
           resultCode: .SQLITE_MISUSE,
-          message: "this SQLite library takes no URIs: make the SQLiteVFS before anything else uses SQLite")
+          message: "this SQLite library does not accept URIs; create the SQLiteVFS before anything else uses SQLite")
       }
     }
   }

@@ -37,9 +37,9 @@
       }
     }
     private nonisolated func write(_ event: ClusterEvent, to logger: Logger) {
-      var metadata = event.kind.metadata
+      var metadata: Logger.Metadata = event.fields.mapValues { .string($0) }
       metadata["cluster"] = "\(identifier)"
-      metadata["event"] = "\(event.kind.name)"
+      metadata["event"] = "\(event.name)"
       metadata["time"] = "\(event.time)"
       logger.log(level: event.level.logLevel, "\(event.kind.message ?? event.description)", metadata: metadata)
     }
@@ -56,74 +56,10 @@
   }
 
   extension ClusterEvent.Kind {
-    /// The name of the kind, for those who filter.
-    var name: String {
-      switch self {
-      case .clusterStarted: "clusterStarted"
-      case .clusterStopped: "clusterStopped"
-      case .instanceStarted: "instanceStarted"
-      case .instanceAdded: "instanceAdded"
-      case .instanceRemovalBegan: "instanceRemovalBegan"
-      case .instanceRemoved: "instanceRemoved"
-      case .instanceFailed: "instanceFailed"
-      case .instanceRestartFailed: "instanceRestartFailed"
-      case .readerFollows: "readerFollows"
-      case .capacityChanged: "capacityChanged"
-      case .readersScaled: "readersScaled"
-      case .readerNotAdded: "readerNotAdded"
-      case .paused: "paused"
-      case .resumed: "resumed"
-      case .failoverBegan: "failoverBegan"
-      case .instanceDrained: "instanceDrained"
-      case .failoverCompleted: "failoverCompleted"
-      case .failoverStalled: "failoverStalled"
-      case .waiting: "waiting"
-      case .waitEnded: "waitEnded"
-      case .volumeTaken: "volumeTaken"
-      case .storageNode: "storageNode"
-      case .storageNodeNotOpened: "storageNodeNotOpened"
-      case .storage: "storage"
-      case .volume: "volume"
-      case .backup: "backup"
-      case .hosts: "hosts"
-      }
-    }
     /// The text of an entry, where the event's own has more than one line.
     var message: String? {
       guard case .failoverCompleted(let report) = self else { return nil }
-      return "failover from \(report.oldWriter) to \(report.newWriter) is over: \(report.cause.rawValue)"
-    }
-    var metadata: Logger.Metadata {
-      switch self {
-      case .clusterStarted, .clusterStopped, .volumeTaken, .paused: [:]
-      case .instanceStarted(let instance, let role): ["instance": "\(instance)", "role": "\(role)"]
-      case .instanceAdded(let instance, let bytes): ["instance": "\(instance)", "bytesCopied": "\(bytes)"]
-      case .instanceRemovalBegan(let instance), .instanceRemoved(let instance), .readerFollows(let instance):
-        ["instance": "\(instance)"]
-      case .instanceFailed(let instance, let role, let reason):
-        ["instance": "\(instance)", "role": "\(role)", "reason": "\(reason)"]
-      case .instanceRestartFailed(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
-      case .capacityChanged(let instance, let capacity):
-        ["instance": "\(instance)", "memory": "\(capacity.memory)", "processors": "\(capacity.processors)"]
-      case .failoverBegan(let cause, let from): ["instance": "\(from)", "cause": "\(cause.rawValue)"]
-      case .instanceDrained(let instance, let isEmpty): ["instance": "\(instance)", "isEmpty": "\(isEmpty)"]
-      case .failoverCompleted(let report):
-        [
-          "instance": "\(report.newWriter)", "oldWriter": "\(report.oldWriter)", "cause": "\(report.cause.rawValue)",
-          "oldEpoch": "\(report.oldEpoch)", "epoch": "\(report.newEpoch)", "milliseconds": "\(report.milliseconds)",
-        ]
-      case .readersScaled(let from, let to): ["from": "\(from)", "to": "\(to)"]
-      case .resumed(let milliseconds): ["milliseconds": "\(milliseconds)"]
-      case .failoverStalled(let reason), .readerNotAdded(let reason): ["reason": "\(reason)"]
-      case .waiting(let who, let reason): ["who": "\(who)", "reason": "\(reason)"]
-      case .waitEnded(let instance, let reason): ["instance": "\(instance)", "reason": "\(reason)"]
-      case .storageNode(let node, let isRunning): ["node": "\(node)", "isRunning": "\(isRunning)"]
-      case .storageNodeNotOpened(let node, let reason): ["node": "\(node)", "reason": "\(reason)"]
-      case .storage(let event): ["detail": "\(event)"]
-      case .volume(let event): ["detail": "\(event)"]
-      case .backup(let event): ["detail": "\(event)"]
-      case .hosts(let text, _): ["detail": "\(text)"]
-      }
+      return "failover from \(report.oldWriter) to \(report.newWriter) has completed: \(report.cause.rawValue)"
     }
   }
 #endif

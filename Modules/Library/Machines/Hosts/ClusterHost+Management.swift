@@ -105,7 +105,8 @@ extension ClusterHost {
     switch await link.desk.call(peer, .host, request, patience: patience) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
-    case .secrets, nil: throw ManagementError(.failed, "the other host has not answered; `status` shows what was done")
+    case .secrets, .performed, nil:
+      throw ManagementError(.failed, "the other host has not answered; `status` shows what was done")
     }
   }
 
@@ -114,6 +115,7 @@ extension ClusterHost {
   func answer(_ request: HostRequest) async -> HostReply {
     switch request {
     case .secrets: return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    case .perform(let operation): return await answer(operation: operation)
     case .lastFailover:
       guard let report = await cluster.failoverReports.last else {
         return .failed(ManagementError(.failed, "the writer has moved, and its new host has no report of that"))

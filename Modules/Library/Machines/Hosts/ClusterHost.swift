@@ -6,7 +6,7 @@ import BorealisSystem
 /// One of several processes that run the instances of a cluster, each on its machine: what `borealis host` does.
 ///
 ///     var options = ClusterHost.Options("db1", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
-///     options.candidacy = ClusterHost.FailoverOptions(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
+///     options.failover = ClusterHost.FailoverOptions(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
 ///     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
 ///     try await host.cluster.writer.execute("…")    // wherever the writer is
 ///
@@ -32,7 +32,13 @@ public final class ClusterHost: Sendable {
     /// Who this process is to the others.
     public var security: TCPOptions.Security
     /// Nil: it only reads, and no other host's clients are led to it.
-    public var candidacy: FailoverOptions?
+    public var failover: FailoverOptions?
+    /// The former name of `failover`.
+    @available(*, deprecated, renamed: "failover")
+    public var candidacy: FailoverOptions? {
+      get { failover }
+      set { failover = newValue }
+    }
     /// Is told of the storage nodes before any instance starts.
     package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
 
@@ -96,7 +102,7 @@ public final class ClusterHost: Sendable {
     if let problem = IdentifierRules.problem(of: options.name) {
       throw .refused("'\(options.name)' is no name for a host: \(problem)")
     }
-    if let listening = options.candidacy?.listening, ["0.0.0.0", "::"].contains((try? TCPAddress(listening))?.host) {
+    if let listening = options.failover?.listening, ["0.0.0.0", "::"].contains((try? TCPAddress(listening))?.host) {
       throw .refused(
         "the other hosts dial what a host listens on: give an address of this machine, and not \(listening)")
     }
@@ -104,10 +110,10 @@ public final class ClusterHost: Sendable {
     let link = try await onThread(throwing: { () throws(ClusterError) in
       do throws(MachinesError) {
         return try NodeLink(
-          cluster: identifier, options.nodes, options.security, listening: options.candidacy?.listening)
+          cluster: identifier, options.nodes, options.security, listening: options.failover?.listening)
       } catch { throw .storage(StorageBackendError(error)) }
     })
-    let keys = options.candidacy.map { ClusterKeys($0.store, cluster: identifier) }
+    let keys = options.failover.map { ClusterKeys($0.store, cluster: identifier) }
     do throws(ClusterError) {
       let cluster = try await Cluster.startAsHost(
         prepared(configuration, options, link, keys), defaultEngine: SQLiteEngine(), observedBy: start)

@@ -64,6 +64,8 @@ enum HostRequest: Sendable, Codable {
   case lastFailover
   /// What its own desk answers.
   case manage(ManagementRequest)
+  /// An operation for its management service. A release without operations sends an empty reply.
+  case perform(ManagementOperation)
 }
 
 /// Its answer.
@@ -71,6 +73,8 @@ enum HostReply: Sendable, Codable {
   case secrets([String: String])
   case managed(ManagementReply)
   case failed(ManagementError)
+  /// The results of an operation; sent only in reply to `perform`.
+  case performed([String: String])
 }
 
 /// The keys of one cluster in its store; all calls block.

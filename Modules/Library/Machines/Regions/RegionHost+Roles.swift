@@ -90,7 +90,7 @@ extension RegionHost {
     switch await desk.call(other.peer, .region, RegionRequest.carryOut(request)) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
-    case .secrets, nil:
+    case .secrets, .performed, nil:
       throw ManagementError(.failed, "\(region) has not answered; `global status` shows what was done")
     }
   }

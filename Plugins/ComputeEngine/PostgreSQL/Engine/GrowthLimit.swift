@@ -40,7 +40,7 @@ final class GrowthLimit: Sendable {
     _ options: PostgreSQLOptions, promised: PromisedRoom? = nil,
     onChange: @escaping @Sendable (String?) -> Void = { _ in }
   ) {
-    guard let room = options.room else { return nil }
+    guard let room = options.freeSpace else { return nil }
     self.room = room
     self.promised = promised
     self.onChange = onChange

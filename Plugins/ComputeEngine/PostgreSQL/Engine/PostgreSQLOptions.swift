@@ -50,8 +50,14 @@ public struct PostgreSQLOptions: Sendable {
   /// What `df` shows on the mount, and what `reserve` is compared with. Nil: not known, and there is always some. Then
   /// nobody is told "No space left on device", and once the disks are full all commits wait. So give it where nodes
   /// keep their data in files, as `borealis up` does: for six copies on one disk, a sixth of what that disk has.
-  public var room: (@Sendable () -> MountCapacity)?
-  /// Of `room`, what tables and indexes leave for the log: where less is free, who makes a table grow gets PostgreSQL's
+  public var freeSpace: (@Sendable () -> MountCapacity)?
+  /// The former name of `freeSpace`.
+  @available(*, deprecated, renamed: "freeSpace")
+  public var room: (@Sendable () -> MountCapacity)? {
+    get { freeSpace }
+    set { freeSpace = newValue }
+  }
+  /// Of `freeSpace`, what tables and indexes leave for the log: where less is free, who makes a table grow gets PostgreSQL's
   /// error "No space left on device", while commits, checkpoints and what makes room go on.
   ///
   /// At most a sixteenth of all the room: `max_wal_size` and `wal_keep_size` are set so that they fit into it. Another

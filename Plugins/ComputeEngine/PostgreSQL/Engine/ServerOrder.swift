@@ -87,7 +87,7 @@ struct ServerOrder: Sendable {
     }
     options.scratch = scratch
     if let limit {
-      options.capacity = engine.options.room
+      options.capacity = engine.options.freeSpace
       options.refusesGrowth = { limit.refusesGrowth }
       options.promised = limit.promised
     }
@@ -160,7 +160,7 @@ struct ServerOrder: Sendable {
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally
     configuration.parameters = options.parameters
-    configuration.room = options.room?().total
+    configuration.room = options.freeSpace?().total
     configuration.serviceUser = options.serviceUser
     configuration.places = options.places
     configuration.onLog = onLog
@@ -186,7 +186,7 @@ struct ServerOrder: Sendable {
 
   /// Refuses a new database where it would not fit: the first flush would wait for room without a word.
   private func checkRoom() throws(PostgreSQLError) {
-    guard let free = engine.options.room.map({ $0().free.value >> 20 }), free < Self.newDatabaseMebibytes else {
+    guard let free = engine.options.freeSpace.map({ $0().free.value >> 20 }), free < Self.newDatabaseMebibytes else {
       return
     }
     throw PostgreSQLError(

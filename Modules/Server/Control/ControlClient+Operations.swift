@@ -1,0 +1,51 @@
+import Borealis
+import BorealisClusterDirectory
+import Foundation
+
+/// The outcome of an operation, which the `done` line of the request `operation` holds as JSON.
+///
+/// An error travels here and not in an `error` line, so that it keeps its code and its reason.
+private struct OperationOutcome: Codable {
+  var results: [String: String]?
+  var error: ManagementError?
+}
+
+private func json(_ value: some Encodable) -> String {
+  String(decoding: (try? JSONEncoder().encode(value)) ?? Data(), as: UTF8.self)
+}
+
+extension ControlClient {
+  /// Performs an operation on the running cluster and returns its results; blocks until the operation has finished.
+  package func perform(_ operation: ManagementOperation) throws(ManagementError) -> [String: String] {
+    var rejection: String?
+    let text: String
+    do throws(ControlError) {
+      text = try ask(ControlRequest("operation", ["json": json(operation)])) { reply in
+        if case .error(_, let code, _, _) = reply { rejection = code }
+      }
+    } catch {
+      switch rejection {
+      case nil: throw ManagementError(.failed, error.description, reason: .outcomeUnknown)
+      case ControlServer.changing: throw ManagementError(.refused, error.description)
+      // Only a release without operations rejects the request itself.
+      default: throw .unsupported(operation, by: "the process that runs the cluster")
+      }
+    }
+    let outcome = try? JSONDecoder().decode(OperationOutcome.self, from: Data(text.utf8))
+    if let results = outcome?.results { return results }
+    throw outcome?.error
+      ?? ManagementError(.failed, "the reply to '\(operation.name)' cannot be decoded", reason: .outcomeUnknown)
+  }
+}
+
+extension ManagementService {
+  /// Performs the operation of an `operation` request, and returns the text of the `done` line.
+  func answer(operation text: String) async -> String {
+    guard let operation = try? JSONDecoder().decode(ManagementOperation.self, from: Data(text.utf8)) else {
+      return json(OperationOutcome(error: ManagementError(.invalidArgument, "the operation cannot be decoded")))
+    }
+    do { return json(OperationOutcome(results: try await perform(operation))) } catch {
+      return json(OperationOutcome(error: error))
+    }
+  }
+}
