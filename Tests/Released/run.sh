@@ -1,26 +1,33 @@
 #!/bin/bash
-# run.sh BINARY: opens the clusters that released versions have made, and holds the command line tool against them.
+# run.sh BINARY [SECTION...]: opens the clusters and backups that released versions made, and tests the released commands.
 #
-# Exit code 1 where anything that was released no longer works; each difference is told. Needs python3, zstd, psql and PostgreSQL.
-# PORT: the first of eleven ports (24700).
+# The sections are clusters-52eb01a, clusters-335734a, backups and cli. The default is all of them. Different sections can run
+# at the same time. The exit code is 1 if anything that was released no longer works. Needs python3, zstd, psql and PostgreSQL.
+# PORT: the first of the eleven ports of the section cli (24700). The stored clusters use the ports with which they were made.
 set -euo pipefail
-binary=$(realpath "${1:?usage: run.sh BINARY}")
+binary=$(realpath "${1:?usage: run.sh BINARY [SECTION...]}")
+shift
 here=$(cd "$(dirname "$0")" && pwd)
 port=${PORT:-24700}
 folder=$(mktemp -d "${TMPDIR:-/tmp}/released.XXXXXX")
 chmod 711 "$folder" # PostgreSQL's servers run as another user where this is root
-up="" dir=""
+up="" dir="" version=""
+others=() # the processes that run beside $up: Regions and storage nodes
 made_in=/tmp/borealis-backup-1 # where the clone in backup-1 looks for its backup
 end() {
   if [ -n "$up" ] && kill -0 "$up" 2>/dev/null; then kill -TERM "$up"; wait "$up" || true; fi
+  for other in "${others[@]}"; do
+    if kill -TERM "$other" 2>/dev/null; then wait "$other" || true; fi
+  done
   if [ "$(readlink $made_in)" = "$folder" ]; then rm $made_in; fi
   rm -rf "$folder"
 }
 trap end EXIT
 
 fail() { echo "released: $*" >&2; exit 1; }
+unpack() { zstd -qdc --long=30 "$here/$version/$1.tar.zst" | tar xSC "$folder"; }
 start() { # start NAME: unpacks the cluster of a released version and runs it
-  zstd -qdc --long=30 "$here/$version/$1.tar.zst" | tar xSC "$folder"
+  unpack "$1"
   run "$1"
 }
 run() { # run NAME: runs the cluster in that directory
@@ -40,7 +47,25 @@ is() { [ "$1" = "$2" ] || fail "$version: $3 is '$1', not '$2'"; }
 lite() { "$binary" sql --cluster "$dir" --endpoint "$1" --mode csv "$2" | tail -n +2 | tr -d '\r'; }
 past() { "$binary" at "$1" "$2" "${@:4}" --mode csv -- "$3" 2>/dev/null | tail -n +2 | tr -d '\r'; }
 
-for version in 52eb01a; do
+eventually() { # eventually WHAT RIGHT COMMAND...: waits until the command prints RIGHT
+  local deadline=$((SECONDS + 120)) found
+  until found=$("${@:3}" 2>&1) && [ "$found" = "$2" ]; do
+    [ $SECONDS -lt $deadline ] || fail "$version: $1 is '$found', not '$2'"
+    sleep 0.1
+  done
+}
+beside() { # beside ARGUMENT...: runs the tool in the background until stop_others
+  "$binary" "$@" >>"$folder/others" 2>&1 &
+  others+=($!)
+}
+stop_others() {
+  kill -TERM "${others[@]}"
+  for other in "${others[@]}"; do wait "$other" || fail "a process has exited with $?: $(tail -5 "$folder/others")"; done
+  others=()
+}
+
+clusters-52eb01a() {
+  version=52eb01a
   start lite
   for endpoint in cluster reader analytics; do
     is "$(lite $endpoint 'SELECT count(*), sum(id), sum(length(b)) FROM t')" 17144,172431429,419979 "table t at $endpoint"
@@ -65,25 +90,95 @@ for version in 52eb01a; do
   is "$(past "$dir" latest 'SELECT sum(abalance) FROM later')" 166986 "table later in the backup"
   stop
   echo "released: the clusters of $version are whole, and are backed up"
-done
+}
 
-version=backup-1
-zstd -qdc --long=30 "$here/$version/backup.tar.zst" | tar xSC "$folder"
-ln -sfn "$folder" $made_in
-rows='SELECT count(*), sum(id * v) FROM t'
-for backup in lite=2026-12-25T20:20:18.076Z pg=2026-12-25T20:20:22.910Z; do
-  name=${backup%=*}
-  is "$(past "$folder/place" snapshot:first "$rows" --backup "$name")" 3000,27018025 "the snapshot of $name"
-  is "$(past "$folder/place" "${backup#*=}" "$rows" --backup "$name")" 3000,28519525 "$name before its backtrack"
-  "$binary" backups verify "$folder/place" --backup "$name" >/dev/null || fail "$version: $name is not verified"
-  "$binary" restore "$folder/place" "$folder/$name-restored" --backup "$name" >/dev/null
-  run "$name-restored"
-  is "$(lite cluster "$rows")" 2700,25658985 "the restore of $name"
+totals='SELECT count(*), sum(id), sum(length(b)) FROM t'
+write='CREATE TABLE later AS SELECT count(*) AS n FROM t'
+written='SELECT n FROM later'
+single_machine() { # single_machine NAME TOTALS: a cluster of 335734a with the snapshots small and large
+  start "$1"
+  for endpoint in cluster reader; do is "$(lite $endpoint "$totals")" "$2" "table t of $1 at $endpoint"; done
+  if [ "$1" = lite ]; then
+    is "$(lite cluster 'PRAGMA integrity_check')" ok "integrity_check"
+    is "$("$binary" status "$dir" --json | grep -o '"size" *: *"serverless' | wc -l)" 2 "the number of serverless instances"
+    grep -q io-optimized "$dir/cluster.json" || fail "$version: the storage tier of $1 is lost"
+  fi
+  lite cluster "$write" >/dev/null
+  is "$(past "$dir" snapshot:small "$totals")" 1000,500500,400000 "the snapshot small of $1"
+  is "$(past "$dir" snapshot:large "$totals")" "$2" "the snapshot large of $1"
+  is "$(past "$dir" latest "$written")" "${2%%,*}" "table later in the backup of $1"
+  "$binary" backups verify "$dir" >/dev/null || fail "$version: the backup of $1 is not verified"
   stop
-done
-run clone
-is "$(lite cluster "$rows")" 2900,25247392 "the clone"
-stop
-echo "released: the backups of $version are restored"
+}
+primary() { "$binary" global status "$dir" --json | python3 -c 'import json, sys; print(json.load(sys.stdin)["primary"])'; }
+regions() {
+  unpack regions
+  beside up "$folder/eu"
+  run us
+  is "$(primary)" us "the primary Region"
+  is "$(lite cluster "$totals")" 2000,2001000,800000 "table t in us"
+  dir=$folder/eu eventually "table t in eu" 2000,2001000,800000 lite reader "$totals"
+  lite cluster "$write" >/dev/null
+  dir=$folder/eu eventually "table later in eu" 2000 lite reader "$written"
+  "$binary" global switchover "$dir" eu >/dev/null || fail "$version: the switchover to eu has failed"
+  dir=$folder/eu lite cluster 'UPDATE later SET n = n + 1' >/dev/null
+  eventually "table later in us" 2001 lite reader "$written"
+  stop
+  stop_others
+}
+nodes() {
+  unpack nodes
+  beside node "$folder/node-a" --zone a --listen 127.0.0.1:29920
+  beside node "$folder/node-b" --zone b --listen 127.0.0.1:29921
+  beside node "$folder/node-c" --zone c --listen 127.0.0.1:29922
+  run shop
+  is "$(lite cluster "$totals")" 3000,4501500,1200000 "table t on the storage nodes"
+  is "$(lite cluster 'PRAGMA integrity_check')" ok "integrity_check on the storage nodes"
+  lite cluster "$write" >/dev/null
+  stop
+  run shop
+  is "$(lite cluster "$written")" 3000 "table later after a restart"
+  stop
+  stop_others
+}
+clusters-335734a() {
+  version=335734a
+  single_machine lite 60000,2100000000,24000042
+  single_machine pg 34286,685725715,13714400
+  regions
+  nodes
+  echo "released: the clusters, snapshots, Regions and storage nodes of $version are intact and accept writes"
+}
 
-PORT=$port "$here/cli-compat.sh" "$binary"
+backups() {
+  version="backup-1"
+  zstd -qdc --long=30 "$here/$version/backup.tar.zst" | tar xSC "$folder"
+  ln -sfn "$folder" $made_in
+  rows='SELECT count(*), sum(id * v) FROM t'
+  for backup in lite=2026-12-25T20:20:18.076Z pg=2026-12-25T20:20:22.910Z; do
+    name=${backup%=*}
+    is "$(past "$folder/place" snapshot:first "$rows" --backup "$name")" 3000,27018025 "the snapshot of $name"
+    is "$(past "$folder/place" "${backup#*=}" "$rows" --backup "$name")" 3000,28519525 "$name before its backtrack"
+    "$binary" backups verify "$folder/place" --backup "$name" >/dev/null || fail "$version: $name is not verified"
+    "$binary" restore "$folder/place" "$folder/$name-restored" --backup "$name" >/dev/null
+    run "$name-restored"
+    is "$(lite cluster "$rows")" 2700,25658985 "the restore of $name"
+    stop
+  done
+  run clone
+  is "$(lite cluster "$rows")" 2900,25247392 "the clone"
+  stop
+  echo "released: the backups of $version are restored"
+}
+
+[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a backups cli
+for section; do
+  case $section in
+  clusters-52eb01a | clusters-335734a | backups) "$section" ;;
+  cli) PORT=$port "$here/cli-compat.sh" "$binary" ;;
+  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, backups or cli" ;;
+  esac
+  # The releases use the same names for their clusters, and the next section sets its own connection parameters.
+  rm -rf "${folder:?}"/*
+  unset PGPASSWORD PGPORT PGHOST PGUSER PGDATABASE
+done
