@@ -155,7 +155,7 @@ struct StartTests {
     #expect(
       cluster.recentEvents.map(\.description).filter { $0.contains("room") || $0.hasSuffix("again") } == [
         "orders-1: waiting for room for tables to grow: the disks have 5 MiB",
-        "orders-1 has room for tables to grow again",
+        "orders-1 is no longer waiting for room for tables to grow",
       ])
     await cluster.stop()
   }
