@@ -27,8 +27,10 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TUTORIALS = [ROOT / "README.md", *sorted((ROOT / "Documentation/Start").glob("*.md"))]
-BLOCK = re.compile(r"^(?P<mark><!-- typecheck -->\n)?```(?P<language>\w*)\n(?P<body>.*?)^```$", re.M | re.S)
-COMMAND = re.compile(r"^\$ (?P<text>.*)\n(?P<shown>(?:(?!\$ ).*\n)*)", re.M)
+BLOCK = re.compile(
+    r"^(?P<mark><!-- typecheck -->\n)?```(?P<language>\w*)\n(?P<body>.*?)^```$", re.MULTILINE | re.DOTALL
+)
+COMMAND = re.compile(r"^\$ (?P<text>.*)\n(?P<shown>(?:(?!\$ ).*\n)*)", re.MULTILINE)
 QUERY = re.compile(r"(psql|borealis (sql|at)) ")
 SHOWN_PORT = 15432  # The writer endpoint; the reader endpoint has the next port.
 SEPARATOR = "=== exit status "
@@ -105,7 +107,7 @@ def run_session(commands: list[Command], build: Path, first_port: int) -> list[t
                 subprocess.run([build / "borealis", "down", cluster.parent], capture_output=True, check=False)
         transcript.seek(0)
         text = substitute(transcript.read(), {actual: shown for shown, actual in pairs.items()})
-    return [(output, int(status)) for output, status in re.findall(rf"(.*?){SEPARATOR}(\d+)\n", text, re.S)]
+    return [(output, int(status)) for output, status in re.findall(rf"(.*?){SEPARATOR}(\d+)\n", text, re.DOTALL)]
 
 
 def trimmed(output: str) -> str:
