@@ -182,10 +182,10 @@ def refusals():
     host.down()
     refused("rados:borealis/refused", "up", new, "--storage", "rados:coded")
     rados("refused", "rm", *rados("refused", "ls").split())
-    refused("has no volume", "up", new)
-    refused("has no volume", "sql", "--cluster", new, "SELECT 1")
+    refused("volume of this cluster is missing", "up", new)
+    refused("volume of this cluster is missing", "sql", "--cluster", new, "SELECT 1")
     Host("successor").up("--storage", "rados:borealis/refused").down()
-    refused("another cluster", "up", new)
+    refused("a different cluster", "up", new)
     return "bad places and policies are refused with the reason"
 
 
@@ -222,7 +222,7 @@ def kills():
     check(load.is_whole_on(second) == count and second.sql("SELECT count(*) FROM open") == "0", "the open transaction has left rows")
     check(second.sql("PRAGMA integrity_check") == "ok", "integrity_check")
     second.do("restore", f"{work}/kills-3", "--storage", "rados:coded/restored")
-    refused("has a volume", "restore", second.directory, f"{work}/kills-4", "--storage", "rados:coded/restored")
+    refused("already contains a volume", "restore", second.directory, f"{work}/kills-4", "--storage", "rados:coded/restored")
     second.down()
     check(load.is_whole_on(second) == count, "a stopped cluster shows other rows")
     check("main.db" in run(tool, "fs", "ls", second.directory), "a stopped cluster does not show its files")
@@ -253,7 +253,7 @@ def stopped():
     json.dump(dict(described, backupDays=9), open(first.directory + "/cluster.json", "w"))
     before = list(objects())
     first.process.send_signal(signal.SIGCONT)
-    check(first.process.wait(PATIENCE) == 64 and "has taken" in first.said(), f"the first host goes on:\n{first.said()}")
+    check(first.process.wait(PATIENCE) == 64 and "took over the cluster" in first.said(), f"the first host goes on:\n{first.said()}")
     load.end()
     check(list(objects()) == before, "the first host has written after it was taken over from")
     first.up()

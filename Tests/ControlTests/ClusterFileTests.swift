@@ -52,24 +52,24 @@ import Testing
       ])
   }
   @Test(arguments: [
-    ("\"parameters\"", "\"parameter\"", ["line 6", "parameter", "is it 'parameters'?"]),
+    ("\"parameters\"", "\"parameter\"", ["line 6", "parameter", "did you mean 'parameters'?"]),
     ("\"tier\"", "\"teir\"", ["line 4", "teir", "'tier'"]), ("5432", "99999", ["line 5", "cluster", "1 to 65535"]),
     ("\"spares\": 0", "\"spares\": \"none\"", ["line 2", "spares must be a number"]),
     ("\"tier\": 1", "\"tier\": 1.5", ["line 4", "tier", "0 to 15"]),
     ("\"size\": \"local.small\", ", "", ["'size' is missing in instances[0]"]),
-    ("\"zones\": [", "\"zones\" [", ["no valid JSON, line 3", "colon"]),
+    ("\"zones\": [", "\"zones\" [", ["not valid JSON, line 3", "colon"]),
     ("\"64MB\"", "[1]", ["line 6", "work_mem"]),
     // A text that ends early, as an editor leaves it when the disk is full.
-    ("\"parameters\": {\"work_mem\": \"64MB\"}\n}", "\"parameters\": {", ["line 6", "ends before its last }"]),
+    ("\"parameters\": {\"work_mem\": \"64MB\"}\n}", "\"parameters\": {", ["line 6", "ends before the closing }"]),
     ("\"spares\"", "// none\n  \"spares\"", ["line 2", "comments"]),
     ("\"work_mem\": ", "\"WORK_MEM\": \"1MB\", \"work_mem\": ", ["line 6", "twice"]),
-    ("\"endpoints\": []", "\"spares\": 1", ["line 5", "'spares' is there twice"]),
-    ("\"writer\"", "\"master\"", ["line 4", "'master' is no role", "writer"]),
-    ("postgresql", "mysql", ["line 2", "'mysql' is no engine", "sqlite, postgresql"]),
-    ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is there twice"]),
+    ("\"endpoints\": []", "\"spares\": 1", ["line 5", "'spares' is specified twice"]),
+    ("\"writer\"", "\"master\"", ["line 4", "invalid role 'master'", "writer"]),
+    ("postgresql", "mysql", ["line 2", "invalid engine 'mysql'", "sqlite, postgresql"]),
+    ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is specified twice"]),
     ("local.small", "local.smal", ["line 4", "'local.smal' is no instance class"]),
     ("\"aurora\"", "aurora", ["line 2", "aurora"]),
-    ("5432", "\"5432\"", ["line 5", "number"]), ("[\"a\", \"b\", \"c\"]", "3", ["line 3", "zones must be a list"]),
+    ("5432", "\"5432\"", ["line 5", "number"]), ("[\"a\", \"b\", \"c\"]", "3", ["line 3", "zones must be an array"]),
   ])
   func whatIsWrongIsToldWithItsLine(right: String, wrong: String, words: [String]) throws {
     let error = #expect(throws: ControlError.self) { try load(Data(Self.plain.replacing(right, with: wrong).utf8)) }

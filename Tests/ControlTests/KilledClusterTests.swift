@@ -90,7 +90,7 @@
       let status = try await run(["status", directory], output: directory + ".3")
       #expect(status.code == 1 && status.text.contains("was killed"), "\(status)")
       let down = try await run(["down", directory], output: directory + ".4")
-      #expect(down.code == 0 && down.text.contains("did not run any more"), "\(down)")
+      #expect(down.code == 0 && down.text.contains("was not running: its process had been killed"), "\(down)")
       // Now it is a stopped cluster like others, which `sql` starts for itself.
       let sql = try await run(["sql", "--cluster", directory, "SELECT 41 + 1"], output: directory + ".5")
       #expect(sql.code == 0 && sql.text.contains("42"), "\(sql)")

@@ -55,7 +55,7 @@ struct CrashTests {
   func slowPagesAreSeen() throws {
     let (status, text) = try crash("--accident", "hot-page", "--changes", "2048", "--lie", "versions")
     #expect(status == 1, "\(text)")
-    #expect(text.contains("for a new reader one node has applied"), "\(text)")
+    #expect(text.contains("records to serve a new reader"), "\(text)")
   }
 
   private func expectSurvived(_ accident: String) throws {

@@ -40,6 +40,6 @@ import Testing
     #expect(quick.target == "p95 < 20 ms")
     let slow = PostgreSQLBenchmarks.line(lags: [1_000_000], rate: 480, "a database")
     #expect(slow.target == nil)
-    #expect(slow.note?.contains("480 commits a second, too few") == true)
+    #expect(slow.note?.contains("480 commits/s, below the") == true)
   }
 }

@@ -97,7 +97,7 @@ struct CommandTests {
       for length in [50, 6000, whole.count / 2, whole.count - 1, whole.count] {
         try whole.prefix(length).write(to: URL(filePath: path))
         let put = try run(["fs", "put", directory, path, "/main.db"])
-        #expect(length == whole.count ? put.status == 0 : put.status == 1 && put.errors.contains("not whole"))
+        #expect(length == whole.count ? put.status == 0 : put.status == 1 && put.errors.contains("incomplete SQLite"))
         #expect(try run(["sql", "--volume", directory, ".tables"]).output == "t\n")
       }
     }

@@ -252,15 +252,15 @@ struct DumpTests {
   func badImports() throws {
     let terminal = try Terminal()
     terminal.run(".import /no/such/file.db")
-    #expect(terminal.errors.contains("there is no file"))
+    #expect(terminal.errors.contains("does not exist"))
     try withLocalPath { path in
       try String(repeating: "no database ", count: 1000).write(toFile: path, atomically: true, encoding: .utf8)
       terminal.run(".import \(path)")
-      #expect(terminal.errors.contains("is no SQLite database"))
+      #expect(terminal.errors.contains("is not a SQLite database"))
       #expect(!terminal.isFine)
       #expect(terminal.run(".tables") == "")
       terminal.run("BEGIN;\n.import \(path)")
-      #expect(terminal.errors.contains("part of a transaction"))
+      #expect(terminal.errors.contains("inside a transaction"))
     }
   }
 }

@@ -17,7 +17,7 @@ import Testing
     await writer.finish(milliseconds: 60_000)
     try pipe.fileHandleForWriting.close()
     let lines = await reader.value.split(separator: "\n")
-    let leftOut = lines.compactMap { $0.firstMatch(of: /^\((\d+) lines left out/).flatMap { Int($0.output.1) } }
+    let leftOut = lines.compactMap { $0.firstMatch(of: /^\((\d+) lines were dropped/).flatMap { Int($0.output.1) } }
     #expect(lines.first?.hasPrefix("0 x") == true)
     #expect(leftOut.reduce(0, +) > 0)
     #expect(lines.count - leftOut.count + leftOut.reduce(0, +) == count)

@@ -17,7 +17,7 @@ import Testing
     #expect(
       translated(".mode csv\n.tables\nSELECT 1;\n  .bail off\n.print \"it's\"\n")
         == "\\pset format csv \\pset expanded off\n\\dtvm\nSELECT 1;\n\\set ON_ERROR_STOP 0\n\\echo 'it''s'\n")
-    #expect(translated("SELECT 1;\n.mode json\n").contains("line 2: .mode is not possible"))
+    #expect(translated("SELECT 1;\n.mode json\n").contains("line 2: .mode is not supported"))
   }
   @Test(
     "what looks like a command and is none stays as it is",

@@ -93,7 +93,7 @@ struct ShellTests {
     terminal.run("CREATE TABLE t (v UNIQUE); INSERT INTO t VALUES (1), (1)")
     #expect(terminal.errors.contains("(SQLite code 2067)"))
     terminal.run(".nonsense")
-    #expect(terminal.errors.contains("there is no command .nonsense"))
+    #expect(terminal.errors.contains("unknown command .nonsense"))
     #expect(!terminal.isFine)
   }
 

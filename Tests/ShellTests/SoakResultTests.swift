@@ -12,13 +12,13 @@ import Testing
   }
   @Test func theMemoryOfServersIsALineOfItsOwn() {
     let result = result(servers: [100, 200, 300, 400])
-    #expect(result.markdown.contains("| memory of PostgreSQL's servers, second and last quarter | 200 and 400 MiB |"))
-    #expect(result.picture.contains("memory of PostgreSQL's servers, MiB"))
+    #expect(result.markdown.contains("| Memory of the PostgreSQL servers, second and last quarter | 200 and 400 MiB |"))
+    #expect(result.picture.contains("memory of the PostgreSQL servers, MiB"))
   }
   @Test func memoryThatTheSystemDoesNotTellIsNotZero() {
     let result = result(servers: [0, 0, 0, 0])
-    #expect(result.markdown.contains("| memory of PostgreSQL's servers, second and last quarter | not known here |"))
-    #expect(result.picture.contains("memory of PostgreSQL's servers, not known here"))
+    #expect(result.markdown.contains("| Memory of the PostgreSQL servers, second and last quarter | not available |"))
+    #expect(result.picture.contains("memory of the PostgreSQL servers, not available"))
   }
   #if os(Linux)
     /// PostgreSQL's backends are children of its first process.

@@ -17,8 +17,10 @@ public enum ClusterDirectory {
     let socket = ClusterDirectory.socketPath(in: directory)
     guard socket.utf8.count <= longest else {
       throw ControlError(
-        "\(directory) is too long a path for the socket in it: give one of \(longest - socket.utf8.count + directory.utf8.count) "
-          + "bytes at most")
+        """
+        the path \(directory) is too long for the cluster's Unix socket; use a path of at most \
+        \(longest - socket.utf8.count + directory.utf8.count) bytes
+        """)
     }
     var path = directory
     // With a slash at the end the system would follow a link.
@@ -28,21 +30,25 @@ public enum ClusterDirectory {
     try? FileManager.default.createDirectory(atPath: parent, withIntermediateDirectories: true)
     var status = stat()
     guard mkdir(path, 0o755) == 0 || errno == EEXIST, lstat(path, &status) == 0 else {
-      throw ControlError("\(path) cannot be made: \(String(cString: strerror(errno)))")
+      throw ControlError("cannot create directory \(path): \(String(cString: strerror(errno)))")
     }
     let mode = status.st_mode
     let isOfOwnGroup = status.st_gid == getegid()
     let problem: String? =
       if mode & S_IFMT == S_IFLNK {
-        "is a symbolic link; give the directory that it leads to"
+        "is a symbolic link; specify the directory that it points to"
       } else if mode & S_IFMT != S_IFDIR {
-        "is no directory; give another path"
+        "is not a directory; specify another path"
       } else if status.st_uid != geteuid() {
-        "belongs to another user, who may have put anything into it; give a directory that is not there yet, or take "
-          + "this one over with `chown` once you have looked at what it holds"
+        """
+        belongs to another user, so its contents cannot be trusted; specify a new directory, or inspect this one \
+        and take ownership of it with `chown`
+        """
       } else if mode & 0o002 != 0 || mode & 0o020 != 0 && !isOfOwnGroup {
-        "can be written to by other users; give a directory that is not there yet, or close this one with `chmod go-w` "
-          + "once you have looked at what it holds"
+        """
+        is writable by other users, so its contents cannot be trusted; specify a new directory, or inspect this \
+        one and restrict it with `chmod go-w`
+        """
       } else { nil }
     if let problem { throw ControlError("\(path) \(problem)") }
   }

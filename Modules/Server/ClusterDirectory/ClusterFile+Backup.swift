@@ -42,12 +42,13 @@ extension BackupDestination {
       return
     }
     guard address.hasPrefix("s3://") else {
-      throw ControlError("'\(address)' is no place for backups: give a directory, or s3://bucket/prefix")
+      throw ControlError("invalid backup destination '\(address)'; specify a directory or s3://bucket/prefix")
     }
     #if S3
       do throws(BackupSinkError) { self = try .s3(address) } catch { throw ControlError("\(address): \(error.detail)") }
     #else
-      throw ControlError("this program was built without the trait S3, and cannot reach \(address)")
+      throw ControlError(
+        "cannot access \(address): this program was built without the trait S3; build it with `make tool`")
     #endif
   }
   /// Holds nothing itself, and opens every address that people can write.

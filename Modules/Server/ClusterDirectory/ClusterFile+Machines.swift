@@ -15,14 +15,16 @@ extension ClusterFile {
 
   /// The machines of the storage nodes; only a first start gives empty ones a volume.
   func place(on nodes: [String], in directory: String) throws(ControlError) -> StorageLocation {
-    guard storage == nil else { throw ControlError("a volume is on \"nodes\" or in \"storage\", and not in both") }
+    guard storage == nil else {
+      throw ControlError("\"nodes\" and \"storage\" cannot be combined in cluster.json; keep only one of them")
+    }
     var place = StorageLocation.nodes(
       nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
       mayCreate: isBegun == true)
     if host != nil {
       place = StorageLocation(place.name) { _ throws(StorageBackendError) in
         throw StorageBackendError(
-          .cannotOpen, operation: "open", file: nil, detail: "\(directory) is the directory of one of several hosts",
+          .cannotOpen, operation: "open", file: nil, detail: "\(directory) belongs to one host of a multi-host cluster",
           advice: "start it with `borealis host \(ShellWord.quoted(directory))`")
       }
     }
@@ -41,7 +43,10 @@ extension ClusterFile {
   /// What the host in `directory` is started with; nil where one process runs all instances.
   package func hostOptions(in directory: String) throws(ControlError) -> ClusterHost.Options? {
     guard let host else { return nil }
-    guard let nodes else { throw ControlError("\(Self.path(in: directory)) has \"host\", and no \"nodes\"") }
+    guard let nodes else {
+      throw ControlError(
+        "\(Self.path(in: directory)) has \"host\" but no \"nodes\"; add the addresses of the storage nodes")
+    }
     var options = ClusterHost.Options(host.name, nodes: nodes, security: security(in: directory))
     options.failover = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
@@ -51,7 +56,11 @@ extension ClusterFile {
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
     guard let region else { return nil }
     guard host == nil else {
-      throw ControlError("the instances of a Region run in one process: it cannot be one of several hosts")
+      throw ControlError(
+        """
+        a Region cannot be a multi-host cluster, because its instances run in one process; configure either a \
+        Region or a host
+        """)
     }
     var options = RegionHost.Options(region.name, listening: region.listen, security: security(in: directory))
     (options.following, options.directory) = (region.follow.map { [$0] } ?? [], directory)
@@ -73,7 +82,7 @@ package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlErr
   #if Etcd
     do { return try EtcdStore(endpoints: endpoints, bundle: bundle) } catch { throw ControlError(error.detail) }
   #else
-    throw ControlError("this program was built without the trait Etcd: build it with `make tool`")
+    throw ControlError("cannot use etcd: this program was built without the trait Etcd; build it with `make tool`")
   #endif
 }
 

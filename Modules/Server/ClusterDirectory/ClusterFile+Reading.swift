@@ -24,26 +24,30 @@ extension ClusterFile {
   ///
   /// - Throws: what is wrong with which setting, in which line of `path`.
   static func read(_ data: Data, path: String) throws(ControlError) -> ClusterFile {
-    guard let text = ScriptText.decode(data) else { throw ControlError("\(path) is no text in UTF-8: save it as such") }
+    guard let text = ScriptText.decode(data) else {
+      throw ControlError("\(path) is not valid UTF-8; save it with that encoding")
+    }
     var root: WrittenJSON
     do throws(WrittenJSON.Failure) { root = try WrittenJSON(text) } catch {
-      throw ControlError("\(path) is no valid JSON, line \(error.line): \(error.reason)")
+      throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
     root = respelled(root, settings)
     guard case .object(var members) = root.value else {
-      throw refusal(root.line, "the file must hold an object, between { and }")
+      throw refusal(root.line, "the file must contain a JSON object, enclosed in { and }")
     }
     func check(_ object: WrittenJSON, _ known: [String], _ place: String) throws(ControlError) {
       for member in object.members ?? [] where !known.contains(member.name) {
-        let near = NearestWord.of(member.name, among: known).map { "; is it '\($0)'?" }
+        let near = NearestWord.of(member.name, among: known).map { "; did you mean '\($0)'?" }
         throw refusal(
           member.line,
-          "there is no setting '\(member.name)'\(place)\(near ?? "; there are \(known.joined(separator: ", "))")")
+          "unknown setting '\(member.name)'\(place)\(near ?? "; the settings are \(known.joined(separator: ", "))")")
       }
       var seen: Set<String> = []
       for member in object.members ?? [] {
-        guard seen.insert(member.name).inserted else { throw refusal(member.line, "'\(member.name)' is there twice") }
+        guard seen.insert(member.name).inserted else {
+          throw refusal(member.line, "'\(member.name)' is specified twice")
+        }
         guard case .string(let text) = member.value.value, let problem = problem(with: text, as: member.name) else {
           continue
         }
@@ -57,19 +61,19 @@ extension ClusterFile {
       }
     }
     try check(root, settings, "")
-    if let host = root["host"] { try check(host, settingsOfHost, " of the host") }
-    if let region = root["region"] { try check(region, settingsOfRegion, " of the Region") }
+    if let host = root["host"] { try check(host, settingsOfHost, " in \"host\"") }
+    if let region = root["region"] { try check(region, settingsOfRegion, " in \"region\"") }
     try check(root, "backupDays", isIn: 1...35)
     try check(root, "spares", isIn: 0...100)
     if case .array(let instances)? = root["instances"]?.value {
       for instance in instances {
-        try check(instance, settingsOfInstance, " of an instance")
+        try check(instance, settingsOfInstance, " in an instance")
         try check(instance, "tier", isIn: 0...15)
       }
     }
     if case .array(let endpoints)? = root["endpoints"]?.value {
       for endpoint in endpoints {
-        try check(endpoint, settingsOfEndpoint, " of an endpoint")
+        try check(endpoint, settingsOfEndpoint, " in an endpoint")
       }
     }
     for port in root["ports"]?.members ?? [] {
@@ -87,7 +91,7 @@ extension ClusterFile {
     {
       let (place, why) = explanation(of: error)
       throw refusal(root.line(of: place), why)
-    } catch { throw ControlError("\(path) is not understood: \(error)") }
+    } catch { throw ControlError("cannot parse \(path): \(error)") }
   }
 
   /// What is wrong with the text of a setting; nil where nothing is.
@@ -98,7 +102,7 @@ extension ClusterFile {
       case "readerScaling": _ = try BuiltInScalers.readers(named: text)
       default:
         guard let words = choices[setting], !words.contains(text) else { break }
-        return "'\(text)' is no \(setting); there are \(words.joined(separator: ", "))"
+        return "invalid \(setting) '\(text)'; valid values are \(words.joined(separator: ", "))"
       }
     } catch { return "\(error)" }
     return nil
@@ -111,13 +115,13 @@ extension ClusterFile {
     var texts: [WrittenJSON.Member] = []
     for var parameter in parameters {
       guard let text = parameter.value.text else {
-        throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a text, a number, or true or false")
+        throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a string, a number, true or false")
       }
       // Their names have no case: `TimeZone`.
       parameter.name = parameter.name.lowercased()
       parameter.value.value = .string(text)
       guard !texts.contains(where: { $0.name == parameter.name }) else {
-        throw refusal(parameter.line, "the parameter '\(parameter.name)' is there twice")
+        throw refusal(parameter.line, "the parameter '\(parameter.name)' is specified twice")
       }
       texts.append(parameter)
     }
@@ -161,9 +165,9 @@ extension ClusterFile {
     case .typeMismatch(let type, let context), .valueNotFound(let type, let context):
       let kind =
         type == String.self
-        ? "a text"
+        ? "a string"
         : type == Int.self
-          ? "a number" : type == Bool.self ? "true or false" : type is any Collection.Type ? "a list" : "an object"
+          ? "a number" : type == Bool.self ? "true or false" : type is any Collection.Type ? "an array" : "an object"
       return (context.codingPath, "\(name(context.codingPath)) must be \(kind)")
     case .dataCorrupted(let context):
       return (context.codingPath, "\(name(context.codingPath)): \(context.debugDescription)")

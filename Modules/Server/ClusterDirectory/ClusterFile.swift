@@ -127,10 +127,13 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     let path = path(in: directory)
     guard let data = FileManager.default.contents(atPath: path) else {
       guard FileManager.default.fileExists(atPath: path) else { return nil }
-      throw ControlError("\(path) is there and cannot be read")
+      throw ControlError("cannot read \(path); check its owner and permissions")
     }
     var file = try read(data, path: path)
-    guard file.format == 1 else { throw ControlError("\(path) has format \(file.format); this program knows format 1") }
+    guard file.format == 1 else {
+      throw ControlError(
+        "\(path) has format \(file.format), but this version supports only format 1; use the version that wrote it")
+    }
     // Some files call the name server `dns`, which an endpoint may be called, too.
     if let port = file.ports?["dns"], !file.endpoints.contains(where: { $0.name == "dns" }) {
       file.ports?["dns"] = nil
@@ -192,8 +195,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     guard !names.isEmpty, !names.contains(identifier) else { return }
     throw ControlError(
-      "the cluster in \(directory) was called '\(names.sorted().joined(separator: "', '"))', and cluster.json says '\(identifier)': "
-        + "write the old name there, or rename the folder in \(servers), too")
+      """
+      the cluster in \(directory) was named '\(names.sorted().joined(separator: "', '"))', but cluster.json names \
+      it '\(identifier)'; restore the old name in that file, or also rename the directory in \(servers)
+      """)
   }
   /// The words for the storage tiers.
   public static let storageTiers = ["standard", "io-optimized"]
@@ -202,7 +207,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     switch storageTier {
     case nil, "standard": return .standard
     case "io-optimized": return .ioOptimized
-    case let other?: throw ControlError("'\(other)' is no storage tier; there are: standard, io-optimized")
+    case let other?: throw ControlError("unknown storage tier '\(other)'; valid values are standard, io-optimized")
     }
   }
   /// The cluster that is described, with its data in `directory`, or where `storage` says.
@@ -215,13 +220,13 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     var configuration = ClusterConfiguration(identifier)
     configuration.zones = zones
     guard engine == server?.name ?? "sqlite" else {
-      throw ControlError("engine '\(engine)' is not known here; there is: \(server?.name ?? "sqlite")")
+      throw ControlError("engine '\(engine)' is not available; the available engine is \(server?.name ?? "sqlite")")
     }
     configuration.engine = server
     if server != nil, isBegun != true { try checkName(in: directory) }
     guard let policy = BuiltInPolicies.named(replication) else {
       let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
-      throw ControlError("replication policy '\(replication)' is not known here; there are: \(known)")
+      throw ControlError("unknown replication policy '\(replication)'; valid values are \(known)")
     }
     configuration.storage = Storage(try place(in: directory), replication: policy, spares: spares, tier: try tier())
     configuration.backup = try backup(in: directory)

@@ -59,7 +59,7 @@ public final class ClusterLease: Sendable {
   public static func take(_ directory: String) throws(ControlError) -> ClusterLease? {
     let path = path(in: directory)
     let file = open(path, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o644)
-    guard file >= 0 else { throw ControlError("\(path) cannot be written: \(String(cString: strerror(errno)))") }
+    guard file >= 0 else { throw ControlError("cannot write \(path): \(String(cString: strerror(errno)))") }
     let lease = ClusterLease(file, in: directory)
     guard flock(file, LOCK_EX | LOCK_NB) == 0 else { return nil }
     return lease
@@ -75,9 +75,9 @@ public final class ClusterLease: Sendable {
     defer { if note >= 0 { close(note) } }
     let noteFailure = note >= 0 ? Self.write(Self.inode(of: descriptor), to: note) : String(cString: strerror(errno))
     if let failure = Self.write(UInt64(getpid()), to: descriptor) {
-      throw ControlError("up.pid cannot be written: \(failure)")
+      throw ControlError("cannot write up.pid: \(failure)")
     }
-    if let noteFailure { throw ControlError("up.inode cannot be written: \(noteFailure)") }
+    if let noteFailure { throw ControlError("cannot write up.inode: \(noteFailure)") }
     return wasMarked
   }
   /// The cluster is not meant to run any more.

@@ -21,10 +21,12 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     struct Head: Decodable { var format: Int }
     let data = Data(text.utf8)
     if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
-      throw ControlError("\(place) has format \(head.format); this program knows format 1")
+      throw ControlError(
+        "\(place) has format \(head.format), but this version supports only format 1; use the version that wrote it")
     }
     guard let copy = try? JSONDecoder().decode(Self.self, from: data) else {
-      throw ControlError("\(place) is damaged: remove it, and start the cluster where its directory is whole")
+      throw ControlError(
+        "\(place) is damaged; remove it, and start the cluster on a machine where the cluster directory is intact")
     }
     self = copy
   }

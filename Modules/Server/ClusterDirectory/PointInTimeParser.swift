@@ -5,7 +5,10 @@ import Foundation
 public enum PointInTimeParser {
   /// The forms, for a help text.
   public static let forms =
-    "latest, '10 min ago', '2026-12-21 14:03:10' (with Z or +01:00, else this terminal's zone), 14:03 (today), lsn:8123311, snapshot:NAME"
+    """
+    latest, '10 min ago', '2026-12-21 14:03:10' (local time, unless followed by Z or an offset such as +01:00), \
+    14:03 (today), lsn:8123311, or snapshot:NAME
+    """
   private static let units: [(names: [String], seconds: Double)] = [
     (["s", "sec", "secs", "second", "seconds"], 1), (["m", "min", "mins", "minute", "minutes"], 60),
     (["h", "hour", "hours"], 3600), (["d", "day", "days"], 86400), (["w", "week", "weeks"], 604_800),
@@ -21,7 +24,7 @@ public enum PointInTimeParser {
     if let match = text.wholeMatch(of: /snapshot[: ]\s*(\S+)/) { return .snapshot(String(match.1)) }
     if text.hasSuffix("ago"), let span = span(String(text.dropLast(3))) { return .ago(span) }
     guard let time = try time(text, now, zone) else {
-      throw ControlError("'\(written)' is no moment; give one of: \(forms)")
+      throw ControlError("invalid point in time '\(written)'; use one of these forms: \(forms)")
     }
     return .time(time)
   }
@@ -64,7 +67,10 @@ public enum PointInTimeParser {
     }
     if shows(date + 3600) || shows(date - 3600) {
       throw ControlError(
-        "'\(text)' has happened twice in this terminal's zone: add its offset, such as +02:00, or give UTC with Z")
+        """
+        '\(text)' is ambiguous because it occurred twice in the local time zone; add an offset such as +02:00, or \
+        specify UTC with Z
+        """)
     }
     return UInt64(date.timeIntervalSince1970) * 1_000_000_000
       + (match.7.flatMap { UInt64(($0 + "999999999").prefix(9)) } ?? 0)

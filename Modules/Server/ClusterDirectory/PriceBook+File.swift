@@ -17,20 +17,26 @@ extension PriceBook {
       let text = ScriptText.decode(data)
     else {
       throw ControlError(
-        "\(path) is no text that can be read; `borealis cost --print-prices` writes a book to begin with")
+        """
+        cannot read \(path) as a text file; `borealis cost --print-prices` prints a price book that you can use \
+        as a template
+        """)
     }
     let root: WrittenJSON
     do throws(WrittenJSON.Failure) { root = try WrittenJSON(text) } catch {
-      throw ControlError("\(path) is no valid JSON, line \(error.line): \(error.reason)")
+      throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
     func check(_ object: WrittenJSON?, _ known: [String]) throws(ControlError) {
       var seen: Set<String> = []
       for member in object?.members ?? [] {
         guard known.contains(member.name) else {
-          throw refusal(member.line, "there is no setting '\(member.name)'; there are \(known.joined(separator: ", "))")
+          throw refusal(
+            member.line, "unknown setting '\(member.name)'; the settings are \(known.joined(separator: ", "))")
         }
-        guard seen.insert(member.name).inserted else { throw refusal(member.line, "'\(member.name)' is there twice") }
+        guard seen.insert(member.name).inserted else {
+          throw refusal(member.line, "'\(member.name)' is specified twice")
+        }
       }
     }
     try check(root, settings)
@@ -41,7 +47,7 @@ extension PriceBook {
         if case .number(let digits) = price.value.value, let value = Double(digits), value >= 0, value < 1e12 {
           continue
         }
-        throw refusal(price.line, "'\(price.name)' must be a number, 0 or more")
+        throw refusal(price.line, "'\(price.name)' must be a non-negative number")
       }
     }
     let book: PriceBook
@@ -50,9 +56,13 @@ extension PriceBook {
     {
       let (place, why) = ClusterFile.explanation(of: error)
       throw refusal(root.line(of: place), why)
-    } catch { throw ControlError("\(path) is not understood: \(error)") }
-    guard book.format == 1 else { throw ControlError("\(path) has format \(book.format); this program knows format 1") }
-    guard book.ageInDays != nil else { throw refusal(root["date"]?.line ?? 1, "write the date as 2026-12-22") }
+    } catch { throw ControlError("cannot parse \(path): \(error)") }
+    guard book.format == 1 else {
+      throw ControlError("\(path) has format \(book.format), but this version supports only format 1")
+    }
+    guard book.ageInDays != nil else {
+      throw refusal(root["date"]?.line ?? 1, "the date must have the form YYYY-MM-DD, such as 2026-12-22")
+    }
     return book
   }
 

@@ -30,7 +30,10 @@ package final class SharedDirectory: Sendable {
     let noted = try note?.file(at: path).storage
     if let noted, let file, file.storage == nil {
       throw ControlError(
-        "the volume of the cluster in \(directory) is in \(noted): write \"storage\" into cluster.json again")
+        """
+        the volume of the cluster in \(directory) is stored in \(noted), but cluster.json does not say so; \
+        restore its \"storage\" setting
+        """)
     }
     let known = try (file?.storage ?? noted).map { written throws(ControlError) in try StorageAddress(written) }
     guard let address = given ?? known else { return nil }
@@ -38,8 +41,11 @@ package final class SharedDirectory: Sendable {
       Files.exists(directory + "/volume.id") || file.map { $0.storage == nil && $0.isBegun != true } == true
     guard !isOnFiles, known == nil || known?.text == address.text else {
       throw ControlError(
-        "\(directory) has a cluster already, whose volume is in \(isOnFiles ? "its files" : known?.text ?? ""), and not "
-          + "in \(address.text): give another directory; `borealis restore` moves a cluster")
+        """
+        \(directory) already contains a cluster whose volume is in \
+        \(isOnFiles ? "local files" : known?.text ?? ""), not in \(address.text); specify another directory, or \
+        move the cluster with `borealis restore`
+        """)
     }
     let storage = try reaching { () throws(StorageBackendError) in
       let storage = try address.connect()
@@ -59,7 +65,7 @@ package final class SharedDirectory: Sendable {
   package static func takeEmpty(
     _ address: StorageAddress, for directory: String, _ policy: any ReplicationPolicy
   ) throws(ControlError) -> SharedDirectory {
-    let occupied = ControlError("\(address.text) has a volume already: give another name, as in rados:POOL/NAME")
+    let occupied = ControlError("\(address.text) already contains a volume; choose another name with rados:POOL/NAME")
     let storage = try reaching(address.connect)
     // Also before the lock is asked for, which would shut out a holder that is only silent.
     guard try reaching(storage.metadata) == nil else { throw occupied }
@@ -90,11 +96,14 @@ package final class SharedDirectory: Sendable {
     let copy = try DirectoryCopy(text, at: place)
     if let note, note.identity != copy.identity, try note.file(at: place).isBegun != true {
       throw ControlError(
-        "\(storage.address) has another cluster than the one that has run in \(directory): give a new directory")
+        """
+        \(storage.address) contains a different cluster from the one that ran in \(directory); specify a new \
+        directory
+        """)
     }
     _ = try copy.file(at: place)
     do { warnings = try Self.bring(directory, upTo: copy, since: note) } catch {
-      throw error as? ControlError ?? ControlError("cannot bring \(directory) up to date: \(error)")
+      throw error as? ControlError ?? ControlError("cannot update \(directory) from shared storage: \(error)")
     }
     stored = Guarded((copy, true))
   }
@@ -109,7 +118,10 @@ package final class SharedDirectory: Sendable {
       if own != nil, own != note?.cluster {
         try Files.move(path, to: path + ".edited")
         warnings.append(
-          "another host has changed the cluster, and that counts; what was written here is in \(path).edited")
+          """
+          another machine changed the cluster configuration, and its version takes precedence; the local edits \
+          were saved in \(path).edited
+          """)
       }
       try Files.write(copy.cluster, to: path, mode: 0o666)
     }

@@ -50,7 +50,7 @@ package struct StorageAddress: Sendable {
   /// Reads an address; `zonePools` count for a volume that is to be made.
   package init(_ written: String, zonePools: [String] = []) throws(ControlError) {
     guard written.hasPrefix("rados:") else {
-      throw ControlError("'\(written)' is no place for a volume: write rados:POOL, or rados:POOL/NAME")
+      throw ControlError("invalid storage location '\(written)'; specify rados:POOL or rados:POOL/NAME")
     }
     #if RADOS
       var options: RADOSOptions
@@ -64,7 +64,7 @@ package struct StorageAddress: Sendable {
       connect = { [options] () throws(StorageBackendError) in try RADOSVolume(options) }
     #else
       throw ControlError(
-        "this program was built without the trait RADOS, and cannot reach \(written): build it with `make tool CEPH=1`")
+        "cannot access \(written): this program was built without the trait RADOS; build it with `make tool CEPH=1`")
     #endif
   }
 
@@ -82,8 +82,9 @@ package struct StorageAddress: Sendable {
   /// A cluster that has run must not come back empty because its host asks another Ceph.
   static func missingVolume(_ address: String) -> StorageBackendError {
     StorageBackendError(
-      .cannotOpen, operation: "open", file: nil, detail: "\(address) has no volume, and this cluster's was there",
-      advice: "check that CEPH_CONF leads to the right Ceph; where the volume is lost, restore it from its backup")
+      .cannotOpen, operation: "open", file: nil, detail: "the volume of this cluster is missing from \(address)",
+      advice:
+        "check that CEPH_CONF refers to the correct Ceph cluster; if the volume is lost, restore it from its backup")
   }
 }
 

@@ -21,7 +21,7 @@ package struct UsageFile: Codable, Sendable, Hashable {
     guard let data = FileManager.default.contents(atPath: path),
       let file = try? JSONDecoder().decode(Self.self, from: data),
       file.format == 1
-    else { throw ControlError("\(path) is not understood, or cannot be read; remove it, and counting begins anew") }
+    else { throw ControlError("cannot read or parse \(path); remove the file to reset the usage counters") }
     return file
   }
   /// Writes the file: whole, or as it was before, whatever happens meanwhile.

@@ -93,10 +93,10 @@ struct WrittenJSON {
 
     mutating func whole() throws(Failure) -> WrittenJSON {
       try skipSpace()
-      guard next != nil else { throw failure("there is nothing in it") }
+      guard next != nil else { throw failure("the file is empty") }
       let value = try value()
       try skipSpace()
-      guard next == nil else { throw failure("something follows behind the last bracket") }
+      guard next == nil else { throw failure("unexpected text after the closing bracket") }
       return value
     }
     private mutating func skipSpace() throws(Failure) {
@@ -104,7 +104,7 @@ struct WrittenJSON {
         switch byte {
         case UInt8(ascii: "\n"): line += 1
         case UInt8(ascii: " "), UInt8(ascii: "\t"), UInt8(ascii: "\r"): break
-        case UInt8(ascii: "/"), UInt8(ascii: "#"): throw failure("JSON has no comments: remove this one")
+        case UInt8(ascii: "/"), UInt8(ascii: "#"): throw failure("JSON does not allow comments; remove the comment")
         default: return
         }
         place += 1
@@ -117,7 +117,7 @@ struct WrittenJSON {
         depth += 1
         defer { depth -= 1 }
         guard depth <= Self.depthMax else {
-          throw failure("there are more than \(Self.depthMax) brackets in each other")
+          throw failure("brackets are nested more than \(Self.depthMax) levels deep")
         }
         return WrittenJSON(next == UInt8(ascii: "{") ? .object(try members()) : .array(try values()), line: start)
       case UInt8(ascii: "\"")?: return WrittenJSON(.string(try string()), line: start)
@@ -128,7 +128,8 @@ struct WrittenJSON {
         case "true", "false": return WrittenJSON(.bool(word == "true"), line: start)
         default:
           guard word.wholeMatch(of: /-?(0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?/) != nil else {
-            throw failure(word.isEmpty ? "a value is missing" : "\(word) is no value: texts stand between \"")
+            throw failure(
+              word.isEmpty ? "a value is missing" : "\(word) is not a valid value; enclose strings in double quotes")
           }
           return WrittenJSON(.number(word), line: start)
         }
@@ -151,12 +152,12 @@ struct WrittenJSON {
         let start = line
         guard next == UInt8(ascii: "\"") else {
           let word = word()
-          throw failure(word.isEmpty ? "a name is missing" : "\(word) must stand between \"")
+          throw failure(word.isEmpty ? "a name is missing" : "the name \(word) must be enclosed in double quotes")
         }
         let name = try string()
-        guard !members.contains(where: { $0.name == name }) else { throw failure("'\(name)' is there twice") }
+        guard !members.contains(where: { $0.name == name }) else { throw failure("'\(name)' is specified twice") }
         try skipSpace()
-        guard next == UInt8(ascii: ":") else { throw failure("a colon is missing behind \"\(name)\"") }
+        guard next == UInt8(ascii: ":") else { throw failure("a colon is missing after \"\(name)\"") }
         place += 1
         try skipSpace()
         members.append(Member(name: name, line: start, value: try value()))
@@ -175,11 +176,11 @@ struct WrittenJSON {
         throw Failure(
           line: before,
           reason: next == nil
-            ? "it ends before its last \(bracket)" : "a comma or \(bracket) is missing behind this value")
+            ? "the file ends before the closing \(bracket)" : "a comma or \(bracket) is missing after this value")
       }
       try skipSpace()
       guard next == end else {
-        guard next != nil else { throw failure("it ends before its last \(Character(Unicode.Scalar(end)))") }
+        guard next != nil else { throw failure("the file ends before the closing \(Character(Unicode.Scalar(end)))") }
         return true
       }
       place += 1
@@ -189,14 +190,14 @@ struct WrittenJSON {
       let start = place
       place += 1
       while let byte = next, byte != UInt8(ascii: "\"") {
-        guard byte >= 32 else { throw failure("a text has no second \" in its line") }
+        guard byte >= 32 else { throw failure("a string has no closing quote on its line") }
         place += byte == UInt8(ascii: "\\") ? 2 : 1
       }
-      guard next != nil else { throw failure("a text has no second \"") }
+      guard next != nil else { throw failure("a string has no closing quote") }
       place += 1
       // With all that a backslash can mean.
       guard let text = try? JSONDecoder().decode(String.self, from: Data(bytes[start..<place])) else {
-        throw failure("a backslash in a text has a meaning: write two of them")
+        throw failure("a string contains an invalid escape sequence; write a backslash as two backslashes")
       }
       return text
     }

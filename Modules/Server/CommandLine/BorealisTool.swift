@@ -9,7 +9,16 @@ struct BorealisTool: AsyncParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "borealis",
-    abstract: "An Aurora that you can run yourself: a log-structured cluster volume with six copies in three zones.",
+    abstract: "Run self-hosted SQLite and PostgreSQL clusters with the architecture of Amazon Aurora.",
+    discussion: """
+      A cluster has one writer and up to 15 readers. They share a log-structured volume, which by default has six \
+      copies in three zones.
+
+      Examples:
+        borealis up /tmp/orders
+        borealis sql --cluster /tmp/orders 'SELECT 1'
+        borealis status /tmp/orders
+      """,
     version: version,
     subcommands: [PSQLFeed.self, NoCommand<BorealisTool>.self],
     groupedSubcommands: [

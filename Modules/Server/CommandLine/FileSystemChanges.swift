@@ -7,10 +7,10 @@ import Foundation
 /// `borealis fs put`.
 struct PutCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "put", abstract: "Copy a file of the host to the volume; durable when it returns.")
-  @Argument(help: "The volume's directory.") var directory: String
-  @Argument(help: "A file of the host.") var source: String
-  @Argument(help: "A path on the volume; a file there is replaced at once, when all is written.") var path: String
+    commandName: "put", abstract: "Copy a local file to the volume. The file is durable when the command returns.")
+  @Argument(help: "The volume directory.") var directory: String
+  @Argument(help: "The local file to copy.") var source: String
+  @Argument(help: "The destination path on the volume. An existing file is replaced atomically.") var path: String
 
   func run() throws {
     let (handle, first) = try openSource()
@@ -37,17 +37,17 @@ struct PutCommand: ParsableCommand {
   private func openSource() throws -> (FileHandle, Data) {
     var isFolder: ObjCBool = false
     guard FileManager.default.fileExists(atPath: source, isDirectory: &isFolder) else {
-      throw ControlError("there is no file \(source)")
+      throw ControlError("file \(source) does not exist")
     }
-    guard !isFolder.boolValue else { throw ControlError("\(source) is a folder; only files are copied") }
+    guard !isFolder.boolValue else { throw ControlError("\(source) is a directory; only files can be copied") }
     guard let handle = FileHandle(forReadingAtPath: source) else {
-      throw ControlError("\(source) cannot be read: \(String(cString: strerror(errno)))")
+      throw ControlError("cannot read \(source): \(String(cString: strerror(errno)))")
     }
     return (handle, try read(handle))
   }
   private func read(_ handle: FileHandle) throws -> Data {
     do { return try handle.read(upToCount: VolumeFileSystem.copyBytes) ?? Data() } catch {
-      throw ControlError("\(source) cannot be read to its end: \(error.localizedDescription)")
+      throw ControlError("cannot read \(source) completely: \(error.localizedDescription)")
     }
   }
   /// Writes all of it; durable on return.
@@ -75,12 +75,12 @@ struct PutCommand: ParsableCommand {
   private func checkLength(_ length: UInt64, ofFileWith header: [UInt8]) throws {
     guard header.starts(with: Self.mark) else { return }
     func refusal(_ why: String) -> ControlError {
-      ControlError("\(source) is a SQLite database that is not whole: \(why); copy it anew from where it came")
+      ControlError("\(source) is an incomplete SQLite database: \(why); copy it again from its source")
     }
     func number(_ place: Range<Int>) -> UInt64 { header[place].reduce(0) { $0 << 8 | UInt64($1) } }
-    guard header.count == 100 else { throw refusal("it ends within its header") }
+    guard header.count == 100 else { throw refusal("its header is truncated") }
     let pageSize = number(16..<18) == 1 ? 65536 : number(16..<18)
-    guard pageSize >= 512, pageSize.nonzeroBitCount == 1 else { throw refusal("its header has no page size") }
+    guard pageSize >= 512, pageSize.nonzeroBitCount == 1 else { throw refusal("its header has an invalid page size") }
     // Versions before 3.7.0 leave the count of pages as it was, which the two counters of changes then show.
     let isCounted = number(28..<32) > 0 && number(24..<28) == number(92..<96)
     let pages = isCounted ? number(28..<32) : (length + pageSize - 1) / pageSize
@@ -95,8 +95,11 @@ struct PutCommand: ParsableCommand {
     try files.close(file)
     guard head.starts(with: mark) else { return }
     throw ControlError(
-      "\(path) is a SQLite database, and \(source) is \(first.isEmpty ? "empty" : "none"); to replace it all the same, remove it "
-        + "first: borealis fs rm \(ShellWord.quoted(directory)) \(ShellWord.quoted(path))")
+      """
+      cannot replace the SQLite database \(path): \(source) is \
+      \(first.isEmpty ? "empty" : "not a SQLite database"); to replace it anyway, remove it first: borealis fs rm \
+      \(ShellWord.quoted(directory)) \(ShellWord.quoted(path))
+      """)
   }
   /// Refuses a SQLite database that is not whole: what its program has written last would be missing without a word.
   private func checkDatabase() throws {
@@ -104,8 +107,10 @@ struct PutCommand: ParsableCommand {
       let size = (try? FileManager.default.attributesOfItem(atPath: source + suffix))?[.size] as? Int ?? 0
       guard size == 0 else {
         throw ControlError(
-          "\(source)\(suffix) holds a part of that database: close the program that uses it, or run "
-            + "'sqlite3 \(source) \"PRAGMA wal_checkpoint(TRUNCATE)\"', and copy it again")
+          """
+          cannot copy the database, because part of it is in \(source)\(suffix); close the program that uses it, \
+          or run 'sqlite3 \(source) \"PRAGMA wal_checkpoint(TRUNCATE)\"', and then copy it again
+          """)
       }
     }
   }
@@ -118,7 +123,7 @@ extension PutCommand {
       return FileOwner(mode: old.mode, uid: old.uid, gid: old.gid)
     }
     var status = stat()
-    guard stat(source, &status) == 0 else { throw ControlError("\(source) cannot be read") }
+    guard stat(source, &status) == 0 else { throw ControlError("cannot read the attributes of \(source)") }
     return FileOwner(mode: UInt16(status.st_mode & 0o777), uid: geteuid(), gid: getegid())
   }
 }
@@ -134,9 +139,9 @@ extension AttributeChange {
 struct RemoveCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "rm", abstract: "Remove a file, a symbolic link or an empty directory.")
-  @Argument(help: "The volume's directory.") var directory: String
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path: String
-  @Flag(name: .shortAndLong, help: "With everything below.") var recursive = false
+  @Flag(name: .shortAndLong, help: "Remove a directory and all of its contents.") var recursive = false
 
   func run() throws {
     try MountedDirectory.with(directory) { files in
@@ -156,8 +161,8 @@ struct RemoveCommand: ParsableCommand {
 /// `borealis fs mkdir`.
 struct MakeDirectoryCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "mkdir", abstract: "Make a directory, and those above it that are not there.")
-  @Argument(help: "The volume's directory.") var directory: String
+    commandName: "mkdir", abstract: "Create a directory, including any missing parent directories.")
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path: String
 
   func run() throws {

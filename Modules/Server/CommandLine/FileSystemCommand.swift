@@ -7,7 +7,12 @@ import Foundation
 /// `borealis fs`.
 struct FileSystemCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "fs", abstract: "Work with the files on a volume that is kept in a directory.",
+    commandName: "fs", abstract: "Manage the files on a volume that is not in use.",
+    discussion: """
+      Examples:
+        borealis fs ls /srv/volume /
+        borealis fs put /srv/volume shop.sqlite /main.db
+      """,
     subcommands: [
       FormatCommand.self, ListCommand.self, PrintCommand.self, PutCommand.self, GetCommand.self, UsageCommand.self,
       RemoveCommand.self, MakeDirectoryCommand.self, CheckCommand.self, NoCommand<FileSystemCommand>.self,
@@ -18,8 +23,8 @@ struct FileSystemCommand: ParsableCommand {
 struct FormatCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "format",
-    abstract: "Make a volume in a directory, where there is none, and an empty file system on it.")
-  @Argument(help: "The volume's directory.") var directory: String
+    abstract: "Create a volume in a directory, if none exists, and an empty file system on it.")
+  @Argument(help: "The volume directory.") var directory: String
 
   func run() throws {
     let mounted = try MountedDirectory(directory, format: true)
@@ -32,7 +37,7 @@ struct FormatCommand: ParsableCommand {
       try mounted.files.setAttributes(of: .root, owner)
       try mounted.files.syncAll()
     }
-    print("\(directory): a file system with pages of \(mounted.files.pageSize) bytes, six copies in three zones")
+    print("\(directory): created a file system with \(mounted.files.pageSize)-byte pages and six copies in three zones")
   }
 }
 
@@ -51,14 +56,17 @@ struct MountedDirectory {
     let file = try ClusterFile.load(from: directory)
     let metadata = try FileMetadataStore(directory: directory).load()
     if !format, metadata == nil, file?.storage == nil, file?.nodes == nil {
-      throw ValidationError("\(directory) holds no volume; `borealis format \(directory)` makes one")
+      throw ValidationError("\(directory) does not contain a volume; create one with `borealis format \(directory)`")
     }
     var options = VolumeOptions()
     // The volume's own word: a cluster's file comes later than its volume, or never.
     if let name = file?.storage == nil && file?.nodes == nil ? metadata?.policy : file?.replication {
       guard let policy = BuiltInPolicies.named(name) else {
         throw ValidationError(
-          "\(directory): the volume's replication policy '\(name)' is not known here; use the program that made it")
+          """
+          cannot open the volume in \(directory): its replication policy '\(name)' is not built in; use the \
+          program that created it
+          """)
       }
       options.policy = policy
     }

@@ -4,8 +4,8 @@ import Foundation
 
 /// `borealis fs ls`.
 struct ListCommand: ParsableCommand {
-  static let configuration = CommandConfiguration(commandName: "ls", abstract: "List a directory, or one file.")
-  @Argument(help: "The volume's directory.") var directory: String
+  static let configuration = CommandConfiguration(commandName: "ls", abstract: "List a directory or a single file.")
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path = "/"
 
   func run() throws {
@@ -39,8 +39,9 @@ struct ListCommand: ParsableCommand {
 
 /// `borealis fs cat`.
 struct PrintCommand: ParsableCommand {
-  static let configuration = CommandConfiguration(commandName: "cat", abstract: "Write a file's bytes to the output.")
-  @Argument(help: "The volume's directory.") var directory: String
+  static let configuration = CommandConfiguration(
+    commandName: "cat", abstract: "Write the contents of a file to standard output.")
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path: String
 
   func run() throws {
@@ -51,18 +52,18 @@ struct PrintCommand: ParsableCommand {
 /// `borealis fs get`.
 struct GetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "get", abstract: "Copy a file of the volume to the host.")
-  @Argument(help: "The volume's directory.") var directory: String
+    commandName: "get", abstract: "Copy a file from the volume to the local file system.")
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path: String
-  @Argument(help: "A file of the host; it is replaced.") var target: String
+  @Argument(help: "The local destination file. An existing file is overwritten.") var target: String
 
   func run() throws {
     try MountedDirectory.with(directory) { files in
       // Before what is there is emptied.
-      guard try files.attributes(at: path).type == .file else { throw ValidationError("\(path) is no file") }
+      guard try files.attributes(at: path).type == .file else { throw ValidationError("\(path) is not a regular file") }
       guard FileManager.default.createFile(atPath: target, contents: nil),
         let handle = FileHandle(forWritingAtPath: target)
-      else { throw ValidationError("\(target) cannot be written") }
+      else { throw ValidationError("cannot write \(target); check that its directory exists and is writable") }
       try copy(path, of: files, to: handle)
       try handle.close()
     }
@@ -85,8 +86,8 @@ private func copy(_ path: String, of files: VolumeFileSystem, to handle: FileHan
 struct UsageCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "du",
-    abstract: "Add up the bytes of a directory's files: their sizes, and what they have on the volume.")
-  @Argument(help: "The volume's directory.") var directory: String
+    abstract: "Show the total size of the files in a directory and the space that they use on the volume.")
+  @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path = "/"
 
   func run() throws {
@@ -106,8 +107,8 @@ struct UsageCommand: ParsableCommand {
         }
       }
       let s = files.statistics
-      print("\(ByteCount(size)) in \(count) files and directories; \(ByteCount(used)) of pages in extents in use")
-      print("metadata of the volume: \(ByteCount(s.treePages * UInt64(s.pageSize))) in \(s.treeLevels) levels")
+      print("\(ByteCount(size)) in \(count) files and directories; \(ByteCount(used)) allocated in extents")
+      print("volume metadata: \(ByteCount(s.treePages * UInt64(s.pageSize))) in \(s.treeLevels) levels")
     }
   }
 }
@@ -115,8 +116,9 @@ struct UsageCommand: ParsableCommand {
 /// `borealis fs check`.
 struct CheckCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "check", abstract: "Check all metadata, and that no data lies beyond the end of a file.")
-  @Argument(help: "The volume's directory.") var directory: String
+    commandName: "check",
+    abstract: "Check the file system's metadata, and verify that no data lies beyond the end of a file.")
+  @Argument(help: "The volume directory.") var directory: String
 
   func run() throws {
     try MountedDirectory.with(directory) { files in

@@ -22,7 +22,7 @@ struct ForegroundProcess {
     defer { for text in texts { free(text) } }
     var number: pid_t = 0
     let code = posix_spawn(&number, path, &actions, nil, &texts, environ)
-    guard code == 0 else { throw ControlError("\(path) cannot be started: \(String(cString: strerror(code)))") }
+    guard code == 0 else { throw ControlError("cannot start \(path): \(String(cString: strerror(code)))") }
     (self.path, self.number) = (path, number)
   }
 

@@ -47,7 +47,7 @@ enum LaboratoryLauncher {
   }
   private struct Bench: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "bench", abstract: "Run benchmarks on this machine, each beside its baseline.")
+      commandName: "bench", abstract: "Run benchmarks on this machine and compare each result with a baseline.")
   }
   private struct Crash: ParsableCommand {
     static let configuration = CommandConfiguration(

@@ -8,31 +8,42 @@ import Foundation
 struct MountCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "mount",
-    abstract: "Show the files of a volume as a directory of this machine, until Ctrl-C or `fusermount3 -u POINT`.",
+    abstract: "Mount a volume as a local directory until Ctrl-C or `fusermount3 -u POINT`.",
     discussion: """
-      Whatever a program does in POINT is on six copies in three zones when its fsync returns. As root, or as an ordinary
-      user through fusermount3. A POINT that a killed process of yours left behind is cleaned away first.
+      When fsync returns, the data that a program wrote under POINT is durable on the volume, which by default has \
+      six copies in three zones. You can mount as root, or as an ordinary user through fusermount3. If a killed \
+      process of the same user left a stale mount at POINT, that mount is removed first.
 
-      A crash may leave half of a block that a program was writing, as on a local disk. So PostgreSQL needs full_page_writes \
-      here, which is on by default, or --direct; `borealis up --engine postgresql` does without either.
+      As on a local disk, a crash can leave a partially written block. PostgreSQL on this mount therefore requires \
+      either full_page_writes, which is on by default, or --direct. `borealis up --engine postgresql` requires \
+      neither.
+
+      Example:
+        borealis mount /srv/volume /mnt/data
       """)
   /// How often it looks whether somebody unmounted.
   private static let lookMilliseconds = 200
 
-  @Argument(help: "The volume's directory.") var directory: String
-  @Argument(help: "An empty directory.") var point: String
+  @Argument(help: "The volume directory.") var directory: String
+  @Argument(help: "The mount point, which must be an empty directory.") var point: String
   @Option(
     help: """
-      An empty directory for a copy-on-write view of the volume as it is at the start. Once 512 MiB of changes were written since, \
-      what it shows is no longer kept, and reads in it fail.
+      An empty directory at which to mount a copy-on-write view of the volume as it was when the command started. \
+      After 512 MiB of changes to the volume, the view expires and reads from it fail.
       """) var view: String?
-  @Option(help: "Mebibytes that the view may change, in memory; thrown away in the end.") var viewLimit: UInt64 = 256
-  @Flag(help: "Let other users in.") var allowOther = false
-  @Flag(help: "Refuse every change.") var readOnly = false
-  @Flag(help: "Have the kernel keep no data: every read comes to the volume, and every write whole.") var direct = false
-  @Option(help: "Milliseconds that open files are waited for at the end; then whoever has them open gets errors.")
+  @Option(help: "The maximum size of the changes in the view, in MiB. They are kept in memory and discarded on exit.")
+  var viewLimit: UInt64 = 256
+  @Flag(help: "Allow other users to access the mount.") var allowOther = false
+  @Flag(help: "Mount the volume read-only.") var readOnly = false
+  @Flag(help: "Bypass the kernel's page cache, so that every read reaches the volume and writes are not split.")
+  var direct = false
+  @Option(
+    help: """
+      How long to wait for open files when unmounting, in milliseconds. After this timeout, operations on those \
+      files fail.
+      """)
   var unmountTimeout: UInt64 = 10_000
-  @Option(help: "Threads that serve it.") var threads = MountOptions().threads
+  @Option(help: "The number of threads that serve the mount.") var threads = MountOptions().threads
 
   func run() async throws {
     let mounted = try MountedDirectory(directory)
@@ -84,7 +95,11 @@ struct MountCommand: AsyncParsableCommand {
     let overlay = OverlaySpace(on: ReadPointSpace(volume), limit: .mebibytes(viewLimit))
     let view = try FUSEMounter().mount(try VolumeFileSystem.mount(overlay), at: path, options: options)
     MountCommand.onEnd(ofViewIn: volume, while: { view.isMounted }) {
-      tell("the view at \(path) is too old, too much was written since: reads in it fail until you start this anew")
+      tell(
+        """
+        the view at \(path) has expired because too much was written to the volume; reads from it fail until you \
+        run this command again
+        """)
     }
     return view
   }

@@ -18,7 +18,7 @@ struct NoCommand<Parent: ParsableCommand>: ParsableCommand {
     let commands = Parent.configuration.subcommands.map { $0.configuration }.filter(\.shouldDisplay).compactMap(
       \.commandName)
     let near = NearestWord.of(word, among: commands).map { "did you mean '\($0)'?" }
-    tell("Error: there is no command '\(word)'; \(near ?? "there are \(commands.joined(separator: ", "))")")
+    tell("Error: unknown command '\(word)'; \(near ?? "the commands are \(commands.joined(separator: ", "))")")
     // As for everything that the parser refuses.
     throw ExitCode.validationFailure
   }

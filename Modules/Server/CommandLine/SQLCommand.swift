@@ -10,31 +10,35 @@ import Foundation
 /// `borealis sql`.
 struct SQLCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "sql", abstract: "Run SQL on a cluster.",
+    commandName: "sql", abstract: "Run SQL statements on a cluster, or open an interactive shell.",
     discussion: """
-      On the cluster that `borealis up` runs in DIR; where none runs, it is started for this command alone. Without SQL, \
-      statements are read from standard input; a terminal gets a prompt. An error ends a script with exit code 1.
+      This command connects to the cluster that `borealis up` runs in the given directory. If a SQLite cluster is \
+      stopped, it is started for the duration of the command. If no SQL is given, statements are read from standard \
+      input, with a prompt if that is a terminal. An error stops a script with exit code 1.
 
-        borealis sql --cluster DIR "SELECT count(*) FROM orders"
-        borealis sql --cluster DIR --endpoint reader < report.sql
-        borealis sql --cluster DIR ".import shop.sqlite"
-        rlwrap borealis sql --cluster DIR
+      On a PostgreSQL cluster, psql handles the interactive prompt, scripts from standard input and backslash \
+      commands, provided that psql is installed and the output format is table.
 
-      On a PostgreSQL cluster a prompt, scripts from standard input and commands that begin with a backslash are psql's, where that is \
-      installed and results are shown as tables.
+      With --volume, the command opens a SQLite database on a standalone volume (see `borealis format`).
 
-      With --volume it works on any database of a volume that is made without a cluster (`borealis format`).
+      Examples:
+        borealis sql --cluster /srv/orders "SELECT count(*) FROM orders"
+        borealis sql --cluster /srv/orders --endpoint reader < report.sql
+        borealis sql --cluster /srv/orders ".import shop.sqlite"
+        rlwrap borealis sql --cluster /srv/orders
       """)
-  @Option(help: ArgumentHelp("The cluster's directory.", valueName: "dir")) var cluster: String?
-  @Option(help: "Where to: cluster (the writer), reader, a custom endpoint or an instance.") var endpoint = "cluster"
-  @Option(help: ArgumentHelp("A volume's directory, instead of a cluster's.", valueName: "dir")) var volume: String?
-  @Option(help: "With --volume: the path of the database.") var database = "/main.db"
-  @Option(help: "How results are shown: \(ResultFormat.allCases.map(\.rawValue).joined(separator: ", ")).")
+  @Option(help: ArgumentHelp("The cluster directory.", valueName: "dir")) var cluster: String?
+  @Option(help: "The endpoint to connect to: cluster (the writer), reader, a custom endpoint or an instance name.")
+  var endpoint = "cluster"
+  @Option(help: ArgumentHelp("The directory of a standalone volume, as an alternative to --cluster.", valueName: "dir"))
+  var volume: String?
+  @Option(help: "The path of the database on the volume. Applies only with --volume.") var database = "/main.db"
+  @Option(help: "The output format.")
   var mode = ResultFormat.table
-  @Argument(help: "Statements, or commands that begin with a dot.") var sql: [String] = []
+  @Argument(help: "SQL statements or dot commands to run.") var sql: [String] = []
 
   func validate() throws {
-    if (cluster == nil) == (volume == nil) { throw ValidationError("give --cluster DIR, or --volume DIR") }
+    if (cluster == nil) == (volume == nil) { throw ValidationError("specify either --cluster DIR or --volume DIR") }
   }
   func run() throws {
     let isFine = try cluster.map { try onCluster($0) } ?? volume.map { try onVolume($0) } ?? false
@@ -94,11 +98,13 @@ struct SQLCommand: ParsableCommand {
   /// Starts the cluster for this command alone.
   private func onStopped(_ directory: String) throws -> Bool {
     guard let file = try ClusterFile.load(from: directory) else {
-      throw ControlError("\(directory) holds no cluster: is the path right?")
+      throw ControlError(
+        "\(directory) does not contain a cluster; check the path, or create a cluster with `borealis up`")
     }
     guard file.engine == "sqlite" else {
       throw ControlError(
-        "the cluster in \(directory) does not run; start it: borealis up \(ShellWord.quoted(directory))", .notRunning)
+        "the cluster in \(directory) does not run; start it with: borealis up \(ShellWord.quoted(directory))",
+        .notRunning)
     }
     try ClusterDirectory.prepare(directory)
     var configuration = try file.configuration(in: directory)
@@ -111,12 +117,15 @@ struct SQLCommand: ParsableCommand {
       case "reader": cluster.reader
       default: (try? cluster.endpoint(endpoint)) ?? cluster.instance(InstanceIdentifier(endpoint))
       }
-    guard let vfs = chosen.vfs else { throw ControlError("endpoint '\(endpoint)' leads to nobody") }
+    guard let vfs = chosen.vfs else {
+      throw ControlError(
+        "endpoint '\(endpoint)' has no available instances; check the name of the endpoint or instance")
+    }
     let session = try SQLiteSession(vfs, SQLiteEngine().path)
     defer { session.close() }
     return ShellRun.run(
       SessionExecutor(session), database: file.identifier,
-      greeting: "\(file.identifier) did not run: started for this command alone", mode: mode, sql: sql)
+      greeting: "\(file.identifier) was stopped and runs only for this session", mode: mode, sql: sql)
   }
 }
 
@@ -143,7 +152,7 @@ enum ShellRun {
       shell.otherShell = psql.line
       shell.dump = psql.dump
     }
-    if isInteractive { print("\(greeting); .help tells what there is besides SQL") }
+    if isInteractive { print("\(greeting); enter .help to list the shell commands") }
     let isFine: Bool
     if sql.isEmpty {
       isFine = StandardInput.withInterrupts(of: executor) { shell.run(StandardInput(isInteractive: isInteractive)) }
@@ -152,7 +161,7 @@ enum ShellRun {
     }
     // A dump that is cut off must not look like one.
     guard borealis_output_failed() == 0 else {
-      tell("error: the output could not be written to its end")
+      tell("error: the output is incomplete because writing to standard output failed")
       return false
     }
     return isFine

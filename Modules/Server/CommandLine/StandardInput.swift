@@ -56,7 +56,7 @@ final class StandardInput: ShellInput {
         print("")
         return .interrupted
       } else {
-        if count < 0 { failure = "standard input cannot be read: \(String(cString: strerror(errno)))" }
+        if count < 0 { failure = "cannot read standard input: \(String(cString: strerror(errno)))" }
         isOver = true
         lines.end()
       }

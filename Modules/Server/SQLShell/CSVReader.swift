@@ -66,7 +66,7 @@ struct CSVReader {
     if at == bytes.count { return nil }
     let end = try recordEnd()
     guard String(validating: bytes[at..<end], as: UTF8.self) != nil else {
-      throw ShellError("line \(line) is no UTF-8: save the file as \"CSV UTF-8\", or convert it with iconv")
+      throw ShellError("line \(line) is not valid UTF-8; save the file as \"CSV UTF-8\", or convert it with iconv")
     }
     var record = Record(fields: [], line: line)
     while true {
@@ -120,7 +120,7 @@ struct CSVReader {
       index += 1
     }
     guard place != .quoted else {
-      throw ShellError("the record that begins in line \(line) has a quote that is not closed")
+      throw ShellError("the record that starts on line \(line) has an unterminated quoted field")
     }
     return index
   }

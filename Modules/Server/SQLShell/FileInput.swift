@@ -12,11 +12,11 @@ final class FileParts {
   init(_ path: String) throws {
     var isFolder: ObjCBool = false
     guard FileManager.default.fileExists(atPath: path, isDirectory: &isFolder) else {
-      throw ShellError("there is no file \(path)")
+      throw ShellError("file \(path) does not exist")
     }
-    guard !isFolder.boolValue else { throw ShellError("\(path) is a folder") }
+    guard !isFolder.boolValue else { throw ShellError("\(path) is a directory, not a file") }
     guard let handle = FileHandle(forReadingAtPath: path) else {
-      throw ShellError("\(path) cannot be read: \(String(cString: strerror(errno)))")
+      throw ShellError("cannot read \(path): \(String(cString: strerror(errno)))")
     }
     (self.handle, self.path) = (handle, path)
     size = (try? FileManager.default.attributesOfItem(atPath: path))?[.size] as? Int ?? 0
@@ -29,7 +29,7 @@ final class FileParts {
       guard let part = try handle.read(upToCount: Self.partBytes), !part.isEmpty else { return nil }
       done += part.count
       return Array(part)
-    } catch { throw ShellError("\(path) cannot be read to its end: \(error.localizedDescription)") }
+    } catch { throw ShellError("cannot read \(path) completely: \(error.localizedDescription)") }
   }
 }
 

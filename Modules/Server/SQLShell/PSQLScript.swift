@@ -90,7 +90,7 @@ public struct PSQLScript {
     guard let words = try? SQLShell.words(line), let name = words.first, name.dropFirst().allSatisfy(\.isLetter),
       name.count > 1
     else { return nil }
-    return Self.command(words) ?? Self.refusal("line \(number): \(name) is not possible in a script for PostgreSQL")
+    return Self.command(words) ?? Self.refusal("line \(number): \(name) is not supported in a PostgreSQL script")
   }
   /// Fails in psql with the line's number, and ends the script there as any error does.
   private static func refusal(_ text: String) -> String {

@@ -4,25 +4,28 @@ import Foundation
 extension SQLShell {
   /// What `.help` says.
   public static let help = """
-    .tables [PATTERN]        names of tables and views (LIKE)
-    .schema [NAME]           the statements that made a table, a view, an index or a trigger
-    .indexes [TABLE]         names of indexes
-    .mode table|csv|json|line|list
-    .headers on|off          names of columns before rows
-    .nullvalue TEXT          what stands for NULL
-    .separator TEXT          what stands between the values of a list
-    .bail on|off             whether the first error ends a script
-    .echo, .changes on|off   statements before their results; how many rows have changed
-    .print TEXT              writes it
-    .timer on|off            the time of each statement
-    .read FILE               runs the statements of a file
-    .dump [TABLE]            the database as SQL
-    .import FILE [--replace] copies a SQLite database into this one
-    .import FILE.csv TABLE   adds rows; makes the table, with the first line as names, where there is none (--skip N, --csv)
-    .help                    this
-    .quit                    ends; so does Ctrl-D. Ctrl-C ends the statement that runs, or forgets what is typed.
+    .tables [PATTERN]         List the tables and views that match a LIKE pattern.
+    .schema [NAME]            Show the CREATE statements of a table, view, index or trigger.
+    .indexes [TABLE]          List the indexes.
+    .mode MODE                Set the output format: table, csv, json, line or list.
+    .headers on|off           Show or hide the column names.
+    .nullvalue TEXT           Set the text that is shown for NULL.
+    .separator TEXT           Set the column separator of the list format.
+    .bail on|off              Stop a script at the first error.
+    .echo on|off              Print each statement before its result.
+    .changes on|off           Show the number of rows that each statement changed.
+    .print TEXT               Print the text.
+    .timer on|off             Show the execution time of each statement.
+    .read FILE                Run the statements in a file.
+    .dump [TABLE]             Print the database or a table as SQL.
+    .import FILE [--replace]  Copy a SQLite database into this database.
+    .import FILE.csv TABLE    Append CSV rows to a table (options: --skip N, --csv). If the table
+                              does not exist, the first line provides its column names.
+    .help                     Show this help.
+    .quit                     Exit the shell. Ctrl-D also exits.
 
-    A statement ends with a semicolon. For history and editing of lines: rlwrap borealis sql ...
+    End each statement with a semicolon. Ctrl-C cancels the running statement or clears the input.
+    For command history and line editing, run: rlwrap borealis sql ...
 
     """
 
@@ -34,7 +37,7 @@ extension SQLShell {
     let words = try SQLShell.words(line)
     let arguments = Array(words.dropFirst())
     func argument() throws -> String? {
-      guard arguments.count <= 1 else { throw ShellError("\(words[0]) takes one argument at most") }
+      guard arguments.count <= 1 else { throw ShellError("\(words[0]) takes at most one argument") }
       return arguments.first
     }
     guard let word = words.first else { return }
@@ -44,14 +47,14 @@ extension SQLShell {
     case ".schema", "\\d": try showSchema(try argument())
     case ".indexes", ".indices", "\\di": try showIndexes(try argument())
     case ".read", "\\i":
-      guard let path = try argument() else { throw ShellError(".read takes a file") }
+      guard let path = try argument() else { throw ShellError(".read requires a file name") }
       try read(path)
     case ".dump":
       var bytes = 0
       let dump = SQLDump(executor) { text in
         self.output(text)
         bytes += text.utf8.count
-        self.tell(progress: "\(bytes >> 20) MiB of SQL are written")
+        self.tell(progress: "\(bytes >> 20) MiB of SQL written")
       }
       try dump.run(matching: try argument())
     case ".import": try runImport(arguments)
@@ -60,9 +63,9 @@ extension SQLShell {
     default:
       if try set(words) { return }
       guard dialect == .sqlite || !word.hasPrefix("\\") else {
-        throw ShellError("\(word) needs psql, which borealis sql uses where no --mode is given: \(otherShell)")
+        throw ShellError("\(word) requires psql; run borealis sql without --mode, or connect directly: \(otherShell)")
       }
-      throw ShellError("there is no command \(words[0]); .help tells which there are")
+      throw ShellError("unknown command \(words[0]); enter .help to list the commands")
     }
   }
   /// The words of a line, between blanks; a word that holds blanks stands between quotes.
@@ -83,7 +86,7 @@ extension SQLShell {
         word = (word ?? "") + String(character)
       }
     }
-    guard quote == nil else { throw ShellError("a quote is not closed") }
+    guard quote == nil else { throw ShellError("the command has an unterminated quoted string") }
     if let done = word { words.append(done) }
     // A semicolon at the end is a habit.
     if let last = words.last, last.count > 1, last.last == ";" { words[words.count - 1].removeLast() }
@@ -100,9 +103,10 @@ extension SQLShell {
     case ".indexes", ".indices", "\\di":
       for name in try names(PostgreSQLCatalog.indexes(try argument())) { output(name + "\n") }
     case ".schema", "\\d", ".dump":
-      guard let dump else { throw ShellError("\(word) needs pg_dump: \(otherShell)") }
+      guard let dump else { throw ShellError("\(word) requires pg_dump: \(otherShell)") }
       try dump(try argument(), word == ".dump")
-    case ".import": throw ShellError("PostgreSQL copies files itself: \"\\copy TABLE FROM 'FILE' CSV HEADER\"")
+    case ".import":
+      throw ShellError(".import is not supported for PostgreSQL; use \"\\copy TABLE FROM 'FILE' CSV HEADER\"")
     default: return false
     }
     return true
@@ -131,7 +135,7 @@ extension SQLShell {
     let found = try names(
       "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'"
         + "\(condition) ORDER BY rowid")
-    if found.isEmpty, let name { throw ShellError("there is no table, view, index or trigger \(name)") }
+    if found.isEmpty, let name { throw ShellError("no table, view, index or trigger is named \(name)") }
     for sql in found { output(sql + ";\n") }
   }
 }

@@ -18,10 +18,10 @@ extension SQLShell {
       switch word {
       case "--replace": order.replaces = true
       case "--csv": order.isCSV = true
-      case "--ascii", "-v": throw ShellError(".import \(word) is not possible here")
+      case "--ascii", "-v": throw ShellError(".import \(word) is not supported")
       case "--skip":
         guard let lines = rest.popFirst().flatMap({ Int($0) }), lines >= 0 else {
-          throw ShellError("--skip takes a number of lines")
+          throw ShellError("--skip requires a number of lines")
         }
         order.skipped = lines
       default: order.paths.append(word)
@@ -32,15 +32,15 @@ extension SQLShell {
     case 2: try importRows(order)
     default:
       throw ShellError(
-        ".import takes a SQLite database, and --replace; or a file of comma-separated values and a table")
+        "invalid arguments; use .import FILE [--replace] for a SQLite database, or .import FILE TABLE for CSV")
     }
   }
   private func importDatabase(_ path: String, replacing: Bool) throws {
     if !executor.isInTransaction, let handle = FileHandle(forReadingAtPath: path) {
       let head = (try? handle.read(upToCount: 16)) ?? Data()
-      guard !head.isEmpty else { throw ShellError("\(path) is empty, and no database") }
+      guard !head.isEmpty else { throw ShellError("cannot import \(path): the file is empty") }
       guard head == Data("SQLite format 3\0".utf8) else {
-        throw ShellError("\(path) is no SQLite database; comma-separated values go into a table: .import \(path) TABLE")
+        throw ShellError("\(path) is not a SQLite database; to import CSV, name a table: .import \(path) TABLE")
       }
     }
     let report = try executor.importDatabase(path, replacing: replacing)
@@ -78,7 +78,7 @@ extension SQLShell {
     var width = try columns()
     if width == 0 {
       guard let head = try reader.next() else {
-        throw ShellError("\(path) has no line that names the columns of \(table)")
+        throw ShellError("cannot create table \(table): \(path) has no header line with column names")
       }
       let names = SQLShell.unique(head.fields).map { "\(SQLDump.identifier($0)) TEXT" }
       try executor.execute("CREATE TABLE \(target) (\(names.joined(separator: ", ")))")
@@ -89,14 +89,17 @@ extension SQLShell {
       guard !text.isEmpty else { return }
       try executor.execute("INSERT INTO \(target) VALUES \(text)")
       text = ""
-      tell(progress: "\(100 * parts.done / max(1, parts.size)) % of \(path) is read, \(rows) rows")
+      tell(progress: "read \(100 * parts.done / max(1, parts.size)) % of \(path), \(rows) rows")
     }
     while let record = try reader.next() {
       if record.fields.count != width {
         odd += 1
         if odd == 1 {
           note(
-            "line \(record.line) of \(path) has \(record.fields.count) values, and \(table) \(width) columns: what is missing is NULL, and what is too much is left out"
+            """
+            line \(record.line) of \(path) has \(record.fields.count) values, but \(table) has \(width) columns; \
+            missing values are set to NULL and extra values are ignored
+            """
           )
         }
       }
@@ -106,7 +109,7 @@ extension SQLShell {
       if text.utf8.count >= Self.statementBytes { try flush() }
     }
     try flush()
-    if odd > 1 { note("\(odd) lines are like that") }
+    if odd > 1 { note("\(odd) lines have the wrong number of values") }
     return rows
   }
   /// Names for columns: none is empty, and none there twice, whatever the case.

@@ -24,13 +24,13 @@ extension SQLShell {
   private func localizedBackup(_ sql: String, _ tokens: [Substring]) throws -> String {
     guard let into = tokens.firstIndex(where: { $0.isKeyword("into") }) else { return sql }
     guard let name = try text(of: tokens[(into + 1)...].prefix { $0 != ";" }, in: sql) else {
-      throw ShellError("VACUUM INTO takes the name of a file, as a text")
+      throw ShellError("VACUUM INTO requires a file name as a string")
     }
     let target: String
     switch DatabaseName(name) {
     case .file(let path, let options): target = ([Self.address(of: path)] + options).joined(separator: "&")
     case .ofChosenVFS: target = name
-    case .noFile: throw ShellError("VACUUM INTO takes the name of a file, and \(SQLDump.quoted(name)) is none")
+    case .noFile: throw ShellError("VACUUM INTO requires a file name, and \(SQLDump.quoted(name)) does not name a file")
     }
     return sql[..<tokens[into].endIndex] + " " + SQLDump.quoted(target)
   }
@@ -47,7 +47,7 @@ extension SQLShell {
       FileManager.default.fileExists(atPath: path)
     else { return }
     let address = SQLDump.quoted(Self.address(of: path))
-    note("'\(name)' is a database of the volume here; the file of this machine is \(address)")
+    note("'\(name)' refers to a database on the volume; to attach the local file, use \(address)")
   }
   /// Has SQLite work out an expression of `sql`; nil where its value is no text.
   private func text(of expression: ArraySlice<Substring>, in sql: String) throws -> String? {

@@ -16,9 +16,9 @@ extension SQLShell {
     let argument = words.dropFirst().first
     switch words[0].lowercased() {
     case ".mode":
-      guard let name = argument?.lowercased() else { throw ShellError(".mode takes one of \(Self.modeNames)") }
+      guard let name = argument?.lowercased() else { throw ShellError(".mode requires one of \(Self.modeNames)") }
       guard let mode = ResultFormat(rawValue: name) ?? Self.modes[name] else {
-        throw ShellError("there is no mode \(name); there are \(Self.modeNames)")
+        throw ShellError("unknown mode \(name); the modes are \(Self.modeNames)")
       }
       format = mode
       separator = name == "tabs" ? "\t" : name == "csv" ? "," : words.dropFirst(2).first
@@ -31,7 +31,9 @@ extension SQLShell {
     case ".nullvalue": nullText = argument ?? ""
     case ".print", "\\echo": output(words.dropFirst().joined(separator: " ") + "\n")
     case ".timeout":
-      guard let milliseconds = argument.flatMap({ Int($0) }) else { throw ShellError(".timeout takes milliseconds") }
+      guard let milliseconds = argument.flatMap({ Int($0) }) else {
+        throw ShellError(".timeout requires a number of milliseconds")
+      }
       try executor.execute("PRAGMA busy_timeout = \(milliseconds)")
     case let name where Self.withoutEffect.contains(name): break
     default: return false
@@ -43,7 +45,7 @@ extension SQLShell {
     switch argument?.lowercased() {
     case "on", "yes", "true", "1": return true
     case "off", "no", "false", "0": return false
-    default: throw ShellError("\(command) takes on or off")
+    default: throw ShellError("\(command) requires on or off")
     }
   }
   private static func unescaped(_ text: String) -> String {

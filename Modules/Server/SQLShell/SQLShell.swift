@@ -132,7 +132,7 @@ public final class SQLShell {
     return true
   }
   static let notUTF8 = ShellError(
-    "it is no UTF-8: convert the text (iconv), or .import the database that it comes from")
+    "the input is not valid UTF-8; convert it with iconv, or use .import on the original database")
   /// The text of a line that is for the shell; nil for SQL.
   private static func command(_ line: String) -> String? {
     let text = line.drop { $0 == " " || $0 == "\t" }
@@ -245,12 +245,14 @@ public final class SQLShell {
 
   /// Reads another file, with its own numbers of lines.
   func read(_ path: String) throws {
-    guard depth < 16 else { throw ShellError("files read each other more than 16 deep") }
+    guard depth < 16 else {
+      throw ShellError(".read commands are nested more than 16 levels deep; check whether a file reads itself")
+    }
     let input = try files(path)
     depth += 1
     defer { depth -= 1 }
     // An error in a file ends the file, and what has asked for it.
-    if !run(input, isTyped: false, file: path) { throw ShellError("\(path) was not read to its end") }
+    if !run(input, isTyped: false, file: path) { throw ShellError("stopped reading \(path) because of an error") }
   }
 }
 

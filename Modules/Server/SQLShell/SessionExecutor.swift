@@ -50,11 +50,12 @@ public final class SessionExecutor: SQLExecutor {
   /// Copies a database from a file with SQLite's backup, as one transaction.
   public func importDatabase(_ path: String, replacing: Bool) throws -> SQLImportReport {
     guard session.isAutocommit else {
-      throw SQLiteError(code: SQLITE_MISUSE, message: "an import cannot be part of a transaction")
+      throw SQLiteError(
+        code: SQLITE_MISUSE, message: "cannot import a database inside a transaction; commit or roll back first")
     }
     try checkIsEmpty(path, replacing)
     guard FileManager.default.fileExists(atPath: path) else {
-      throw SQLiteError(code: SQLITE_CANTOPEN, message: "there is no file \(path)")
+      throw SQLiteError(code: SQLITE_CANTOPEN, message: "file \(path) does not exist")
     }
     let source = try SQLiteSession(localFile: path)
     defer { source.close() }
@@ -80,7 +81,8 @@ public final class SessionExecutor: SQLExecutor {
   private func checkIsEmpty(_ path: String, _ replacing: Bool) throws {
     guard try replacing || count("SELECT count(*) FROM sqlite_master") == 0 else {
       throw SQLiteError(
-        code: SQLITE_MISUSE, message: "the database is not empty: .import \(path) --replace throws away what it holds")
+        code: SQLITE_MISUSE, message: "the database is not empty; use .import \(path) --replace to discard its contents"
+      )
     }
   }
   /// Another number as soon as this session has seen what somebody else committed.
@@ -130,7 +132,8 @@ public final class SessionExecutor: SQLExecutor {
     if code == SQLITE_OK, let version, version != dataVersion, fileSize > 0 {
       sqlite3_backup_finish(backup)
       throw SQLiteError(
-        code: SQLITE_BUSY, message: "nothing was imported: others have written to the database meanwhile")
+        code: SQLITE_BUSY,
+        message: "nothing was imported because another session wrote to the database during the import")
     }
     if code == SQLITE_OK { code = sqlite3_backup_step(backup, -1) }
     let ended = sqlite3_backup_finish(backup)

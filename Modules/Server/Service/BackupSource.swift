@@ -40,9 +40,13 @@ package struct BackupSource: Sendable {
         }
       }
     } else if case .left = ClusterLease.state(of: written) {
-      tell("note: the cluster was killed; its last seconds reach the backup when it is started again")
+      tell("note: the cluster was killed; its last few seconds of commits will reach the backup when it is restarted")
     } else if name == nil, ClusterFile.hasSpooled(in: written) {
-      tell("note: the last commits are still in the cluster's spool; they reach the backup when it is started again")
+      tell(
+        """
+        note: the latest commits are still in the cluster's spool; they will reach the backup when the cluster is \
+        restarted
+        """)
     }
     let wanted = name ?? running ?? file.identifier
     (history, self.end) = (try wait { try await BackupHistory.find(wanted, in: place) }, end)
@@ -56,10 +60,15 @@ package struct BackupSource: Sendable {
       }
     }
     guard writer != file.host?.name else { return }
-    let limit = "the backup in \(directory) has only the times at which this host had the writer"
-    guard let writer, isRefused else { return tell("note: \(limit); another host's may have later commits") }
+    let limit = "the backup in \(directory) covers only the periods in which this host ran the writer"
+    guard let writer, isRefused else {
+      return tell("note: \(limit); the backup of another host may contain later commits")
+    }
     throw ControlError(
-      "\(limit): run this on host \(writer), which has it now, or name this backup with --backup \(file.identifier)")
+      """
+      \(limit); run this command on host \(writer), which runs the writer now, or select this backup with \
+      --backup \(file.identifier)
+      """)
   }
 
   /// The last commit at or before a moment; blocks.
@@ -84,7 +93,9 @@ package struct BackupSource: Sendable {
     storage: StorageAddress? = nil, expires: UInt64 = .max
   ) throws -> VolumeOrigin {
     let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-    guard Files.names(in: path).isEmpty else { throw ControlError("\(directory) is not empty: give a new directory") }
+    guard Files.names(in: path).isEmpty else {
+      throw ControlError("cannot create the cluster: \(directory) is not empty; specify a new directory")
+    }
     let card = try wait { try await history.card() }
     var new = described
     (new.engine, new.parameters, new.isBegun) = (card.engine, file?.parameters, nil)
@@ -98,11 +109,11 @@ package struct BackupSource: Sendable {
     try configuration.validate()
     guard card.pageSize == configuration.storage.nodes.pageSize else {
       throw ControlError(
-        "the backup has pages of \(card.pageSize) bytes: restore it from Swift, with `Cluster.restore`")
+        "the command line cannot restore a backup with \(card.pageSize)-byte pages; use `Cluster.restore` in Swift")
     }
     let begun = path + ".new"
     guard !Files.exists(begun) else {
-      throw ControlError("\(begun) is there, perhaps from a restore that was interrupted: remove it")
+      throw ControlError("\(begun) already exists, possibly from an interrupted restore; remove it and try again")
     }
     try ClusterDirectory.prepare(begun)
     defer { Files.removeAll(begun) }

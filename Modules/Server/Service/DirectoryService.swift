@@ -99,7 +99,8 @@ package struct DirectoryService: Sendable {
     }
     guard let cluster = started else {
       await report.finish()
-      LineWriter.output.add("The start was given up; `borealis up \(ShellWord.quoted(directory))` begins it anew.")
+      LineWriter.output.add(
+        "Startup was canceled. Run `borealis up \(ShellWord.quoted(directory))` to start the cluster again.")
       return
     }
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
@@ -183,10 +184,16 @@ package struct DirectoryService: Sendable {
   private func advice(_ file: ClusterFile) -> String {
     let backup =
       file.host == nil
-      ? "  The backup is lost with this directory; `--backup-to` keeps it elsewhere.\n"
-      : "  Each host backs up to its own directory while it writes; `--backup-to s3://…` on all makes one backup of that.\n"
+      ? """
+        The backup is in the cluster directory and would be lost with it; use `--backup-to` to store it \
+      elsewhere.\n
+      """
+      : """
+        Each host backs up to its own directory while it runs the writer; for a single backup, use the same \
+      `--backup-to s3://…` on all hosts.\n
+      """
     let takeover = file.storage.map {
-      "  Should this host die, `borealis up DIRECTORY --storage \($0)` takes the cluster over on another one.\n"
+      "  If this machine fails, run `borealis up DIRECTORY --storage \($0)` on another one to take over.\n"
     }
     return (takeover ?? "") + (file.backupTo == nil ? backup : "") + adviceOnCopies(file)
   }
@@ -203,16 +210,18 @@ package struct DirectoryService: Sendable {
       return (try? FileManager.default.attributesOfItem(atPath: path))?[.systemNumber] as? NSNumber
     }
     guard devices.count >= copies, Set(devices).count == 1 else { return "" }
-    return "  All \(copies) copies are on one disk, which takes each write \(copies) times; "
-      + "`--replication single` fits a single disk.\n"
+    return "  All \(copies) copies are on one disk, which receives each write \(copies) times; "
+      + "consider `--replication single` for a single disk.\n"
   }
   private func greeting(_ listening: ListeningEndpoints?, isRegion: Bool) -> String {
     let word = ShellWord.quoted(directory)
     let lines = [
-      ("sql --cluster \(word)", "SQL on the writer"),
-      ("sql --cluster \(word) --endpoint reader", "SQL on a reader"),
-      ("status \(word)", "how it is"), ("add-reader \(word)", "one reader more"),
-      isRegion ? ("global status \(word)", "how the Regions are") : ("chaos \(word) kill-writer", "see a failover"),
+      ("sql --cluster \(word)", "run SQL on the writer"),
+      ("sql --cluster \(word) --endpoint reader", "run SQL on a reader"),
+      ("status \(word)", "show the status"), ("add-reader \(word)", "add a reader"),
+      isRegion
+        ? ("global status \(word)", "show the status of the Regions")
+        : ("chaos \(word) kill-writer", "test a failover"),
     ]
     let width = lines.map(\.0.count).max() ?? 0
     let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }

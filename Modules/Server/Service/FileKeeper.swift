@@ -41,7 +41,11 @@ final class FileKeeper: Sendable {
       isCopyBehind.store(false, ordering: .relaxed)
     } catch {
       guard !shared.storage.isTaken, !isCopyBehind.exchange(true, ordering: .relaxed) else { return }
-      LineWriter.errors.add("warning: the next host would find an older copy of this directory: \(error)")
+      LineWriter.errors.add(
+        """
+        warning: could not update the shared copy of this directory, so a takeover would use an older \
+        configuration: \(error)
+        """)
     }
   }
   private func restore() -> [StorageFleetEvent] {
@@ -76,7 +80,10 @@ final class FileKeeper: Sendable {
           state = State(known: new, written: result.file)
           guard let aside = result.putAside else { return }
           LineWriter.errors.add(
-            "warning: \(aside.reason). The cluster has changed and had to write the file anew; what you wrote is in \(aside.path)"
+            """
+            warning: \(aside.reason). The cluster changed and had to rewrite the file; your edits were saved in \
+            \(aside.path)
+            """
           )
         }
       }
@@ -98,7 +105,7 @@ final class FileKeeper: Sendable {
         }
       }
       throw ControlError(
-        "the cluster has changed, and would not remember it after a crash: \(error); this is tried again")
+        "the change was applied but could not be saved, so a crash would undo it: \(error); saving will be retried")
     }
   }
   private func write(_ cluster: Cluster) async throws {

@@ -21,7 +21,7 @@ package final class LineWriter: Sendable {
     /// What stands in the place of the lines that were left out, if any were.
     mutating func note() -> String? {
       defer { leftOut = 0 }
-      return leftOut > 0 ? "(\(leftOut) lines left out here: nobody read them)" : nil
+      return leftOut > 0 ? "(\(leftOut) lines were dropped because the output was not being read)" : nil
     }
   }
   private let state = Mutex(State())

@@ -41,12 +41,13 @@ import Foundation
           lines.append("endpoint \(name):\n  \(engine.psql(route.address))")
         }
         lines += engine.lines(ofInstancesIn: cluster)
-        let names = try await explained("the name server", advice(directory)) {
+        let names = try await explained("the DNS server", advice(directory)) {
           () async throws(RouterError) in try await NameServer.start(cluster, port: ports[ClusterFile.nameServer] ?? 0)
         }
         ports[ClusterFile.nameServer] = names.address.port
         file.ports = ports
-        lines.append("names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
+        lines.append(
+          "DNS names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
           router: router, names: names, help: "Connect with any PostgreSQL client:\n\(lines.joined(separator: "\n"))\n",
           cluster: cluster, host: host)
@@ -72,7 +73,7 @@ import Foundation
         } else {
           let port = ports[custom.name] ?? 0
           let route = try await Self.explained(
-            "endpoint '\(custom.name)'", "give another port, or none for any that is free"
+            "endpoint '\(custom.name)'", "specify another port, or omit the port to use any free one"
           ) { () async throws(RouterError) in try await router.open(Route(endpoint, host: host, port: port)) }
           cluster.setAddress(route.address, ofEndpoint: custom.name)
         }
@@ -94,8 +95,10 @@ import Foundation
       }
     }
     private static func advice(_ directory: String) -> String {
-      "choose another one: --port when the cluster is made, later \"ports\" in \(ClusterFile.path(in: directory)). "
-        + "The cluster was stopped; its data are as they were"
+      """
+      choose another port with --port for a new cluster, or with \"ports\" in \(ClusterFile.path(in: directory)) \
+      for an existing one. The cluster was stopped, and its data is unchanged
+      """
     }
     /// What cannot listen, and what to do.
     private static func explained<T>(
@@ -127,7 +130,8 @@ import Foundation
       guard let engine else { return nil }
       let lines = engine.lines(ofInstancesIn: cluster)
       return ListeningEndpoints(
-        help: "Built without endpoints (trait Router); its instances:\n\(lines.joined(separator: "\n"))\n")
+        help: "Endpoints require the trait Router. Connect directly to an instance:\n\(lines.joined(separator: "\n"))\n"
+      )
     }
     func stop() async {}
   }

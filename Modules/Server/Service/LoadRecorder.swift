@@ -12,16 +12,16 @@ struct LoadRecorder: Sendable {
   init(_ path: String) throws(ControlError) {
     self.path = path
     let descriptor = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0o666)
-    guard descriptor >= 0 else { throw ControlError("--record-load: \(path) cannot be written: \(Files.reason())") }
+    guard descriptor >= 0 else { throw ControlError("--record-load: cannot write \(path): \(Files.reason())") }
     file = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
     let header = Data(LoadTrace.header.utf8)
     let found = Files.bytes(of: path, bytesMax: header.count)
     guard found.isEmpty || found.starts(with: header) else {
       throw ControlError(
-        "--record-load: \(path) is there, and is no trace as this program writes it; give another file")
+        "--record-load: \(path) already exists and is not a load trace; specify another file")
     }
     do { if found.isEmpty { try file.write(contentsOf: header) } else { try dropUnfinishedLine() } } catch {
-      throw ControlError("--record-load: \(path) cannot be written: \(error.localizedDescription)")
+      throw ControlError("--record-load: cannot write \(path): \(error.localizedDescription)")
     }
   }
   /// A full disk or a loss of power may have left a part of a line.
@@ -38,7 +38,7 @@ struct LoadRecorder: Sendable {
       do { try await onThread(throwing: { () throws in try file.write(contentsOf: Data(moment.text.utf8)) }) } catch {
         await onThread { try? dropUnfinishedLine() }
         return LineWriter.errors.add(
-          "warning: the load is no longer recorded in \(path): \(error.localizedDescription)")
+          "warning: stopped recording the load in \(path): \(error.localizedDescription)")
       }
     }
   }

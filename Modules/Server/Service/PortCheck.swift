@@ -14,18 +14,18 @@ enum PortCheck {
       guard let port = file.ports?[name], let code = failure(port, isDatagram: name == ClusterFile.nameServer) else {
         continue
       }
-      let what = name == ClusterFile.nameServer ? "the name server" : "endpoint '\(name)'"
+      let what = name == ClusterFile.nameServer ? "the DNS server" : "endpoint '\(name)'"
       throw ControlError(
         "\(what) cannot listen on 127.0.0.1:\(port): \(String(cString: strerror(code))). \(advice(code)), or "
           + (file.isBegun == true
-            ? "give another --port" : "change \"ports\" in \(ClusterFile.path(in: directory))"))
+            ? "specify another --port" : "change \"ports\" in \(ClusterFile.path(in: directory))"))
     }
   }
   /// What can be done about a port that cannot be had.
   static func advice(_ code: Int32) -> String {
     code == EACCES
-      ? "Only root may take the ports below 1024, as a rule: run the cluster as root"
-      : "End the process that has the port (`ss -ltnup` shows it)"
+      ? "Ports below 1024 usually require root privileges. Run the cluster as root"
+      : "Stop the process that uses the port (`ss -ltnup` shows it)"
   }
   /// Why nobody could listen on a port of this machine; nil where it is free.
   static func failure(_ port: UInt16, isDatagram: Bool = false) -> Int32? {

@@ -52,7 +52,7 @@ package struct ServerEngine {
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
       (cluster, isOfHost) = (file.identifier, file.listeningHost != nil)
     default:
-      throw ControlError("engine '\(file.engine)' is not known here; there are: sqlite, postgresql")
+      throw ControlError("unknown engine '\(file.engine)'; valid values are sqlite, postgresql")
     }
   }
   /// What psql is told of an address.
@@ -67,7 +67,7 @@ package struct ServerEngine {
     let path = engine.passwordFile(of: cluster)
     guard let text = try? String(contentsOfFile: path, encoding: .utf8), let line = text.split(separator: "\n").first
     else {
-      throw ControlError("\(path) cannot be read: the cluster's user can")
+      throw ControlError("cannot read \(path); run this command as the user that runs the cluster")
     }
     return String(line)
   }

@@ -8,7 +8,7 @@ extension SharedDirectory {
   static func take(_ directory: String, telling given: StorageAddress?) async throws -> SharedDirectory? {
     let telling = Task {
       guard (try? await Task.sleep(for: .seconds(2))) != nil else { return }
-      LineWriter.output.add("waiting for Ceph, or for an answer of the process that has had the cluster last")
+      LineWriter.output.add("waiting for Ceph, or for a response from the process that last ran the cluster")
     }
     defer { telling.cancel() }
     let shared = try await onThread(throwing: { () throws(ControlError) in try take(directory, given: given) })
@@ -44,8 +44,10 @@ extension SharedDirectory {
   var takeover: ControlError? {
     guard storage.isTaken else { return nil }
     return ControlError(
-      "another process has taken the cluster in \(storage.address) over while this one was silent; nothing that was "
-        + "acknowledged is lost, and this one has written nothing there since", .taken)
+      """
+      another process took over the cluster in \(storage.address) while this one was unresponsive; no \
+      acknowledged commit was lost, and this process has written nothing since the takeover
+      """, .taken)
   }
 
   /// Lets other hosts have the cluster.

@@ -60,10 +60,13 @@ struct StartAttempt: Sendable {
         let who = ProcessTable.holder(ofLock: failure.detail + "/lock") ?? "another process"
         guard ContinuousClock.now - begin < Self.patience else {
           throw ControlError(
-            "\(who) uses the storage, and has not ended within \(Self.patience.components.seconds) s: end it, and start the cluster again"
+            """
+            \(who) is using the storage and did not exit within \(Self.patience.components.seconds) s; stop it, \
+            and start the cluster again
+            """
           )
         }
-        start.enter("waiting for \(who), which uses the storage")
+        start.enter("waiting for \(who), which is using the storage")
         try? await Task.sleep(for: .milliseconds(50))
       }
     }

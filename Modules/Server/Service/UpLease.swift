@@ -29,12 +29,15 @@ enum UpLease {
       let waited = ContinuousClock.now - begin
       guard waited < patience else {
         throw ControlError(
-          "\(who) has the cluster in \(directory), and has neither answered nor ended for \(waited.components.seconds) s: end it "
-            + "(`kill -9`; what was acknowledged is safe), and start the cluster again")
+          """
+          \(who) has locked the cluster in \(directory) and has neither responded nor exited for \
+          \(waited.components.seconds) s; stop it with `kill -9` (acknowledged commits are safe), and start the \
+          cluster again
+          """)
       }
       if !isTold, waited > .seconds(1) {
         isTold = true
-        LineWriter.output.add("waiting for the end of \(who), which has the cluster in \(directory)")
+        LineWriter.output.add("waiting for \(who) to exit, because it has locked the cluster in \(directory)")
       }
       try await Task.sleep(for: .milliseconds(50))
     }
@@ -51,13 +54,15 @@ enum UpLease {
         // A mount is no part of a snapshot: only who copied from the running cluster has its files here.
         guard !names(in: "\(home)/\(instance)/\(life)/data-mount").isEmpty else { continue }
         throw ControlError(
-          "\(directory) was copied while the cluster ran: its files are of different moments, and do not fit together. Remove it, and "
+          "\(directory) was copied while the cluster was running, so its files are inconsistent. Remove it, and "
             + advice)
       }
     }
     LineWriter.output.add(
-      "warning: \(directory) is a copy of a cluster that was not stopped. If it ran meanwhile, and this is no copy of a snapshot, the "
-        + "files may not fit together: \(advice)")
+      """
+      warning: \(directory) is a copy of a cluster that was not stopped. If the cluster was running during the \
+      copy, the files may be inconsistent; \(advice)
+      """)
   }
   private static func names(in directory: String) -> [String] {
     (try? FileManager.default.contentsOfDirectory(atPath: directory)) ?? []

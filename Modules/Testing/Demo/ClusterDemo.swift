@@ -37,8 +37,9 @@ public struct ClusterDemo {
       load.stop()
       running.cancel()
     }
-    picture.begin("four clients order, two read; six copies in three zones")
-    await picture.play("a writer, a reader, six storage nodes; four clients order, two read", seconds: act)
+    picture.begin("four clients write and two read; the volume has six copies in three zones")
+    await picture.play(
+      "one writer, one reader and six storage nodes; four clients place orders and two read", seconds: act)
 
     let size = try await cluster.writer.rows("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size")
     picture.begin("two readers are added")
@@ -50,32 +51,34 @@ public struct ClusterDemo {
     }
     let database = ByteCount(UInt64(try size[0].get(0, as: Int64.self)))
     await picture.play(
-      note("two readers more, %.0f ms each: %@ read of a database of %@", took, "\(ByteCount(copied))", "\(database)"),
+      note(
+        "two readers were added in %.0f ms each; they read %@ of a %@ database", took, "\(ByteCount(copied))",
+        "\(database)"),
       seconds: act)
 
     picture.begin("storage node n1 is killed")
     try await cluster.chaos.stopNode(NodeID(1))
-    await picture.play("a storage node is killed: five of six copies, commits go on", seconds: act)
-    picture.begin("it is back, and catches up")
+    await picture.play("a storage node is killed: five of six copies remain, and commits continue", seconds: act)
+    picture.begin("the node restarts and catches up")
     try await cluster.chaos.startNode(NodeID(1))
-    await picture.play("the node is back and catches up from its peers", seconds: act)
+    await picture.play("the node restarts and catches up from its peers", seconds: act)
 
-    picture.begin("zone c is lost")
+    picture.begin("zone c fails")
     try await cluster.chaos.loseZone("c")
-    await picture.play("zone c is lost, with its instance: four of six copies, commits go on", seconds: act)
-    picture.begin("zone c is back")
+    await picture.play("zone c fails with its instance: four of six copies remain, and commits continue", seconds: act)
+    picture.begin("zone c recovers")
     try await cluster.chaos.restoreZone("c")
-    await picture.play("zone c is back", seconds: act)
+    await picture.play("zone c recovers", seconds: act)
 
-    picture.begin("the writer is killed in the middle of a commit")
+    picture.begin("the writer is killed during a commit")
     try await cluster.chaos.killWriterDuringNextCommit()
-    await picture.play("the writer was killed in the middle of a commit; a reader has taken over", seconds: act)
-    picture.begin("the writer cannot be reached, and still runs: it is fenced")
+    await picture.play("the writer was killed during a commit, and a reader was promoted", seconds: act)
+    picture.begin("the writer is unreachable but still running, so it is fenced")
     if let writer = cluster.writer.members.first?.instance { try await cluster.chaos.isolate(writer) }
-    await picture.play("the new writer cannot be reached any more, but still runs: it is fenced", seconds: act + 1)
+    await picture.play("the new writer is unreachable but still running, so it is fenced", seconds: act + 1)
     picture.begin("a planned failover")
     try await cluster.failover()
-    await picture.play("a planned failover: transactions end first", seconds: act)
+    await picture.play("a planned failover: open transactions finish first", seconds: act)
 
     load.stop()
     await running.value
@@ -96,22 +99,25 @@ public struct ClusterDemo {
     print("")
     print(
       note(
-        "%d orders acknowledged, p50 %.1f ms, p99 %.1f ms; %d reads; %d outcomes looked up, %d orders made again",
+        "%d orders acknowledged, p50 %.1f ms, p99 %.1f ms; %d reads; %d unknown outcomes resolved, %d orders retried",
         Int(load.acknowledged), milliseconds(0.5), milliseconds(0.99),
         Int(seen.reads), seen.lookedUp, seen.repeated))
     print(
       problems.isEmpty
-        ? "every acknowledged order is there, once; each reader saw whole transactions; integrity_check: ok"
+        ? """
+        every acknowledged order is stored exactly once; readers saw only complete transactions; \
+        integrity_check: ok
+        """
         : "PROBLEMS:\n  " + problems.joined(separator: "\n  "))
     print(
       """
 
       Try next:
-        make tool                                          the command line tool; then, of .build/release:
-        borealis up /tmp/orders                            a cluster of your own, to be played with from another terminal
-        borealis demo-volume                               below SQL: the volume's copies, LSNs and epochs
-        borealis sim --seeds 100                           the same machines in the deterministic simulator
-        ls Examples                                        clusters in Swift, each under 100 lines
+        make tool                     build the command line tool in .build/release
+        borealis up /tmp/orders       start your own cluster, and use it from another terminal
+        borealis demo-volume          watch the storage layer: copies, LSNs and epochs
+        borealis sim --seeds 100      run the storage code in the deterministic simulator
+        ls Examples                   list the example programs in Swift
       """)
     return problems
   }

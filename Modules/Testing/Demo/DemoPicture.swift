@@ -86,7 +86,9 @@ final class DemoPicture {
       ("1 s", 1_000_000_000), ("300 ms", 300_000_000), ("100 ms", 100_000_000), ("30 ms", 30_000_000),
       ("10 ms", 10_000_000), ("3 ms", 3_000_000), ("1 ms", 1_000_000),
     ]
-    var lines = ["  slowest commit, from its begin to its acknowledgement (retries included):", ""]
+    var lines = [
+      "  maximum commit latency, from the start of the transaction to its acknowledgement, including retries:", "",
+    ]
     for level in levels {
       let row = slowest.map { $0 >= level.least ? "█" : " " }.joined()
       lines.append("  \(String(repeating: " ", count: 6 - level.name.count))\(level.name) │\(row)")

@@ -81,7 +81,7 @@ public final class OrderLoad: Sendable {
           seen.withLock { $0.repeated += 1 }
           try? await Task.sleep(for: .milliseconds(1))
         } catch {
-          seen.withLock { $0.wrong.append("client \(client) cannot go on: \(error)") }
+          seen.withLock { $0.wrong.append("client \(client) cannot continue: \(error)") }
           return
         }
       }

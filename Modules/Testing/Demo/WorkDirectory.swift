@@ -15,7 +15,7 @@ package func makeWorkDirectory(in parent: String, _ name: String) throws -> Stri
   // Servers of another user have to get through.
   guard let made, chmod(made, 0o711) == 0 else {
     throw WorkDirectoryError(
-      description: "no directory can be made in \(path): \(String(cString: strerror(errno)))")
+      description: "cannot create a directory in \(path): \(String(cString: strerror(errno)))")
   }
   return made
 }

@@ -10,7 +10,7 @@ struct HungServer: Sendable {
   /// Stops the server of an instance of a cluster in this process.
   @discardableResult init(_ instance: InstanceIdentifier) async throws {
     guard let process = await onThread({ Self.process(of: instance) }), kill(process, SIGSTOP) == 0 else {
-      throw BenchError("the server of \(instance) is not found among the processes")
+      throw BenchError("could not find the server process of \(instance)")
     }
     self.instance = instance
     self.process = process

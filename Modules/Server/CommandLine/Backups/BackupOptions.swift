@@ -7,14 +7,19 @@ import BorealisService
 struct BackupOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Where it is backed up to: a directory, s3://bucket/prefix, or none. Default: DIRECTORY/backup.",
-      valueName: "place"))
+      "The backup destination: a directory, s3://bucket/prefix, or none. Default: DIRECTORY/backup.",
+      valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("How far back any commit can be restored, 1d to 35d. Default: 1d.", valueName: "days"))
+  @Option(
+    help: ArgumentHelp(
+      "The retention period for point-in-time recovery, from 1d to 35d. Default: 1d.", valueName: "days"))
   var backupWindow: String?
   @Flag(
     inversion: .prefixedNo,
-    help: "Write to DIRECTORY/spool and forward from there, for a place that is slow or sometimes away.")
+    help: """
+      Write the backup to DIRECTORY/spool first and forward it from there. Use this option if the destination is \
+      slow or sometimes unreachable.
+      """)
   var backupSpool: Bool?
 
   func applied(to described: ClusterFile, in directory: String) throws(ControlError) -> ClusterFile {
@@ -24,19 +29,22 @@ struct BackupOptions: ParsableArguments {
     }
     if let backupSpool { file.backupSpool = backupSpool ? true : nil }
     if backupSpool == true, file.backupTo == nil || file.backupTo == ClusterFile.noBackup {
-      throw ControlError("--backup-spool needs a place to forward to: give --backup-to")
+      throw ControlError("--backup-spool requires a backup destination; specify one with --backup-to")
     }
     if file.backupTo != described.backupTo || file.backupSpool == nil, described.backupSpool == true,
       ClusterFile.hasSpooled(in: directory)
     {
       throw ControlError(
-        "\(directory)/spool has commits that \(described.backupTo ?? "the backup") lacks: start the cluster as it is until"
-          + " `status` shows no backlog, or remove that folder to give them up")
+        """
+        cannot change the backup settings: \(directory)/spool contains commits that have not reached \
+        \(described.backupTo ?? "the backup"); run the cluster with its current settings until `borealis status` \
+        shows no backlog, or remove the spool directory to discard that part of the backup
+        """)
     }
     guard let backupWindow else { return file }
     let days = Double(backupWindow) ?? PointInTimeParser.span(backupWindow).map { $0 / .days(1) }
     guard let whole = days.flatMap({ Int(exactly: $0) }), (1...35).contains(whole) else {
-      throw ControlError("--backup-window is 1 to 35 whole days, such as 7d, and not '\(backupWindow)'")
+      throw ControlError("invalid value '\(backupWindow)' for --backup-window: specify 1 to 35 whole days, such as 7d")
     }
     file.backupDays = whole
     return file
@@ -45,11 +53,11 @@ struct BackupOptions: ParsableArguments {
 
 /// Which backup is meant.
 struct SourceOptions: ParsableArguments {
-  @Argument(help: "A cluster's directory, or a place of backups: a directory, or s3://bucket/prefix.") var source:
+  @Argument(help: "A cluster directory, or a backup destination (a directory or s3://bucket/prefix).") var source:
     String
   @Option(
     help: ArgumentHelp(
-      "Where the place has several backups: a cluster's name, or a backup's identifier.", valueName: "name"))
+      "The cluster name or backup identifier to use if the destination contains several backups.", valueName: "name"))
   var backup: String?
 
   func open(isCompleted: Bool = true) throws -> BackupSource {

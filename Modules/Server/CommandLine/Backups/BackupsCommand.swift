@@ -8,15 +8,20 @@ import Foundation
 /// `borealis backups`.
 struct BackupsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backups", abstract: "Show what can be restored from a backup, and verify it.",
+    commandName: "backups", abstract: "List and verify the contents of a backup.",
+    discussion: """
+      Examples:
+        borealis backups /srv/orders
+        borealis backups verify s3://bucket/orders --rehearse
+      """,
     subcommands: [List.self, Verify.self, Release.self], defaultSubcommand: List.self)
 
   /// `borealis backups list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "list", abstract: "Show the moments that can be restored, the snapshots, and who holds the backup.")
+      commandName: "list", abstract: "List the restorable windows, snapshots and holds of a backup.")
     @OptionGroup var source: SourceOptions
-    @Flag(help: "As one object of JSON.") var json = false
+    @Flag(help: "Print the result as a JSON object.") var json = false
 
     func run() throws {
       let history = try source.open(isCompleted: false).history
@@ -32,7 +37,7 @@ struct BackupsCommand: ParsableCommand {
       for window in summary.windows {
         print("  restorable  \(utc(window.from.time)) to \(utc(window.to.time)), any commit")
       }
-      if summary.windows.isEmpty { print("  nothing is restorable yet") }
+      if summary.windows.isEmpty { print("  no commit is restorable yet") }
       for pin in summary.snapshots { print("  snapshot    \(pin.name)   \(pin.point)") }
       for pin in summary.holds {
         print(
@@ -45,9 +50,11 @@ struct BackupsCommand: ParsableCommand {
   /// `borealis backups verify`.
   struct Verify: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "verify", abstract: "Read a whole backup: its log must be unbroken, and its checksums right.")
+      commandName: "verify",
+      abstract: "Read a backup completely, and verify its checksums and the continuity of its log.")
     @OptionGroup var source: SourceOptions
-    @Flag(help: "Also start a cluster from its last commit, and run integrity_check or pg_amcheck.") var rehearse =
+    @Flag(help: "Also start a temporary cluster from the latest commit and run integrity_check or pg_amcheck on it.")
+    var rehearse =
       false
 
     func run() throws {
@@ -57,12 +64,13 @@ struct BackupsCommand: ParsableCommand {
       progress.end()
       if rehearse, problems.isEmpty {
         let point = try opened.resolve(.latest)
-        tell("starting a cluster from \(point.described)")
+        tell("starting a temporary cluster from \(point.described)")
         problems += try TemporaryClone.with(opened, at: point, readers: 0) { try $0.check() }
       }
       for problem in problems { print("PROBLEM \(printable(problem))") }
       guard problems.isEmpty else { throw ExitCode.failure }
-      print("backup \(opened.history.identifier) is whole" + (rehearse ? ", and its engine finds nothing wrong" : ""))
+      print(
+        "backup \(opened.history.identifier) is intact" + (rehearse ? ", and the engine's integrity check passed" : ""))
     }
   }
 
@@ -70,14 +78,18 @@ struct BackupsCommand: ParsableCommand {
   struct Release: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "release",
-      abstract: "End the hold of a clone that is gone. A clone that is still there loses its data.")
+      abstract: "Release the hold that a deleted clone has on a backup.",
+      discussion: """
+        A hold keeps the data that a clone reads from the backup. If the clone still exists, releasing its hold \
+        causes it to lose data.
+        """)
     @OptionGroup var source: SourceOptions
-    @Argument(help: "The hold, as `borealis backups` shows it.") var hold: String
+    @Argument(help: "The name of the hold, as listed by `borealis backups`.") var hold: String
 
     func run() throws {
       let (history, hold) = (try source.open(isCompleted: false).history, hold)
       try wait { try await history.release(hold: hold, sources: [.ofAnyKind]) }
-      print("hold \(hold) has ended")
+      print("hold \(hold) was released")
     }
   }
 }
@@ -86,16 +98,23 @@ struct BackupsCommand: ParsableCommand {
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "snapshot",
-    abstract: "Keep a commit under a name, also beyond the window; copy and delete such snapshots.",
+    abstract: "Create, copy and delete snapshots.",
+    discussion: """
+      A snapshot gives a name to a commit and keeps it restorable beyond the retention period.
+
+      Examples:
+        borealis snapshot /srv/orders before-upgrade
+        borealis snapshot copy /srv/orders before-upgrade --to s3://bucket/archive
+      """,
     subcommands: [Create.self, Copy.self, Delete.self], defaultSubcommand: Create.self)
 
   /// `borealis snapshot create`.
   struct Create: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "create", abstract: "Make a snapshot; nothing is copied.")
+      commandName: "create", abstract: "Create a snapshot. No data is copied.")
     @OptionGroup var source: SourceOptions
-    @Argument(help: "The snapshot's name.") var name: String
-    @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
+    @Argument(help: "The name of the snapshot.") var name: String
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
 
     func run() throws {
       let (moment, opened, name) = (try PointInTimeParser.point(at), try source.open(), name)
@@ -103,17 +122,22 @@ struct SnapshotCommand: ParsableCommand {
       try wait { try await opened.history.makeSnapshot(name, at: point, opened.places) }
       print("snapshot \(name): \(point.described)")
       if let file = opened.file, file.backupTo == nil {
-        tell("note: it is lost with the cluster's directory; `borealis snapshot copy` keeps it elsewhere")
+        tell(
+          """
+          note: the snapshot is stored in the cluster directory and would be lost with it; use `borealis snapshot \
+          copy` to store a copy elsewhere
+          """)
       }
     }
   }
   /// `borealis snapshot copy`.
   struct Copy: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "copy", abstract: "Copy a snapshot to another place, where it needs nothing else.")
+      commandName: "copy", abstract: "Copy a snapshot to another destination as a self-contained backup.")
     @OptionGroup var source: SourceOptions
-    @Argument(help: "The snapshot's name.") var name: String
-    @Option(help: ArgumentHelp("A directory, or s3://bucket/prefix.", valueName: "place")) var to: String
+    @Argument(help: "The name of the snapshot.") var name: String
+    @Option(help: ArgumentHelp("The destination: a directory or s3://bucket/prefix.", valueName: "destination")) var to:
+      String
 
     func run() throws {
       let (target, history, name) = (
@@ -124,14 +148,14 @@ struct SnapshotCommand: ParsableCommand {
         try await history.copySnapshot(name, to: target, sources: [.ofAnyKind]) { progress.show($0) }
       }
       progress.end()
-      print("snapshot \(name) is backup \(copy.identifier) in \(target.address)")
+      print("snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)")
     }
   }
   /// `borealis snapshot delete`.
   struct Delete: ParsableCommand {
     static let configuration = CommandConfiguration(commandName: "delete", abstract: "Delete a snapshot.")
     @OptionGroup var source: SourceOptions
-    @Argument(help: "The snapshot's name.") var name: String
+    @Argument(help: "The name of the snapshot.") var name: String
 
     func run() throws {
       let (history, name) = (try source.open(isCompleted: false).history, name)

@@ -43,7 +43,7 @@ struct TemporaryClone {
     while (try? ControlClient(directory: directory)) == nil {
       guard up.waitForEnd(milliseconds: 10) == nil else {
         throw ControlError(
-          "no cluster could be started from the backup:\n" + said.withLock { $0.joined(separator: "\n") })
+          "could not start a temporary cluster from the backup:\n" + said.withLock { $0.joined(separator: "\n") })
       }
     }
     return try body(TemporaryClone(directory: directory))

@@ -10,10 +10,14 @@ import Foundation
 
 /// The cluster that a restore or a clone makes.
 struct NewClusterOptions: ParsableArguments {
-  @Argument(help: "The new cluster's directory.") var directory: String
-  @OptionGroup var first: FirstStartOptions
-  @OptionGroup var backup: BackupOptions
-  @Flag(help: "PostgreSQL goes on with the original's subscriptions and archive_command; without it they are off.")
+  @Argument(help: "The directory for the new cluster. It must be empty or not exist.") var directory: String
+  @OptionGroup(title: "Cluster options") var first: FirstStartOptions
+  @OptionGroup(title: "Backup options") var backup: BackupOptions
+  @Flag(
+    help: """
+      Keep the PostgreSQL subscriptions and archive_command of the source cluster active. By default they are \
+      disabled in the new cluster.
+      """)
   var live = false
 
   /// Makes the directory, and says what comes next.
@@ -21,10 +25,11 @@ struct NewClusterOptions: ParsableArguments {
     let (moment, opened) = (try PointInTimeParser.point(written), try source.open())
     let (point, card) = (try opened.resolve(moment), try wait { try await opened.history.card() })
     if let engine = first.engine, engine != card.engine {
-      throw ControlError("the backup is of \(card.engine), and not of \(engine)")
+      throw ControlError(
+        "cannot use --engine \(engine): the backup belongs to a \(card.engine) cluster; omit the option")
     }
     guard Files.names(in: directory).isEmpty else {
-      throw ControlError("\(directory) is not empty: give a new directory")
+      throw ControlError("cannot create the cluster: \(directory) is not empty; specify a new directory")
     }
     var options = first
     options.name = first.name ?? card.cluster
@@ -33,44 +38,79 @@ struct NewClusterOptions: ParsableArguments {
     try opened.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, isLive: live, storage: try first.address())
     let word = ShellWord.quoted(directory)
-    print("\(file.identifier) in \(directory) shows \(point.described); `borealis up \(word)` starts it")
+    print("created \(file.identifier) in \(directory) from \(point.described); start it with `borealis up \(word)`")
     print(
       isCopied
-        ? "It answers at once and copies its pages from \(opened.history.place.address) meanwhile; `borealis status \(word)` shows how far."
-        : "It reads what it has not changed from \(opened.history.place.address), which has to stay there.")
+        ? """
+        The cluster accepts queries as soon as it starts, and copies its pages from \
+        \(opened.history.place.address) in the background; `borealis status \(word)` shows the progress.
+        """
+        : "The clone reads unchanged pages from \(opened.history.place.address), so that backup must remain available.")
   }
 }
 
 /// `borealis restore`.
 struct RestoreCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "restore", abstract: "Make a new cluster from a backup, as it was at any commit.")
-  @OptionGroup var source: SourceOptions
-  @OptionGroup var new: NewClusterOptions
-  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var to = "latest"
+    commandName: "restore", abstract: "Restore a backup to a new cluster (point-in-time recovery).",
+    discussion: """
+      You can restore any commit within the retention period, or a snapshot. The source is not modified. Start the \
+      new cluster with `borealis up`.
 
-  func run() throws { try new.make(from: source, at: to, isCopied: true) }
+      Examples:
+        borealis restore /srv/orders /srv/restored --to '10 min ago'
+        borealis restore s3://bucket/orders /srv/restored
+      """)
+  @OptionGroup var source: SourceOptions
+  @OptionGroup(title: "Restore options") var target: Target
+  @OptionGroup var new: NewClusterOptions
+
+  /// A group of its own, so that the help text shows it first.
+  struct Target: ParsableArguments {
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var to = "latest"
+  }
+
+  func run() throws { try new.make(from: source, at: target.to, isCopied: true) }
 }
 
 /// `borealis clone`.
 struct CloneCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "clone", abstract: "Make a new cluster that shares the pages of a backup until it changes them.")
-  @OptionGroup var source: SourceOptions
-  @OptionGroup var new: NewClusterOptions
-  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
-  @Flag(help: "Copy all pages in the background, as a restore does.") var independent = false
+    commandName: "clone", abstract: "Create a copy-on-write clone of a cluster from its backup.",
+    discussion: """
+      The clone reads pages from the backup until it modifies them. Start it with `borealis up`.
 
-  func run() throws { try new.make(from: source, at: at, isCopied: independent) }
+      Examples:
+        borealis clone /srv/orders /srv/staging
+        borealis clone /srv/orders /srv/audit --at snapshot:before-upgrade
+      """)
+  @OptionGroup var source: SourceOptions
+  @OptionGroup(title: "Clone options") var target: Target
+  @OptionGroup var new: NewClusterOptions
+
+  /// A group of its own, so that the help text shows it first.
+  struct Target: ParsableArguments {
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
+    @Flag(help: "Copy all pages in the background, as a restore does.") var independent = false
+  }
+
+  func run() throws { try new.make(from: source, at: target.at, isCopied: target.independent) }
 }
 
 /// `borealis backtrack`.
 struct BacktrackCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "backtrack", abstract: "Take a running cluster back to any commit, in place; or forth again.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Option(help: ArgumentHelp("The moment: \(PointInTimeParser.forms).", valueName: "when")) var to: String
-  @Flag(help: "Do not ask.") var yes = false
+    commandName: "backtrack", abstract: "Rewind a running cluster to an earlier point in time, in place.",
+    discussion: """
+      A backtrack closes all connections. The undone commits remain in the backup for the retention period, so \
+      another backtrack can reverse it.
+
+      Example:
+        borealis backtrack /srv/orders --to '10 min ago'
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var to: String
+  @Flag(help: "Do not ask for confirmation.") var yes = false
 
   func run() throws {
     let (moment, client) = (try PointInTimeParser.point(to), try ControlClient(directory: directory))
@@ -80,19 +120,24 @@ struct BacktrackCommand: ParsableCommand {
     try client.ask(ControlRequest(.status)) { reply in
       if case .status(let status) = reply { connections = status.instances.reduce(0) { $0 + $1.connections } }
     }
-    print("The cluster goes to \(point).")
-    print("That undoes all commits since, so far up to \(last), and cuts \(connections) connections.")
-    print("What is undone stays in the backup for the window; a backtrack to its LSN brings it back.")
+    print("The cluster will be backtracked to \(point).")
+    print("This undoes all later commits, currently up to \(last), and closes \(connections) connections.")
+    print("The undone commits remain in the backup for the retention period; backtrack to their LSN to recover them.")
     fflush(nil)
     if !yes {
-      guard isatty(STDIN_FILENO) == 1 else { throw ControlError("nothing was changed; add --yes to do it") }
-      tell("Go on? [y/N] ", terminator: "")
-      guard ["y", "yes"].contains(readLine()?.lowercased()) else { throw ControlError("nothing was changed") }
+      guard isatty(STDIN_FILENO) == 1 else {
+        throw ControlError("backtrack requires confirmation, so nothing was changed; add --yes to proceed")
+      }
+      tell("Continue? [y/N] ", terminator: "")
+      guard ["y", "yes"].contains(readLine()?.lowercased()) else {
+        throw ControlError("backtrack was canceled; nothing was changed")
+      }
     }
     try client.ask(ControlRequest(.backtrack(to: .lsn(point.lsn)))) { reply in
       if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") }
       guard case .reply(.backtrack(let report)) = reply else { return }
-      print("Done. To return: borealis backtrack \(ShellWord.quoted(directory)) --to lsn:\(report.from.lsn)")
+      print(
+        "Backtrack complete. To undo it: borealis backtrack \(ShellWord.quoted(directory)) --to lsn:\(report.from.lsn)")
     }
   }
 }
@@ -100,15 +145,21 @@ struct BacktrackCommand: ParsableCommand {
 /// `borealis at`.
 struct AtCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "at", abstract: "Run queries on a cluster as it was at some moment; the cluster goes on as it is.",
+    commandName: "at", abstract: "Query a cluster as it was at an earlier point in time.",
     discussion:
-      "borealis at DIR '10 min ago' -- 'SELECT count(*) FROM orders'\n\nWithout SQL it reads standard input, as `borealis sql` does."
+      """
+      The queries run read-only on a temporary clone, and the cluster itself is not affected. If no SQL is given, \
+      statements are read from standard input, as with `borealis sql`.
+
+      Example:
+        borealis at /srv/orders '10 min ago' -- 'SELECT count(*) FROM orders'
+      """
   )
   @OptionGroup var source: SourceOptions
-  @Argument(help: "The moment: \(PointInTimeParser.forms).") var when: String
-  @Option(help: "How results are shown: \(ResultFormat.allCases.map(\.rawValue).joined(separator: ", ")).")
+  @Argument(help: "The point in time: \(PointInTimeParser.forms).") var when: String
+  @Option(help: "The output format.")
   var mode = ResultFormat.table
-  @Argument(help: "Statements, or commands that begin with a dot.") var sql: [String] = []
+  @Argument(help: "SQL statements or dot commands to run.") var sql: [String] = []
 
   func run() throws {
     let (moment, opened) = (try PointInTimeParser.point(when), try source.open())

@@ -9,10 +9,15 @@ import Foundation
 /// `borealis status`.
 struct StatusCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show a running cluster: instances, roles, loads, copies, lag, epochs.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Flag(help: "As one object of JSON.") var json = false
-  @Flag(help: "Again and again, until Ctrl-C.") var watch = false
+    commandName: "status", abstract: "Show the instances, storage nodes and endpoints of a running cluster.",
+    discussion: """
+      Examples:
+        borealis status /srv/orders --watch
+        borealis status /srv/orders --json
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Flag(help: "Print the status as a JSON object.") var json = false
+  @Flag(help: "Refresh the status every second until you press Ctrl-C.") var watch = false
 
   func run() throws {
     let client = try ControlClient(directory: directory)
@@ -37,9 +42,9 @@ struct StatusCommand: ParsableCommand {
 /// `borealis events`.
 struct EventsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "events", abstract: "Show what has happened in a running cluster.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Flag(help: "And what happens from now on, until Ctrl-C.") var follow = false
+    commandName: "events", abstract: "Show the event log of a running cluster.")
+  @Argument(help: "The cluster directory.") var directory: String
+  @Flag(help: "Keep printing new events until you press Ctrl-C.") var follow = false
 
   func run() throws {
     let client = try ControlClient(directory: directory, duringStart: true)
@@ -54,13 +59,22 @@ struct EventsCommand: ParsableCommand {
 /// `borealis add-reader`.
 struct AddReaderCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "add-reader", abstract: "Add a reader to a running cluster; nothing is copied.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Option(help: "Its name.") var name: String?
-  @Option(name: .customLong("class"), help: "Its class, or a range: 'serverless 0.5-16'.") var size = InstanceClass
+    commandName: "add-reader", abstract: "Add a reader (read replica) to a running cluster.",
+    discussion: """
+      The reader shares the cluster volume, so no data is copied.
+
+      Example:
+        borealis add-reader /srv/orders --name reports --class local.medium
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Option(help: "The name of the new instance.") var name: String?
+  @Option(
+    name: .customLong("class"), help: "The instance class, or a serverless capacity range such as 'serverless 0.5-16'.")
+  var size = InstanceClass
     .localSmall.name
-  @Option(help: "Its promotion tier, 0 (first) to 15 (last).") var tier = PromotionTier.standard.value
-  @Option(help: "Its zone.") var zone: String?
+  @Option(help: "The promotion tier, from 0 (promoted first) to 15 (promoted last).") var tier = PromotionTier.standard
+    .value
+  @Option(help: "The zone in which the instance runs.") var zone: String?
 
   func run() throws {
     let client = try ControlClient(directory: directory)
@@ -73,9 +87,12 @@ struct AddReaderCommand: ParsableCommand {
 /// `borealis remove`.
 struct RemoveInstanceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "remove", abstract: "Remove an instance from a running cluster; of the writer, after a failover.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Argument(help: "The instance.") var instance: String
+    commandName: "remove", abstract: "Remove an instance from a running cluster.",
+    discussion: """
+      If the instance is the writer, the cluster fails over to a reader first.
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The name of the instance to remove.") var instance: String
 
   func run() throws {
     let client = try ControlClient(directory: directory)
@@ -86,14 +103,20 @@ struct RemoveInstanceCommand: ParsableCommand {
 /// `borealis modify`.
 struct ModifyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "modify", abstract: "Change the class or the promotion tier of an instance of a running cluster.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Argument(help: "The instance.") var instance: String
-  @Option(name: .customLong("class"), help: "Its new class, or a range: 'serverless 0.5-16'.") var size: String?
-  @Option(help: "Its new tier, 0 (promoted first) to 15 (last).") var tier: Int?
+    commandName: "modify", abstract: "Change the class or promotion tier of an instance in a running cluster.",
+    discussion: """
+      Example:
+        borealis modify /srv/orders demo-2 --class 'serverless 0.5-16' --tier 0
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The name of the instance to modify.") var instance: String
+  @Option(
+    name: .customLong("class"),
+    help: "The new instance class, or a serverless capacity range such as 'serverless 0.5-16'.") var size: String?
+  @Option(help: "The new promotion tier, from 0 (promoted first) to 15 (promoted last).") var tier: Int?
 
   func validate() throws {
-    if size == nil, tier == nil { throw ValidationError("give --class, --tier or both") }
+    if size == nil, tier == nil { throw ValidationError("no change was requested; specify --class, --tier or both") }
   }
   func run() throws {
     let client = try ControlClient(directory: directory)
@@ -104,9 +127,15 @@ struct ModifyCommand: ParsableCommand {
 /// `borealis failover`.
 struct FailoverCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "failover", abstract: "Move the writer of a running cluster to a reader, in good order.")
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Argument(help: "The reader; without it, the one that a failure would promote.") var instance: String?
+    commandName: "failover", abstract: "Promote a reader to writer in a planned failover.",
+    discussion: """
+      Examples:
+        borealis failover /srv/orders
+        borealis failover /srv/orders demo-2
+      """)
+  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The reader to promote. Default: the reader that an automatic failover would choose.") var instance:
+    String?
 
   func run() throws {
     let client = try ControlClient(directory: directory)
@@ -118,7 +147,11 @@ struct FailoverCommand: ParsableCommand {
       let readers = status.instances.filter { $0.role == "reader" }
       let late = readers.filter { $0.state != "available" }
       guard !late.isEmpty else { return }
-      print("  \(late.count) of \(readers.count) readers do not follow it yet; endpoints lead to each when it does")
+      print(
+        """
+          \(late.count) of \(readers.count) readers are not available yet; endpoints route to each one when it \
+        follows the new writer
+        """)
     }
   }
 }
@@ -140,34 +173,41 @@ extension ManagementRequest.Fault: ExpressibleByArgument {}
 /// `borealis chaos`.
 struct ChaosCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "chaos", abstract: "Break a part of a running cluster, and see what it does.",
+    commandName: "chaos", abstract: "Inject a fault into a running cluster to test its recovery.",
     discussion: """
-      kill-writer           end the writer as kill -9 would
-      kill-during-commit    the same, in the middle of its next commit
-      kill INSTANCE         end an instance
-      isolate INSTANCE      cut an instance off from the cluster's checks: it goes on running
-      kill-node NODE        end a storage node (n0)
-      start-node NODE       start it again
-      zone-down ZONE        take a zone away: its storage nodes and its instances
-      zone-up ZONE          give it back
+      The following faults are available:
+        kill-writer          Kill the writer, as kill -9 would.
+        kill-during-commit   Kill the writer during its next commit.
+        kill INSTANCE        Kill an instance.
+        isolate INSTANCE     Fail an instance's health checks while it keeps running.
+        kill-node NODE       Kill a storage node.
+        start-node NODE      Restart a storage node.
+        zone-down ZONE       Stop all storage nodes and instances in a zone.
+        zone-up ZONE         Restart a zone.
+
+      Examples:
+        borealis chaos /tmp/orders kill-writer
+        borealis chaos /tmp/orders zone-down c
       """)
-  @Argument(help: "The cluster's directory.") var directory: String
-  @Argument(help: "What to do.") var fault: ManagementRequest.Fault
-  @Argument(help: "To what: an instance, a storage node (n0) or a zone (a).") var target: String?
+  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The fault to inject.") var fault: ManagementRequest.Fault
+  @Argument(help: "The target of the fault: an instance, a storage node (such as n0) or a zone (such as a).")
+  var target: String?
 
   func run() throws {
     let client = try ControlClient(directory: directory)
     let done = try client.ask(ControlRequest(.fault(fault, target: target)))
     print(
-      "\(fault.rawValue) \(done): done; `borealis events \(ShellWord.quoted(directory))` tells what the cluster did")
+      "\(fault.rawValue) \(done): done; `borealis events \(ShellWord.quoted(directory))` shows the cluster's response"
+    )
   }
 }
 
 /// `borealis down`.
 struct DownCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "down", abstract: "Stop a running cluster, or clear up after one that was killed.")
-  @Argument(help: "The cluster's directory.") var directory: String
+    commandName: "down", abstract: "Stop a running cluster, or clean up after one that was killed.")
+  @Argument(help: "The cluster directory.") var directory: String
 
   func run() throws {
     let client: ControlClient
@@ -178,8 +218,10 @@ struct DownCommand: ParsableCommand {
     try client.ask(ControlRequest(.stop), within: ControlClient.patience)
     guard client.waitForEnd(seconds: 60) else {
       throw ControlError(
-        "the cluster in \(directory) was told to stop, and still runs after a minute: look at what its `borealis up` "
-          + "says, or end that process; what was acknowledged is safe")
+        """
+        the cluster in \(directory) is still running one minute after the stop request; check the output of \
+        `borealis up`, or kill that process (acknowledged commits are safe)
+        """)
     }
     print("the cluster in \(directory) was stopped")
   }
@@ -187,15 +229,18 @@ struct DownCommand: ParsableCommand {
   private func clearUp() throws {
     guard let lease = try ClusterLease.take(directory) else {
       throw ControlError(
-        "the cluster in \(directory) is being started again; `borealis status \(ShellWord.quoted(directory))` shows it")
+        """
+        cannot clean up: the cluster in \(directory) is being restarted; check it with `borealis status \
+        \(ShellWord.quoted(directory))`
+        """)
     }
     let mounts = FUSEMounter.removeDeadMounts(below: directory)
     for error in mounts.failures { tell("warning: \(error)") }
     lease.clear()
     let count = mounts.removed.count
     print(
-      "the cluster in \(directory) did not run any more: its process had been killed"
+      "the cluster in \(directory) was not running: its process had been killed"
         + (count == 0
-          ? "" : "; \(count) mount\(count == 1 ? "" : "s") that it had left \(count == 1 ? "was" : "were") taken away"))
+          ? "" : "; removed \(count) stale mount\(count == 1 ? "" : "s")"))
   }
 }

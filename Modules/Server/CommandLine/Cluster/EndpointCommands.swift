@@ -7,28 +7,37 @@ import Foundation
 /// `borealis endpoint`.
 struct EndpointCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "endpoint", abstract: "Add, change, remove and list the endpoints of a running cluster.",
+    commandName: "endpoint", abstract: "Add, modify, remove and list the endpoints of a running cluster.",
     discussion: """
-      A custom endpoint leads to a list of instances (--static-members), or to all but a list (--excluded-members): \
-      instances that come later belong to that one. Endpoints of a PostgreSQL cluster get a port and a name at once.
+      A custom endpoint routes connections either to the instances in a list (--static-members) or to all instances \
+      except those in a list (--excluded-members). With an exclusion list, instances that you add later join the \
+      endpoint automatically. In a PostgreSQL cluster, a new endpoint immediately gets a port and a DNS name.
+
+      Examples:
+        borealis endpoint add /srv/orders analytics --static-members demo-2
+        borealis endpoint list /srv/orders
       """,
     subcommands: [Add.self, Modify.self, Remove.self, List.self, NoCommand<EndpointCommand>.self],
     defaultSubcommand: NoCommand<EndpointCommand>.self)
 
   /// What an endpoint leads to.
   struct Members: ParsableArguments {
-    @Option(help: "Roles that it leads to: any, or reader (a reader that becomes the writer drops out). Default: any.")
+    @Option(
+      help: """
+        The endpoint type: any or reader. A reader endpoint excludes a member while that member is the writer. \
+        Default: any.
+        """)
     var type: String?
-    @Option(help: ArgumentHelp("These instances alone, comma-separated.", valueName: "names")) var staticMembers:
-      String?
-    @Option(help: ArgumentHelp("All instances but these, comma-separated.", valueName: "names"))
+    @Option(help: ArgumentHelp("A comma-separated list of the only instances to include.", valueName: "names"))
+    var staticMembers: String?
+    @Option(help: ArgumentHelp("A comma-separated list of instances to exclude.", valueName: "names"))
     var excludedMembers: String?
 
     func validate() throws {
       if staticMembers != nil, excludedMembers != nil {
-        throw ValidationError("give --static-members or --excluded-members, not both")
+        throw ValidationError("--static-members and --excluded-members cannot be combined; specify only one of them")
       }
-      if let type, CustomEndpoint.Kind(rawValue: type) == nil { throw ValidationError("--type is any or reader") }
+      if let type, CustomEndpoint.Kind(rawValue: type) == nil { throw ValidationError("--type must be any or reader") }
     }
     func rule() throws -> ManagementRequest.EndpointRule {
       try .init(type: type, staticMembers: staticMembers, excludedMembers: excludedMembers)
@@ -38,11 +47,11 @@ struct EndpointCommand: ParsableCommand {
   /// `borealis endpoint add`.
   struct Add: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "add", abstract: "Add a custom endpoint; without members, it leads to all instances.")
-    @Argument(help: "The cluster's directory.") var directory: String
-    @Argument(help: "The endpoint's name.") var name: String
+      commandName: "add", abstract: "Add a custom endpoint. Without a member list, it routes to all instances.")
+    @Argument(help: "The cluster directory.") var directory: String
+    @Argument(help: "The name of the endpoint.") var name: String
     @OptionGroup var members: Members
-    @Option(help: "With a server engine: its port. Default: any.") var port: UInt16?
+    @Option(help: "The port of the endpoint (PostgreSQL only). Default: any free port.") var port: UInt16?
 
     func run() throws {
       let client = try ControlClient(directory: directory)
@@ -53,14 +62,14 @@ struct EndpointCommand: ParsableCommand {
   /// `borealis endpoint modify`.
   struct Modify: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "modify", abstract: "Change a custom endpoint; connections that are open stay.")
-    @Argument(help: "The cluster's directory.") var directory: String
-    @Argument(help: "The endpoint's name.") var name: String
+      commandName: "modify", abstract: "Modify a custom endpoint. Existing connections stay open.")
+    @Argument(help: "The cluster directory.") var directory: String
+    @Argument(help: "The name of the endpoint.") var name: String
     @OptionGroup var members: Members
 
     func validate() throws {
       if members.type == nil, members.staticMembers == nil, members.excludedMembers == nil {
-        throw ValidationError("give --type, --static-members or --excluded-members")
+        throw ValidationError("no change was requested; specify --type, --static-members or --excluded-members")
       }
     }
     func run() throws {
@@ -72,9 +81,9 @@ struct EndpointCommand: ParsableCommand {
   /// `borealis endpoint remove`.
   struct Remove: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "remove", abstract: "Remove a custom endpoint; connections that are open stay.")
-    @Argument(help: "The cluster's directory.") var directory: String
-    @Argument(help: "The endpoint's name.") var name: String
+      commandName: "remove", abstract: "Remove a custom endpoint. Existing connections stay open.")
+    @Argument(help: "The cluster directory.") var directory: String
+    @Argument(help: "The name of the endpoint.") var name: String
 
     func run() throws {
       let client = try ControlClient(directory: directory)
@@ -85,9 +94,12 @@ struct EndpointCommand: ParsableCommand {
   /// `borealis endpoint list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "list", abstract: "Show all endpoints, and the connections of each: accepted, and (relay) open.")
-    @Argument(help: "The cluster's directory.") var directory: String
-    @Flag(help: "As a list of JSON.") var json = false
+      commandName: "list", abstract: "List all endpoints with their members, addresses and connection counts.",
+      discussion: """
+        Open connections are counted only for endpoints that use the relay (see --forwarding of `borealis up`).
+        """)
+    @Argument(help: "The cluster directory.") var directory: String
+    @Flag(help: "Print the endpoints as a JSON array.") var json = false
 
     func run() throws {
       let all = try EndpointCommand.endpoints(ControlClient(directory: directory))
@@ -97,7 +109,7 @@ struct EndpointCommand: ParsableCommand {
         return print(String(decoding: try encoder.encode(all), as: UTF8.self))
       }
       let lines = table(
-        ["endpoint", "type", "members", "leads to", "address", "accepted", "open"],
+        ["endpoint", "type", "members", "routes to", "address", "accepted", "open"],
         all.map {
           [
             $0.name, $0.type, $0.rule, $0.targets, $0.address ?? "", $0.accepted.map { "\($0)" } ?? "",
@@ -123,8 +135,8 @@ extension ClusterStatus.Endpoint {
   fileprivate var rule: String {
     if let staticMembers { return staticMembers.joined(separator: " ") }
     guard let excludedMembers else { return "" }
-    return excludedMembers.isEmpty ? "all" : "all but " + excludedMembers.joined(separator: " ")
+    return excludedMembers.isEmpty ? "all" : "all except " + excludedMembers.joined(separator: " ")
   }
-  fileprivate var targets: String { members.isEmpty ? "nobody" : members.joined(separator: " ") }
+  fileprivate var targets: String { members.isEmpty ? "no instances" : members.joined(separator: " ") }
   fileprivate var line: String { "\(name) leads to \(targets)" + (address.map { "; it listens on \($0)" } ?? "") }
 }

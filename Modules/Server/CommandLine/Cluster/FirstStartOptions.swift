@@ -7,32 +7,45 @@ import Foundation
 
 /// What `borealis up` is told of a cluster that is to be made; later `cluster.json` says it.
 struct FirstStartOptions: ParsableArguments {
-  @Option(help: "The cluster's name. Default: demo.") var name: String?
-  @Option(help: "The SQL engine: sqlite, postgresql. Default: sqlite.") var engine: String?
-  @Option(help: "Readers, 0 to 15. Default: 1.") var readers: Int?
-  @Option(help: "With a server engine: the writer endpoint's port; the next one is the readers'. Default: any.")
+  @Option(help: "The name of the cluster. Default: demo.") var name: String?
+  @Option(help: "The database engine: sqlite or postgresql. Default: sqlite.") var engine: String?
+  @Option(help: "The number of readers, from 0 to 15. Default: 1.") var readers: Int?
+  @Option(
+    help: """
+      The port of the cluster (writer) endpoint; the reader endpoint uses the next port (PostgreSQL only). Default: \
+      any free ports.
+      """)
   var port: UInt16?
   @Option(
     name: .customLong("class"),
     help:
-      "The class of the instances, such as db.r6g.large, or a range: 'serverless 0.5-16'. Default: \(InstanceClass.localSmall.name)."
+      """
+      The instance class, such as db.r6g.large, or a serverless capacity range such as 'serverless 0.5-16'. \
+      Default: \(InstanceClass.localSmall.name).
+      """
   )
   var size: String?
   @Option(
     help: """
-      Replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora; with --storage \
-      single, and with --zone-pools majority.
+      The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora, or \
+      single with --storage, or majority with --zone-pools.
       """)
   var replication: String?
-  @Option(help: "Storage nodes that stand by for those that are lost. Default: 0.") var spares: Int?
+  @Option(help: "The number of spare storage nodes, which replace failed nodes. Default: 0.") var spares: Int?
   @Option(
     help: ArgumentHelp(
-      "Keep the volume in Ceph, rados:POOL or rados:POOL/NAME, where any host can take the cluster over. Default: in the directory.",
-      valueName: "place"))
+      """
+      Store the volume in Ceph, at rados:POOL or rados:POOL/NAME, so that another machine can take over the \
+      cluster. Default: the cluster directory.
+      """,
+      valueName: "location"))
   var storage: String?
   @Option(
     help: ArgumentHelp(
-      "With --storage: a pool of one copy for each zone, comma-separated; commits then do not wait for a silent disk.",
+      """
+      A comma-separated list of unreplicated Ceph pools, one for each zone, so that commits do not wait for an \
+      unresponsive disk. Requires --storage.
+      """,
       valueName: "pools"))
   var zonePools: String?
   @OptionGroup var machines: NodesOptions
@@ -45,9 +58,13 @@ struct FirstStartOptions: ParsableArguments {
   }
 
   func validate() throws {
-    if zonePools != nil, storage == nil { throw ValidationError("--zone-pools needs --storage rados:POOL") }
-    if machines.nodes != nil, storage != nil { throw ValidationError("give --nodes or --storage, and not both") }
-    if port == UInt16.max { throw ValidationError("--port is at most 65534: the readers' is the next one") }
+    if zonePools != nil, storage == nil { throw ValidationError("--zone-pools requires --storage rados:POOL") }
+    if machines.nodes != nil, storage != nil {
+      throw ValidationError("--nodes and --storage cannot be combined; specify only one of them")
+    }
+    if port == UInt16.max {
+      throw ValidationError("--port must be at most 65534, because the reader endpoint uses the next port")
+    }
   }
 
   /// The cluster that is to run: as its file says, or as the options do where there is none.
@@ -61,11 +78,13 @@ struct FirstStartOptions: ParsableArguments {
     }
     if known == nil, engine ?? "sqlite" == "sqlite", FileManager.default.fileExists(atPath: directory + "/postgresql") {
       throw ControlError(
-        "\(directory) has a PostgreSQL cluster, and cluster.json, which describes it, is missing: restore it, or give --engine postgresql, "
-          + "--name, --replication and --spares as before")
+        """
+        \(directory) contains a PostgreSQL cluster, but its cluster.json is missing; restore that file, or \
+        specify --engine postgresql and the original --name, --replication and --spares
+        """)
     }
     let readers = readers ?? defaultReaders
-    guard readers >= 0 else { throw ControlError("--readers is 0 to 15, not \(readers)") }
+    guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
     file.replication =
@@ -79,8 +98,9 @@ struct FirstStartOptions: ParsableArguments {
     // The first start has failed after it had made the volume, perhaps.
     if let known, (known.engine, known.replication) != (file.engine, file.replication) {
       throw ControlError(
-        "\(directory) was begun with --engine \(known.engine) --replication \(known.replication): give the same again, or "
-          + "remove the directory" + (known.storage.map { " and what is in \($0)" } ?? ""))
+        "the cluster in \(directory) was partly created with --engine \(known.engine) "
+          + "--replication \(known.replication); specify the same options again, or remove the directory"
+          + (known.storage.map { " and the data in \($0)" } ?? ""))
     }
     return file
   }
@@ -92,29 +112,38 @@ struct FirstStartOptions: ParsableArguments {
     ] {
       guard let given, given != made else { continue }
       throw ControlError(
-        "\(directory) has a cluster already, made with \(option) \(made), and not \(given): leave the option out, or give another directory"
+        """
+        cannot use \(option) \(given): the cluster in \(directory) was created with \(option) \(made); omit the \
+        option, or specify another directory
+        """
       )
     }
     func ignored(_ option: String, _ text: String) {
       LineWriter.errors.add(
-        "warning: \(directory) has a cluster already, and \(option) counts when one is made: \(text)")
+        "warning: \(option) is ignored because the cluster in \(directory) already exists: \(text)")
     }
-    if let name, name != known.identifier { ignored("--name", "this one is called '\(known.identifier)'") }
+    if let name, name != known.identifier { ignored("--name", "its name is '\(known.identifier)'") }
     let (count, word) = (known.instances.count - 1, ShellWord.quoted(directory))
     if let readers, readers != count {
-      ignored("--readers", "this one has \(count); `borealis add-reader \(word)` and `borealis remove` change that")
+      ignored(
+        "--readers", "its reader count is \(count); use `borealis add-reader \(word)` or `borealis remove` to change it"
+      )
     }
     if let size, known.instances.contains(where: { $0.size != size }) {
-      ignored("--class", "`borealis modify \(word) INSTANCE --class \(ShellWord.quoted(size))` changes an instance")
+      ignored(
+        "--class", "use `borealis modify \(word) INSTANCE --class \(ShellWord.quoted(size))` to resize an instance")
     }
     if let spares, spares != known.spares {
       ignored(
         "--spares",
-        "this one has \(known.spares); \"spares\" in \(ClusterFile.path(in: directory)) may be raised while it is stopped"
+        """
+        its spare count is \(known.spares); to increase it, stop the cluster and edit \"spares\" in \
+        \(ClusterFile.path(in: directory))
+        """
       )
     }
     if let port, port > 0, known.engine != "sqlite", known.ports?["cluster"] != port {
-      ignored("--port", "change \"ports\" in \(ClusterFile.path(in: directory)) while it is stopped")
+      ignored("--port", "stop the cluster and edit \"ports\" in \(ClusterFile.path(in: directory))")
     }
   }
 }

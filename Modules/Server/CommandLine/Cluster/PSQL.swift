@@ -87,7 +87,8 @@ struct PSQL {
     let question = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
     let row = try ControlExecutor(directory: directory, endpoint: endpoint).rows(question).first
     guard case .text(let folder)? = row?.first, case .text(let port)? = row?.last else {
-      throw ControlError("endpoint '\(endpoint)' does not tell where its socket is; this does without: \(line)")
+      throw ControlError(
+        "could not determine the socket directory of endpoint '\(endpoint)'; connect over TCP instead: \(line)")
     }
     // What is set for other servers would lead elsewhere, or ask for a password.
     for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
@@ -113,7 +114,10 @@ struct PSQL {
     let target = try ownTarget()
     let file = engine.engine.passwordFile(of: engine.cluster)
     tell(
-      "note: this prompt stays with one instance; it follows failovers with the password in PGPASSWORD or in \(file)")
+      """
+      note: this session is tied to one instance; to follow failovers, put the current password in PGPASSWORD or \
+      in \(file)
+      """)
     return target
   }
 
@@ -127,7 +131,7 @@ struct PSQL {
     guard count >= 0 else {
       // What cannot be looked at in advance can still be read.
       if errno == EINVAL || errno == ESPIPE { return true }
-      throw ControlError("standard input cannot be read: \(String(cString: strerror(errno)))")
+      throw ControlError("cannot read standard input: \(String(cString: strerror(errno)))")
     }
     var lines = ScriptLines()
     lines.add(Array(head[..<count]))
@@ -149,7 +153,7 @@ struct PSQL {
   private static func take(file path: String) throws {
     let opened = open(path, O_RDONLY)
     guard opened >= 0, dup2(opened, STDIN_FILENO) >= 0 else {
-      throw ControlError("\(path) cannot be read: \(String(cString: strerror(errno)))")
+      throw ControlError("cannot read \(path): \(String(cString: strerror(errno)))")
     }
     close(opened)
   }
@@ -158,13 +162,15 @@ struct PSQL {
     let isMade = FileManager.default.createFile(
       atPath: path, contents: Data(text.utf8), attributes: [.posixPermissions: 0o600])
     defer { unlink(path) }
-    guard isMade else { throw ControlError("\(path) cannot be written: \(String(cString: strerror(errno)))") }
+    guard isMade else { throw ControlError("cannot write \(path): \(String(cString: strerror(errno)))") }
     try take(file: path)
   }
   /// Has standard input come from a process that makes psql's script of it.
   private func translateInput() throws {
     var ends: [Int32] = [-1, -1]
-    guard pipe(&ends) == 0 else { throw ControlError("no pipe: \(String(cString: strerror(errno)))") }
+    guard pipe(&ends) == 0 else {
+      throw ControlError("cannot create a pipe for psql: \(String(cString: strerror(errno)))")
+    }
     // Neither program may hold the other one's end.
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     _ = try ForegroundProcess(
@@ -177,10 +183,12 @@ struct PSQL {
 
   /// Writes the database, or one table, as SQL to standard output.
   func dump(_ table: String?, hasData: Bool) throws {
-    guard let program = program("pg_dump") else { throw ControlError("pg_dump is not installed") }
+    guard let program = program("pg_dump") else {
+      throw ControlError("pg_dump is not installed; install the PostgreSQL client programs")
+    }
     var arguments = ["-d", try ownTarget()]
     if !hasData { arguments.append("--schema-only") }
     if let table { arguments += ["-t", table] }
-    guard try start(program, arguments) else { throw ControlError("pg_dump has failed") }
+    guard try start(program, arguments) else { throw ControlError("pg_dump failed; see its messages above") }
   }
 }

@@ -11,25 +11,35 @@ import Foundation
 /// `borealis up`: runs a cluster until it is stopped.
 struct UpCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "up", abstract: "Run a cluster that is kept in a directory, until Ctrl-C or `borealis down`.",
+    commandName: "up", abstract: "Create or start a cluster, and run it until Ctrl-C or `borealis down`.",
     discussion: """
-      The first time it makes the cluster: six storage nodes in three zones, a writer and readers. Later it starts what \
-      cluster.json in the directory says. Options that describe the cluster count the first time only; those of the \
-      backup, --reader-scaling and --tier count whenever they are given, and stay.
+      The first run creates the cluster in the given directory, by default with one writer, one reader and six \
+      storage nodes in three zones. Later runs start the cluster that cluster.json in that directory describes. \
+      Options that define the cluster apply only when it is created. The backup options, --reader-scaling and \
+      --tier apply whenever you specify them, and are saved.
 
-      With --engine postgresql the instances are PostgreSQL servers, the one that is installed, on mounts of the volume.
+      With --engine postgresql, each instance is a server of the installed PostgreSQL that runs on a mount of the \
+      volume.
 
-      With --storage rados:POOL the volume and cluster.json are kept in Ceph. The same command on another host, with any \
-      new directory, takes the cluster over where this one is dead or silent, and is refused while it runs.
+      With --storage, the volume and cluster.json are stored in Ceph. If this process fails or stops responding, \
+      run the same command with a new directory on another machine to take over the cluster. The takeover is \
+      refused while this process responds.
 
-      With --nodes the storage nodes are those of `borealis node` on other machines, and go on when this ends.
+      With --nodes, the cluster uses storage nodes that `borealis node` runs on other machines. They keep running \
+      when this command exits.
 
-      With --region it is the primary of a global database, and with --follow a secondary; see `borealis global`.
+      With --region, the cluster is the primary Region of a global database. With --follow, it is a secondary \
+      Region. See `borealis global`.
+
+      Examples:
+        borealis up /tmp/orders
+        borealis up /srv/shop --engine postgresql --readers 2 --port 5432
+        borealis up /srv/shop --backup-to s3://bucket/shop --backup-window 7d
       """)
 
-  @Argument(help: "The cluster's directory.") var directory: String
+  @Argument(help: "The cluster directory.") var directory: String
   @OptionGroup var options: ServiceOptions
-  @OptionGroup var regions: RegionOptions
+  @OptionGroup(title: "Global database options") var regions: RegionOptions
 
   func run() async throws {
     var options = options
@@ -44,19 +54,22 @@ struct UpCommand: AsyncParsableCommand {
 
 /// What `borealis up` and `borealis host` have in common.
 struct ServiceOptions: ParsableArguments {
-  @OptionGroup var first: FirstStartOptions
+  @OptionGroup(title: "Cluster options") var first: FirstStartOptions
   #if Router
     @Option(
       help: """
-        What leads clients to the instances of a server engine, each time that the cluster is started: kernel (Linux, as root: as \
-        fast as a direct connection), relay (this process), automatic (the kernel where it can; the default).
+        How endpoints forward connections to PostgreSQL instances: kernel (requires Linux and root, and is as fast \
+        as a direct connection), relay (through this process), or automatic (kernel if possible). This setting is \
+        not saved. Default: automatic.
         """) var forwarding: Forwarding?
   #endif
-  @OptionGroup var backup: BackupOptions
-  @OptionGroup var capacity: CapacityOptions
-  @Option(help: ArgumentHelp("Append the load of each second to a trace, for `borealis capacity`.", valueName: "file"))
+  @OptionGroup(title: "Backup options") var backup: BackupOptions
+  @OptionGroup(title: "Scaling and cost options") var capacity: CapacityOptions
+  @Option(
+    help: ArgumentHelp(
+      "Append the load to a trace file every second, for use with `borealis capacity`.", valueName: "file"))
   var recordLoad: String?
-  @Flag(help: "Show every line of the servers' logs, not only what failed.") var verbose = false
+  @Flag(help: "Print the complete PostgreSQL server logs instead of only the failures.") var verbose = false
 
   /// Runs the cluster until it is stopped.
   ///
@@ -93,7 +106,7 @@ struct ServiceOptions: ParsableArguments {
     let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
     for option in options + parameters {
       LineWriter.errors.add(
-        "warning: \(option) is for servers, and changes nothing here: SQLite runs within this process")
+        "warning: \(option) applies only to PostgreSQL and is ignored, because SQLite runs inside this process")
     }
   }
 }

@@ -18,7 +18,7 @@ enum AppendBenchmark {
     return [
       Measurement(
         name: "append-memory", value: rate, unit: "1/s", target: ">= 200000",
-        note: "200-byte records, 16 a mini-transaction, one client, six copies; waited for durability \(waits) times")
+        note: "200-byte records, 16 per mini-transaction, one client, six copies; waited for durability \(waits) times")
     ]
   }
 

@@ -8,16 +8,19 @@ import Foundation
 /// `borealis bench capacity`.
 struct BenchCapacityCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "capacity", abstract: "Measure how instances grow, shrink, pause and wake.")
+    commandName: "capacity", abstract: "Measure how quickly serverless instances scale, pause and resume.")
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
     String?
-  @Option(help: "Steps of load, and wakings.") var runs = 50
+  @Option(help: "The number of load steps and of resumes to measure.") var runs = 50
   @OptionGroup var trial: TrialOption
 
-  func validate() throws { if runs < 1 { throw ValidationError("--runs must be 1 or more") } }
+  func validate() throws { if runs < 1 { throw ValidationError("--runs must be at least 1") } }
   func run() throws {
     let (runs, isAsked) = (trial.effort(runs, least: 2), only != nil)
     let benchmarks = [
@@ -28,7 +31,7 @@ struct BenchCapacityCommand: ParsableCommand {
       },
       Benchmark(names: ["pg-scale-up", "pg-measuring", "pg-wake"]) { directory, _ in
         guard isAsked || (try? PostgreSQLInstallation.find()) != nil else {
-          tell("note: PostgreSQL is not installed, and is left out")
+          tell("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
           return []
         }
         return try wait { try await CapacityBenchmarks.postgreSQL(runs: runs, in: directory + "/postgresql") }

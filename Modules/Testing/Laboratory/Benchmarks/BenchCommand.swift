@@ -6,7 +6,14 @@ import Foundation
 /// `borealis bench`.
 struct BenchCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "bench", abstract: "Measure on this machine, beside a peer in the same run.",
+    commandName: "bench", abstract: "Run benchmarks on this machine and compare each result with a baseline.",
+    discussion: """
+      Use a release build. In the results, "peer" is the baseline, which is measured in the same run.
+
+      Examples:
+        borealis bench volume --quick
+        borealis bench sqlite --only commit --json
+      """,
     subcommands: [
       BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchTimeCommand.self,
       BenchCapacityCommand.self, BenchFleetCommand.self, BenchGlobalCommand.self,
@@ -16,21 +23,24 @@ struct BenchCommand: ParsableCommand {
 /// `borealis bench volume`.
 struct BenchVolumeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "volume", abstract: "Measure the cluster volume on real files (use a release build).")
+    commandName: "volume", abstract: "Measure the latency and throughput of the cluster volume on local files.")
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(
-    help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only: String?
-  @Flag(help: "Leave out what takes minutes: open-1m, repair-256m, rss-4g.") var quick = false
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
   @Option(
     help: ArgumentHelp(
-      "Measure a volume in Ceph instead, rados:POOL, beside six copies on files; it is made and removed.",
-      valueName: "place"))
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
+    String?
+  @Flag(help: "Skip the benchmarks that take minutes: open-1m, repair-256m and rss-4g.") var quick = false
+  @Option(
+    help: ArgumentHelp(
+      "Measure a temporary volume in Ceph (rados:POOL), and compare it with six copies on local files.",
+      valueName: "location"))
   var storage: String?
   @Option(
     help: ArgumentHelp(
-      "With --storage: three pools of one copy, comma-separated, for the policy majority.", valueName: "pools"))
+      "Three comma-separated unreplicated Ceph pools for the majority policy. Requires --storage.", valueName: "pools"))
   var zonePools: String?
   @OptionGroup var trial: TrialOption
 
@@ -40,10 +50,11 @@ struct BenchVolumeCommand: ParsableCommand {
         let benchmarks = try CephBenchmark(storage, zonePools: zonePools).all
         return try Benchmark.run(benchmarks, only: only, leavingOut: [], in: directory, json: json, trial.effort)
       #else
-        throw ValidationError("this program was built without the trait RADOS, and cannot reach \(storage)")
+        throw ValidationError(
+          "cannot access \(storage): this program was built without the trait RADOS; build it with `make tool CEPH=1`")
       #endif
     }
-    guard zonePools == nil else { throw ValidationError("--zone-pools needs --storage rados:POOL") }
+    guard zonePools == nil else { throw ValidationError("--zone-pools requires --storage rados:POOL") }
     let slow = ["open-1m", "repair-256m", "rss-4g"]
     try Benchmark.run(
       Benchmark.volume, only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
@@ -53,19 +64,28 @@ struct BenchVolumeCommand: ParsableCommand {
 /// `borealis bench sqlite`.
 struct BenchSQLiteCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "sqlite", abstract: "Measure SQLite on a volume beside SQLite on a local file.")
+    commandName: "sqlite", abstract: "Compare SQLite on a volume with SQLite on a local file.")
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
   @Option(
-    help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only: String?
-  @Flag(help: "Leave out what takes minutes: scan-1g, reader-add, and those of 4 GiB.") var quick = false
-  @Option(help: "MiB of the table of load-4g, update-4g, index-4g and vacuum-4g; the disk needs 17 times as much.")
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
+    String?
+  @Flag(help: "Skip the benchmarks that take minutes: scan-1g, reader-add and the 4 GiB benchmarks.") var quick = false
+  @Option(
+    help: """
+      The table size for load-4g, update-4g, index-4g and vacuum-4g, in MiB. They require 17 times as much free \
+      disk space.
+      """)
   var largeSize = 4096
   @OptionGroup var trial: TrialOption
 
   func run() throws {
-    guard (24...1 << 20).contains(largeSize) else { throw ValidationError("--large-size takes 24 to 1048576 MiB") }
+    guard (24...1 << 20).contains(largeSize) else {
+      throw ValidationError("--large-size must be from 24 to 1048576 MiB")
+    }
     let names = ["load-4g", "update-4g", "index-4g", "vacuum-4g", "beside-4g"]
     let large = Benchmark(names: names) { [largeSize] in
       try SQLiteBenchmarks.large(in: $0 + "/large", mebibytes: largeSize, $1)
@@ -78,7 +98,8 @@ struct BenchSQLiteCommand: ParsableCommand {
 
 /// `--trial`, which every benchmark has.
 struct TrialOption: ParsableArguments {
-  @Flag(help: "Do a hundredth of the work, to see that the benchmarks run: the figures mean nothing.") var trial = false
+  @Flag(help: "Do one hundredth of the work, to check that the benchmarks run. The results are not meaningful.")
+  var trial = false
   var effort: Effort { trial ? .trial : .full }
 }
 
@@ -92,9 +113,9 @@ struct Benchmark: Sendable {
     _ benchmarks: [Benchmark], only: String?, leavingOut slow: [String], in directory: String, json: Bool,
     _ effort: Effort
   ) throws {
-    if effort.isTrial { tell("note: a trial shows that the benchmarks run; its figures mean nothing") }
+    if effort.isTrial { tell("note: a trial only checks that the benchmarks run; its results are not meaningful") }
     #if DEBUG
-      tell("note: this is a debug build; its figures mean nothing")
+      tell("note: this is a debug build; its results are not meaningful")
     #endif
     let work = try makeWorkDirectory(in: directory, "borealis-bench")
     defer {

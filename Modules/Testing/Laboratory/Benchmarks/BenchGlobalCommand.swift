@@ -10,16 +10,19 @@ import Foundation
 struct BenchGlobalCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "global",
-    abstract: "Measure a global database: lag, what it costs the primary, and its changes of role.")
+    abstract: "Measure the replication lag, overhead, switchover and failover of a global database.")
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
     String?
-  @Option(help: "The size of the database whose Regions change their roles, in megabytes.") var megabytes = 1000
+  @Option(help: "The database size for the switchover and failover benchmarks, in megabytes.") var megabytes = 1000
   @OptionGroup var trial: TrialOption
 
-  func validate() throws { guard megabytes > 0 else { throw ValidationError("--megabytes must be 1 or more") } }
+  func validate() throws { guard megabytes > 0 else { throw ValidationError("--megabytes must be at least 1") } }
   func run() throws {
     let megabytes = megabytes
     let benchmarks = [
@@ -112,7 +115,7 @@ private enum GlobalBenchmarks {
     return [
       Measurement(
         name: "primary-commits", value: commits[0], unit: "1/s", peer: commits[1], ratio: commits[0] / commits[1],
-        target: "0.95 of without a secondary")
+        target: "0.95 of the rate without a secondary")
     ]
   }
 
@@ -175,7 +178,7 @@ private enum GlobalBenchmarks {
       || !database.region(region).offered.allSatisfy({ $0.member.role == .reader && $0.member.isAvailable })
     {
       guard ContinuousClock.now < deadline else {
-        throw BenchError("\(region) does not follow: \(try database.status())")
+        throw BenchError("Region \(region) is not replicating from the primary: \(try database.status())")
       }
       try await Task.sleep(for: .milliseconds(10))
     }

@@ -10,20 +10,24 @@ import Foundation
 struct BenchTimeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "time",
-    abstract: "Measure what the backup costs, and snapshots, clones, restores and backtracks.")
+    abstract: "Measure backup overhead and the duration of snapshots, clones, restores and backtracks.")
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
     String?
   @Option(help: "The size of the database, in megabytes.") var megabytes = 1000
-  @Option(help: "PostgreSQL: pgbench's scale, 15 MB each.") var scale = 20
-  @Option(help: "PostgreSQL: seconds for each run of pgbench, four with a backup and four without.") var seconds = 10
+  @Option(help: "The pgbench scale factor for PostgreSQL. Each unit is 15 MB.") var scale = 20
+  @Option(help: "The duration of each pgbench run, in seconds. There are four runs with a backup and four without.")
+  var seconds = 10
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard megabytes > 0, scale > 0, seconds > 0 else {
-      throw ValidationError("--megabytes, --scale and --seconds must be 1 or more")
+      throw ValidationError("--megabytes, --scale and --seconds must be at least 1")
     }
   }
   func run() throws {
@@ -42,7 +46,7 @@ struct BenchTimeCommand: ParsableCommand {
       },
       Benchmark(names: PostgreSQLTimeBenchmarks.names) { directory, effort in
         guard wanted != nil || (try? PostgreSQLInstallation.find()) != nil else {
-          tell("note: PostgreSQL is not installed, and is left out")
+          tell("note: skipping the PostgreSQL benchmarks because PostgreSQL is not installed")
           return []
         }
         let options = PGBenchOptions(
@@ -97,10 +101,10 @@ private enum TimeBenchmarks {
     return [
       Measurement(
         name: "backup-commits", value: rates[0], unit: "1/s", peer: rates[1], ratio: rates[0] / rates[1],
-        target: "0.97 of without a backup"),
+        target: "0.97 of the rate without a backup"),
       Measurement(
         name: "backup-p99", value: p99[0], unit: "us", peer: p99[1], ratio: p99[0] / p99[1],
-        target: "1.03 times without"),
+        target: "1.03 times the latency without a backup"),
       Measurement(
         name: "backup-behind", value: Latencies(behind).microseconds(0.95) / 1e6, unit: "s", target: "p95 under 10"),
     ]
@@ -153,7 +157,7 @@ private enum TimeBenchmarks {
     found.append(
       Measurement(
         name: "restore-copy", value: rate, unit: "MB/s", peer: disk, ratio: rate / disk,
-        target: "0.5 of six plain files"))
+        target: "0.5 of the rate of six plain files"))
     try await cluster.writer.execute("DELETE FROM t WHERE id BETWEEN 4000 AND 6000")
     _ = try await timed("backtrack-answer") {
       try await cluster.backtrack(to: .snapshot("loaded"))

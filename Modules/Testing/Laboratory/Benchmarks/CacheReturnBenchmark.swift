@@ -46,11 +46,11 @@ enum CacheReturnBenchmark {
     return [
       Measurement(
         name: "cache-return", value: Double(took.max() ?? 0) / 1e9, unit: "s", target: "under 1",
-        note: "the slowest of \(took.count) times \(size); the process had at least \(ByteCount(given)) less"),
+        note: "slowest of \(took.count) releases of \(size); the process shrank by at least \(ByteCount(given))"),
       Measurement(
         name: "beside-cache-return", value: p99, unit: "us", peer: peer, ratio: p99 / peer, target: "ratio <= 1.2",
         note: note(
-          "p99 of %d commits meanwhile; peer: as many afterwards; p50 %.0f and %.0f us", beside.count,
+          "p99 of %d commits during the release; peer: as many commits afterwards; p50 %.0f and %.0f us", beside.count,
           Latencies(beside).microseconds(0.5), Latencies(alone).microseconds(0.5))),
     ]
   }

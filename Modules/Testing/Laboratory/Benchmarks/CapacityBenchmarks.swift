@@ -24,7 +24,7 @@ enum CapacityBenchmarks {
     }
     return Measurement(
       name: "steady", value: Double(changes.max() ?? 0), unit: "changes", target: "<= 2",
-      note: "the most in ten minutes, the first growth included; \(traces) loads, each within 10 %")
+      note: "maximum in ten minutes, including the initial scale-up; \(traces) loads, each steady within 10 %")
   }
 
   static func sqlite(runs: Int, in directory: String) async throws -> [Measurement] {
@@ -76,7 +76,7 @@ enum CapacityBenchmarks {
       if run % 10 == 9 { tell("\(run + 1) of \(runs) steps") }
     }
     let kept = try await cluster.writer.rows("SELECT count(*) FROM steps")[0].get(0, as: Int.self)
-    guard lost == 0, kept == runs else { throw BenchError("\(lost) connections were lost, and \(runs - kept) rows") }
+    guard lost == 0, kept == runs else { throw BenchError("scaling lost \(lost) connections and \(runs - kept) rows") }
     let times = Latencies(took)
     return Measurement(
       name: prefix + "scale-up", value: times.microseconds(0.95) / 1e6, unit: "s", target: "p95 under 1",
@@ -93,7 +93,7 @@ enum CapacityBenchmarks {
     let each = Double(clock() - begin) / Double(rounds)
     return Measurement(
       name: prefix + "measuring", value: each * 4 / 1e4, unit: "%", target: "under 1",
-      note: note("of one processor, for each instance; %.0f us each time", each))
+      note: note("of one CPU per instance; %.0f us per sample", each))
   }
 
   /// From connecting to a paused cluster to the first answer, for twenty clients at once.
@@ -110,12 +110,12 @@ enum CapacityBenchmarks {
         for run in 0..<runs {
           let deadline = SystemClock.now.advanced(byMilliseconds: 120_000)
           while await !cluster.isPaused {
-            guard SystemClock.now < deadline else { throw BenchError("the cluster has not paused for two minutes") }
+            guard SystemClock.now < deadline else { throw BenchError("the cluster did not pause within two minutes") }
             try await Task.sleep(for: .milliseconds(20))
           }
           try await Task.sleep(for: .milliseconds(500))
           took += try await firstAnswers(of: 20, target)
-          if run % 10 == 9 { tell("\(run + 1) of \(runs) wakings") }
+          if run % 10 == 9 { tell("\(run + 1) of \(runs) resumes") }
         }
         return Latencies(took)
       }.result
@@ -127,7 +127,7 @@ enum CapacityBenchmarks {
           note: note("p50 %.2f s; none of %d clients refused, 20 at a time", times.microseconds(0.5) / 1e6, 20 * runs))
       ]
     #else
-      tell("note: pg-wake needs an endpoint's address, and is left out: build with `--traits Router`")
+      tell("note: skipping pg-wake, which requires an endpoint address; build with `--traits Router`")
       return []
     #endif
   }

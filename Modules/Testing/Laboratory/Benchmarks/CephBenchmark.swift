@@ -54,7 +54,8 @@
       try place.hold()
       defer { place.release() }
       guard try place.metadata() == nil else {
-        throw BenchError("\(options.address) has a volume, and the benchmark removes its own: give another name")
+        throw BenchError(
+          "\(options.address) already contains a volume, which the benchmark would remove; choose another name")
       }
       let ours = Result {
         let start = { try place.fleet(policy: policy, spares: 0, configuration: StorageNodeConfiguration()) {} }

@@ -48,7 +48,7 @@ enum CommitBenchmark {
         name: "commit-32", value: manyRate, unit: "1/s", peer: oneRate, ratio: manyRate / oneRate,
         target: "ratio >= 8",
         note: note(
-          "p50 %.0f us, p99 %.0f us, %.1f commits a batch, quorum of a batch in %.0f us; peer: one client",
+          "p50 %.0f us, p99 %.0f us, %.1f commits per batch, batch quorum in %.0f us; peer: one client",
           manyLatencies.microseconds(0.5), manyLatencies.microseconds(0.99), Double(32 * commits) / batches,
           quorum / 1000)),
     ]
@@ -58,7 +58,7 @@ enum CommitBenchmark {
   static func quorumLimit(in directory: String, commits: Int) throws -> [UInt64] {
     var nanoseconds = [UInt64](repeating: 0, count: commits)
     guard borealis_quorum_limit(directory, Int32(commits), &nanoseconds) == 0 else {
-      throw BenchError("the quorum limit could not run in \(directory): \(String(cString: strerror(errno)))")
+      throw BenchError("could not run the quorum baseline in \(directory): \(String(cString: strerror(errno)))")
     }
     return nanoseconds
   }

@@ -50,14 +50,14 @@ extension SQLiteBenchmarks {
     let problems = try await load.verify()
     let (seen, reports) = (load.now, await cluster.failoverReports)
     await cluster.stop()
-    if let first = problems.first { throw BenchError("\(problems.count) problems, the first: \(first)") }
+    if let first = problems.first { throw BenchError("found \(problems.count) problems; the first is: \(first)") }
     let sorted = outages.sorted()
     return [
       Measurement(
         name: "failover", value: sorted[min(sorted.count - 1, sorted.count * 95 / 100)], unit: "ms",
         target: "< 1000 ms (p95)",
         note: note(
-          "p50 %.0f ms, slowest %.0f ms of %d; detection p50 %.0f ms; %d orders acknowledged, 0 missing, %d outcomes looked up",
+          "p50 %.0f ms, slowest %.0f ms of %d; detection p50 %.0f ms; %d orders acknowledged, 0 missing, %d unknown outcomes resolved",
           sorted[sorted.count / 2], sorted.last ?? 0, sorted.count,
           reports.map { Double($0.detectedAt - $0.failedAt) / 1e6 }.sorted()[reports.count / 2],
           Int(load.acknowledged), seen.lookedUp))
@@ -72,6 +72,6 @@ extension SQLiteBenchmarks {
       }
       try await Task.sleep(for: .milliseconds(5))
     }
-    throw BenchError("the cluster did not come back within a minute: \(await cluster.status().instances)")
+    throw BenchError("the cluster did not recover within one minute: \(await cluster.status().instances)")
   }
 }

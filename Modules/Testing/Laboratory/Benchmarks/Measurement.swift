@@ -62,7 +62,7 @@ enum Settling {
       if now - before < 0.1 { return }
       before = now
     }
-    if goesOn() { tell("note: the storage nodes are still busy with what was loaded") }
+    if goesOn() { tell("note: the storage nodes are still processing the loaded data") }
   }
   /// POSIX has a million ticks a second, on every system.
   private static var processorSeconds: Double { Double(clock()) / 1_000_000 }

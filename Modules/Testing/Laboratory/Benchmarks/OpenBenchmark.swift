@@ -16,7 +16,7 @@ enum OpenBenchmark {
       times.append((ContinuousClock.now - start).seconds)
       var buffer = [UInt8](repeating: 0, count: volume.metadata.pageSize)
       try buffer.withUnsafeMutableBytes { _ = try volume.read(PageID(object: ObjectID(1), index: 5), into: $0) }
-      guard buffer.contains(where: { $0 != 0 }) else { throw BenchError("page 5 is empty after opening") }
+      guard buffer.contains(where: { $0 != 0 }) else { throw BenchError("page 5 is empty after recovery") }
       volume.close()
       fleet.stop()
     }
@@ -24,7 +24,7 @@ enum OpenBenchmark {
     return [
       Measurement(
         name: name, value: times[0], unit: "s", target: "< 1, flat",
-        note: note("six nodes started and the volume recovered; again: %.3f s, %.3f s", times[1], times[2]))
+        note: note("six nodes started and the volume recovered; repeated: %.3f s, %.3f s", times[1], times[2]))
     ]
   }
 }

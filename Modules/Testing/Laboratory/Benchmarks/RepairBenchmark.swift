@@ -22,7 +22,7 @@ enum RepairBenchmark {
     try volume.waitUntilDurable(last)
     let before = try load(volume, seconds: Double(effort(5)), until: { false })
     let lost = fleet.topology[0]
-    guard let spare = fleet.topology.last else { throw BenchError("no spare") }
+    guard let spare = fleet.topology.last else { throw BenchError("no spare storage node is available") }
     fleet.stop(lost.node)
     try FileManager.default.removeItem(atPath: "\(directory)/zone-\(lost.zone)/node-\(lost.node.value)")
     let group = ProtectionGroupID(0)
@@ -33,17 +33,20 @@ enum RepairBenchmark {
       return configuration.pending == nil && configuration.index(of: lost.node) == nil
     }
     let seconds = (ContinuousClock.now - start).seconds
-    guard volume.configurations[0].index(of: spare.node) != nil else { throw BenchError("the repair did not end") }
+    guard volume.configurations[0].index(of: spare.node) != nil else { throw BenchError("the repair did not finish") }
     return [
       Measurement(
         name: "repair-256m", value: seconds, unit: "s",
         note: note(
-          "%.0f MiB/s; from losing the disk to the new member's full vote, four clients committing",
+          """
+          %.0f MiB/s; from the disk failure until the new member counts toward quorums, with four clients \
+          committing
+          """,
           Double(mebibytes) / seconds)),
       Measurement(
         name: "repair-256m-commit-p99", value: during.microseconds(0.99), unit: "us",
         peer: before.microseconds(0.99), ratio: during.microseconds(0.99) / before.microseconds(0.99),
-        note: "peer: the same load before the loss"),
+        note: "peer: the same load before the failure"),
     ]
   }
 

@@ -11,11 +11,12 @@ enum ResidentBenchmark {
     while let line = child.readLine() {
       if line.hasPrefix("peak ") { peak = Double(line.dropFirst(5)) }
     }
-    guard child.wait() == 0, let peak else { throw BenchError("the child that writes failed") }
+    guard child.wait() == 0, let peak else { throw BenchError("the child process that writes the data failed") }
     return [
       Measurement(
         name: "rss-4g", value: peak / 1_048_576, unit: "MiB", target: "< 400",
-        note: note("peak resident, six nodes in the process; took %.0f s", (ContinuousClock.now - start).seconds))
+        note: note("peak resident memory, six nodes in the process; took %.0f s", (ContinuousClock.now - start).seconds)
+      )
     ]
   }
 }

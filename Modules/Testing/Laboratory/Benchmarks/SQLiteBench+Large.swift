@@ -45,7 +45,8 @@ extension SQLiteBenchmarks {
       Measurement(
         name: "beside-4g", value: p99, unit: "us", peer: peer, ratio: p99 / peer, target: "ratio <= 2",
         note: note(
-          "p99 of one-row commits during the UPDATE, which took %.1f s; peer: alone; p50 %.0f and %.0f us", seconds,
+          "p99 of one-row commits during the UPDATE, which took %.1f s; peer: without the UPDATE; p50 %.0f and %.0f us",
+          seconds,
           beside.microseconds(0.5), alone.microseconds(0.5)))
     ]
   }

@@ -55,7 +55,7 @@ extension SQLiteBenchmarks {
     return Measurement(
       name: "reader-add", value: times.sorted()[times.count / 2] * 1000, unit: "ms", target: "< 1000 ms",
       note: note(
-        "to its first row, of a database of %.0f MiB; %.0f KiB went over the network", Double(size) / 1_048_576,
+        "until its first row, on a %.0f MiB database; %.0f KiB transferred", Double(size) / 1_048_576,
         Double(bytes) / 1024))
   }
 
@@ -106,7 +106,7 @@ extension SQLiteBenchmarks {
       Measurement(
         name: "reader-lag", value: found.microseconds(0.95) / 1000, unit: "ms", target: "p95 < 20 ms",
         note: note(
-          "p50 %.2f ms, p99 %.2f ms, from before the statement to the row seen; %.0f commits a second",
+          "p50 %.2f ms, p99 %.2f ms, from statement start until the row is visible; %.0f commits/s",
           found.microseconds(0.5) / 1000, found.microseconds(0.99) / 1000, rate))
     ]
   }

@@ -49,7 +49,7 @@ enum SparseBenchmark {
     let end = ContinuousClock.now
     await clone.stop()
     await cluster.stop()
-    guard rows.count == 1, page.bytes.first == 1 else { throw BenchError("the clone lacks what its parent had") }
+    guard rows.count == 1, page.bytes.first == 1 else { throw BenchError("the clone is missing data of its source") }
     return [("sparse-snapshot", between - begin), ("sparse-clone-answer", end - between)].map { name, took in
       Measurement(
         name: name, value: took.seconds, unit: "s", target: "under 1", note: "\(gibibytes) GiB, a page in each extent")

@@ -34,16 +34,16 @@ struct AccidentChild: ParsableCommand, Sendable {
   }
 
   private func live() async throws {
-    say("step the start")
+    say("step startup")
     let cluster: Cluster
     do { cluster = try await Cluster.start(try configuration()) } catch {
-      return say("hindered at the start: \(error)")
+      return say("hindered at startup: \(error)")
     }
     let load = AccidentLoad(cluster)
     if life == .first { try await load.makeTables() } else { try await load.audit() }
     load.start()
     if life == .cramped { return try await awaitTrouble(cluster) }
-    try await load.goesOn("after the start")
+    try await load.goesOn("after startup")
     guard life == .first else {
       await load.pause()
       await cluster.stop()
@@ -55,7 +55,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     case .hungServer: try await hangServer(cluster, load)
     case .fullDisk: break  // The parent fills it before the next life.
     }
-    try await load.goesOn("after the accident")
+    try await load.goesOn("after the fault")
     try await awaitKill(saying: "survived")
   }
 
@@ -101,13 +101,13 @@ struct AccidentChild: ParsableCommand, Sendable {
     }
     await load.pause()
     let before = try await recordsAppliedAtRest(cluster.fleet)
-    say("step a new reader")
+    say("step adding a reader")
     let added = try await cluster.addReader()
     let shown = try await cluster.instance(added).rows("SELECT n FROM counter")[0].get(0, as: Int.self)
     guard shown == load.count else { throw BenchError("a new reader counts \(shown) of \(load.count) transactions") }
     let applied = zip(recordsApplied(cluster.fleet), before).map { $0 - $1 }.max() ?? 0
     guard applied < changes else {
-      throw BenchError("for a new reader one node has applied \(applied) records, after \(changes) changes of a row")
+      throw BenchError("one node applied \(applied) records to serve a new reader, after \(changes) updates of one row")
     }
     say("step the open transaction reads again")
     guard try await counter(on: report) == seen else { throw BenchError("an open transaction sees later changes") }
@@ -123,7 +123,7 @@ struct AccidentChild: ParsableCommand, Sendable {
   }
   /// The same, once the nodes have made the versions that were due.
   private func recordsAppliedAtRest(_ fleet: StorageFleet) async throws -> [UInt64] {
-    say("step the nodes come to rest")
+    say("step the storage nodes become idle")
     while true {
       let before = recordsApplied(fleet)
       try await Task.sleep(for: .milliseconds(500))
@@ -136,7 +136,7 @@ struct AccidentChild: ParsableCommand, Sendable {
     let lost = Array(cluster.fleet.topology.prefix(3))
     let places = lost.map { "\(directory)/volume/zone-\($0.zone)/node-\($0.node.value)" }
     try await onThread { Result { for place in places { try FileManager.default.removeItem(atPath: place) } } }.get()
-    say("step spares take the place of the nodes without files")
+    say("step spares replace the nodes that lost their files")
     let names = lost.map { "\($0.node)" }
     while await cluster.status().nodes.contains(where: { names.contains($0.identifier) && $0.segments > 0 }) {
       try await Task.sleep(for: .milliseconds(50))
@@ -145,7 +145,7 @@ struct AccidentChild: ParsableCommand, Sendable {
 
   /// Tells the parent what the status says first of a node's trouble.
   private func awaitTrouble(_ cluster: Cluster) async throws {
-    say("step commits use up the reserved room, and the status says so")
+    say("step commits exhaust the reserved space, and the status reports it")
     while true {
       for node in await cluster.status().nodes {
         if let trouble = node.trouble {
@@ -158,14 +158,14 @@ struct AccidentChild: ParsableCommand, Sendable {
 
   /// The server's connections work on while it hangs, but nobody new is let in.
   private func hangServer(_ cluster: Cluster, _ load: AccidentLoad) async throws {
-    guard let writer = cluster.writer.members.first?.instance else { throw BenchError("there is no writer") }
+    guard let writer = cluster.writer.members.first?.instance else { throw BenchError("the cluster has no writer") }
     let failovers = await cluster.failoverReports.count
     let server = try await HungServer(writer)
-    say("step another writer takes the place of the one that hangs")
+    say("step another writer replaces the hung writer")
     while await cluster.failoverReports.count == failovers { try await Task.sleep(for: .milliseconds(20)) }
     await server.wake()
     try await load.goesOn("on the next writer")
-    say("step the instance that hung comes back as a reader")
+    say("step the hung instance rejoins as a reader")
     while await !cluster.status().instances.allSatisfy({ $0.state == "available" }) {
       try await Task.sleep(for: .milliseconds(50))
     }

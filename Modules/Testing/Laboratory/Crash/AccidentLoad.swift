@@ -34,7 +34,9 @@ final class AccidentLoad: Sendable {
       say("found \(client) \(highest)")
     }
     let counted = try await cluster.writer.rows("SELECT n FROM counter")[0].get(0, as: Int.self)
-    guard counted == count else { throw BenchError("the counter says \(counted), the ledger \(count)") }
+    guard counted == count else {
+      throw BenchError("the counter is \(counted), but the ledger has \(count) transactions")
+    }
   }
 
   func start() {

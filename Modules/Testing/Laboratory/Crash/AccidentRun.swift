@@ -19,7 +19,7 @@ struct AccidentRun {
 
   init(_ accident: Accident, directory: String, changes: Int, lie: String?, isJSON: Bool) throws {
     if accident == .fullDisk, geteuid() != 0 {
-      throw BenchError("the accident full-disk mounts a small file system: run it as root")
+      throw BenchError("--accident full-disk mounts a small file system, which requires root; run it as root")
     }
     self.accident = accident
     self.isJSON = isJSON
@@ -49,11 +49,11 @@ struct AccidentRun {
       child.kill()
       while let line = child.readLine(until: .now + .seconds(10)) { take(line) }
     }
-    var (step, deadline) = ("its beginning", ContinuousClock.now + Self.patience)
+    var (step, deadline) = ("launch", ContinuousClock.now + Self.patience)
     while problems.isEmpty {
       guard let line = child.readLine(until: deadline) else {
         let hasEnded = ContinuousClock.now < deadline
-        problems.append("the cluster \(hasEnded ? "has ended" : "stands still") at: \(step)")
+        problems.append("the cluster \(hasEnded ? "exited" : "stalled") at step: \(step)")
         break
       }
       if line.hasPrefix(word) { return line }
@@ -89,7 +89,7 @@ struct AccidentRun {
       guard let line = try live(.cramped, until: "hindered") else { break }
       if !isJSON { print("  \(line)") }
       let isNamed = ["no space left", "disk is full"].contains { line.lowercased().contains($0) }
-      if !isNamed { problems.append("the cluster does not name the full disk: \(line)") }
+      if !isNamed { problems.append("the cluster did not report the full disk: \(line)") }
     }
     try FileManager.default.removeItem(atPath: ballast)
   }
@@ -100,7 +100,7 @@ struct AccidentRun {
     let zeros = [UInt8](repeating: 0, count: 1 << 20)
     while write(descriptor, zeros, zeros.count) > 0 {}
     guard errno == ENOSPC else {
-      throw BenchError("\(path) does not fill its disk: \(String(cString: strerror(errno)))")
+      throw BenchError("could not fill the disk with \(path): \(String(cString: strerror(errno)))")
     }
   }
 
@@ -110,7 +110,7 @@ struct AccidentRun {
     #endif
     let reason = String(cString: strerror(errno))
     rmdir(work)
-    throw BenchError("no tmpfs can be mounted on \(work) (\(reason)): the accident full-disk needs that right")
+    throw BenchError("cannot mount a tmpfs on \(work) (\(reason)); --accident full-disk requires permission to mount")
   }
   private func unmountSmallDisk() {
     #if os(Linux)

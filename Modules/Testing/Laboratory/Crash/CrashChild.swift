@@ -8,9 +8,9 @@ import Synchronization
 struct CrashChild: ParsableCommand {
   @Argument var directory: String
   @Option(help: "Nodes that stay down in this run.") var down: String = ""
-  @Option(help: "A node to stop after some commits; -1 for none.") var later: Int = -1
+  @Option(help: "A node to stop after some commits, or -1 for none.") var later: Int = -1
   @Option var first: UInt64
-  @Flag(help: "Only open and say what is there.") var verify = false
+  @Flag(help: "Only recover the volume and report its contents.") var verify = false
 
   func run() throws {
     let fleet = try StorageFleet.files(at: directory, configuration: CrashChild.nodes)

@@ -7,28 +7,37 @@ import Foundation
 struct CrashCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "crash",
-    abstract: "Kill -9 a process that writes to a volume on files, many times in a row, and check what is left.",
+    abstract: "Kill a writing process repeatedly with SIGKILL, and verify its data each time.",
     discussion: """
-      With --sql the process runs SQL transactions on two databases of the volume, and after each crash both databases,
-      every transaction that was acknowledged and the file system are checked.
+      By default, the process writes mini-transactions to a volume on files. With --sql, it runs SQL transactions \
+      on two databases, and after each crash the command verifies both databases, every acknowledged transaction \
+      and the file system.
 
-      With --accident a whole cluster has that accident under load, and is then killed once and started again. It must
-      neither stand still nor lose what it has acknowledged. full-disk needs root, hung-server PostgreSQL.
+      With --accident, a complete cluster suffers the given fault under load, and is then killed and restarted \
+      once. It must neither stall nor lose an acknowledged commit. The fault full-disk requires root, and \
+      hung-server requires PostgreSQL.
+
+      Examples:
+        borealis crash --times 50
+        borealis crash --sql --times 20
       """)
 
   @Flag(help: "Run SQL transactions instead of mini-transactions.") var sql = false
-  @Option(help: "An accident for a cluster to have; may be given several times.") var accident: [Accident] = []
-  @Option(help: "How often the accident hot-page changes its row.") var changes = 4000
-  @Option(help: "How many times.") var times = 200
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: "Seed of the moments and of the nodes that are down.") var seed: UInt64 = 1
-  @Option(help: "Longest life of a child in milliseconds, after it has opened.") var life: UInt64 = 250
-  @Flag(help: "Print one JSON object at the end.") var json = false
-  @Option(help: ArgumentHelp("Do it wrong: early, half or nodes (--sql), versions (hot-page).", visibility: .hidden))
+  @Option(help: "A fault scenario to run on a cluster. This option can be repeated.") var accident: [Accident] = []
+  @Option(help: "The number of times that the hot-page scenario updates its row.") var changes = 4000
+  @Option(help: "The number of crashes.") var times = 200
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(help: "The random seed that determines the crash times and the nodes that are down.") var seed: UInt64 = 1
+  @Option(help: "The maximum time that the process runs after recovery, in milliseconds.") var life: UInt64 = 250
+  @Flag(help: "Print the result as a JSON object.") var json = false
+  @Option(help: ArgumentHelp("Plant a bug: early, half or nodes (--sql), or versions (hot-page).", visibility: .hidden))
   var lie: String?
 
   func validate() throws {
-    if sql, !accident.isEmpty { throw ValidationError("--sql and --accident are two harnesses: give one of them") }
+    if sql, !accident.isEmpty {
+      throw ValidationError("--sql and --accident cannot be combined; specify only one of them")
+    }
     // With fewer, the records that any read applies would count as a fault.
     let least = 32 * AccidentChild.changesPerVersion
     if changes < least { throw ValidationError("--changes must be at least \(least)") }
@@ -73,7 +82,7 @@ struct CrashCommand: ParsableCommand {
         case "found":
           guard words.count == 3, let slot = Int(words[1]), let number = UInt64(words[2]) else { break }
           if number < acked[slot] {
-            problems.append("run \(time): slot \(slot) says \(number), but \(acked[slot]) was acknowledged")
+            problems.append("run \(time): slot \(slot) contains \(number), but \(acked[slot]) was acknowledged")
           }
           acked[slot] = max(acked[slot], number)
           highest = max(highest, number)

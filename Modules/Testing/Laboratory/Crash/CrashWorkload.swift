@@ -42,7 +42,8 @@ enum CrashWorkload {
     }
     if images[1] != expected {
       let other = images[1].withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) }
-      return .failure(BenchError("slot \(slot): half a mini-transaction: \(number) in one page, \(other) in the other"))
+      return .failure(
+        BenchError("slot \(slot): partial mini-transaction: \(number) in one page, \(other) in the other"))
     }
     return .success(number)
   }

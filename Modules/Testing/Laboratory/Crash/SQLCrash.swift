@@ -153,7 +153,7 @@ struct SQLCrash {
       print(
         "\(times) times kill -9, \(counts.withNodesDown) with nodes down, \(counts.wiped) disks lost (\(counts.replaced) "
           + "replaced): \(history.acknowledged) transactions acknowledged, \(history.foundInDoubt + history.goneInDoubt) "
-          + "in doubt (\(history.foundInDoubt) were there, whole), \(problems.count) problems"
+          + "in doubt (\(history.foundInDoubt) committed completely), \(problems.count) problems"
           + note(" in %.0f s", seconds))
     }
     guard !problems.isEmpty else {

@@ -6,14 +6,14 @@ enum SQLCrashChecks {
   /// Each finds rows that must not be there.
   static let queries: [(name: String, sql: String)] = [
     (
-      "a hole in a client's transactions",
+      "a client's transactions have a gap",
       """
       SELECT id, folded, count(number), max(number) FROM clients LEFT JOIN ledger ON client = id GROUP BY id
         HAVING coalesce(max(number), folded) <> folded + count(number)
       """
     ),
     (
-      "an account is not what the transactions say",
+      "an account balance does not match the transactions",
       """
       WITH moved(id, amount) AS (SELECT a, -amount FROM ledger WHERE kind IN (0, 4)
         UNION ALL SELECT b, amount FROM ledger WHERE kind = 0)
@@ -22,37 +22,37 @@ enum SQLCrashChecks {
       """
     ),
     (
-      "an account of the other database is not what its transactions say",
+      "an account balance in the second database does not match its transactions",
       """
       SELECT id, base, balance FROM other.accounts
         WHERE balance <> base + coalesce((SELECT sum(amount) FROM other.mirror m WHERE m.b = accounts.id), 0)
       """
     ),
     (
-      "money is lost or made",
+      "the total balance has changed",
       """
       SELECT here, there FROM (SELECT (SELECT sum(balance) FROM main.accounts) AS here,
         (SELECT sum(balance) FROM other.accounts) AS there) WHERE here + there <> \(SQLCrashTransaction.total)
       """
     ),
     (
-      "a transaction over both databases is only in the first",
+      "a transaction on both databases is present only in the first",
       """
       SELECT client, number, a, b, amount FROM ledger WHERE kind = 4
         EXCEPT SELECT client, number, a, b, amount FROM other.mirror
       """
     ),
     (
-      "a transaction over both databases is only in the second",
+      "a transaction on both databases is present only in the second",
       """
       SELECT client, number, a, b, amount FROM other.mirror
         EXCEPT SELECT client, number, a, b, amount FROM ledger WHERE kind = 4
       """
     ),
     ("a batch is missing", "\(batches) EXCEPT SELECT client, number, rows, generation FROM batches"),
-    ("a batch should not be there", "SELECT client, number, rows, generation FROM batches EXCEPT \(batches)"),
+    ("an unexpected batch exists", "SELECT client, number, rows, generation FROM batches EXCEPT \(batches)"),
     (
-      "a batch has other items than it should",
+      "a batch has the wrong items",
       """
       SELECT b.client, b.number, b.rows, count(i.id) FROM batches b LEFT JOIN items i
         ON i.client = b.client AND i.number = b.number AND i.generation = b.generation
@@ -60,12 +60,12 @@ enum SQLCrashChecks {
       """
     ),
     (
-      "there are items without a batch",
+      "items exist without a batch",
       "SELECT items, batches FROM (SELECT (SELECT count(*) FROM items) AS items, "
         + "(SELECT coalesce(sum(rows), 0) FROM batches) AS batches) WHERE items <> batches"
     ),
     (
-      "an item's body is of another moment",
+      "an item's body belongs to another generation",
       "SELECT client, number, part, generation FROM items WHERE substr(body, -length(\(SQLCrashTransaction.bodySQL))) "
         + "<> \(SQLCrashTransaction.bodySQL) OR ltrim(body, '0') <> ltrim(\(SQLCrashTransaction.bodySQL), '0')"
     ),
@@ -74,7 +74,7 @@ enum SQLCrashChecks {
       "\(tables) EXCEPT SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE 'extra%'"
     ),
     (
-      "a table should not be there",
+      "an unexpected table exists",
       "SELECT name FROM sqlite_schema WHERE type = 'table' AND name LIKE 'extra%' EXCEPT \(tables)"
     ),
   ]

@@ -9,11 +9,11 @@ import Foundation
 struct SQLCrashChild: ParsableCommand {
   @Argument var directory: String
   @Option(help: "Nodes that stay down in this run.") var down: String = ""
-  @Option(help: "Nodes to stop while transactions are under way.") var later: String = ""
-  @Option(help: "When, in milliseconds.") var laterAfter: UInt32 = 0
+  @Option(help: "Nodes to stop while transactions are in progress.") var later: String = ""
+  @Option(help: "The delay before those nodes stop, in milliseconds.") var laterAfter: UInt32 = 0
   @Option var seed: UInt64
   @Option var lie: String?
-  @Flag(help: "Only open, check and say what is there.") var verify = false
+  @Flag(help: "Only recover and check the databases, and report their contents.") var verify = false
 
   static let clients = 5
   static let spares = 3

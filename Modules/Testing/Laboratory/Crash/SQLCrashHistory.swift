@@ -30,7 +30,7 @@ struct SQLCrashHistory {
   mutating func acknowledges(client: Int, number: Int64) -> String? {
     guard clients[client].settled < number else { return nil }
     guard let begun = clients[client].begun, begun.number == number else {
-      return "transaction \(number) of client \(client) is seen, and nobody has begun it"
+      return "transaction \(number) of client \(client) is visible but was never started"
     }
     settle(client, begun)
     acknowledged += 1
@@ -48,10 +48,10 @@ struct SQLCrashHistory {
     } else if number < known.settled {
       return "client \(client): its last transaction is \(number), but \(known.settled) was acknowledged"
     } else {
-      return "client \(client): transaction \(number) is there, but \(known.settled) was the last one begun"
+      return "client \(client): transaction \(number) is present, but \(known.settled) was the last one started"
     }
     guard weight == clients[client].weight else {
-      return "client \(client): its transactions up to \(number) are other ones than it made"
+      return "client \(client): its transactions up to \(number) differ from those that it ran"
     }
     return nil
   }

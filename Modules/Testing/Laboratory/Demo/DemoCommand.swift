@@ -5,10 +5,11 @@ import BorealisDemo
 struct DemoCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo",
-    abstract: "See a cluster run SQL while readers are added and a node, a zone and the writer are lost.")
+    abstract: "Watch a cluster run SQL while it loses a storage node, a zone and its writer.")
 
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: "Seconds for each act.") var act = 2.0
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(help: "The duration of each stage, in seconds.") var act = 2.0
 
   func run() async throws {
     guard try await ClusterDemo(directory: directory, act: act).run() else { throw ExitCode.failure }

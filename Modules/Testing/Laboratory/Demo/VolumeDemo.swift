@@ -7,10 +7,11 @@ import Foundation
 struct VolumeDemoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "demo-volume",
-    abstract: "See a six-node volume lose a zone under load, then a node more, heal and recover.")
+    abstract: "Watch a volume lose a zone and one more node under load, and recover.")
 
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: "Seconds for each act.") var act = 2.5
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(help: "The duration of each stage, in seconds.") var act = 2.5
 
   func run() throws {
     let work = try makeWorkDirectory(in: directory, "borealis-demo")
@@ -27,13 +28,13 @@ struct VolumeDemoCommand: ParsableCommand {
 
     play("six copies in three zones, four clients committing", seconds: act)
     fleet.stopZone(ZoneID(2))
-    play("zone c is lost: 4 of 6 copies are left, commits go on", seconds: act)
+    play("zone c fails: 4 of 6 copies remain, and commits continue", seconds: act)
     fleet.stop(NodeID(1))
-    play("one node more is lost: 3 of 6, nothing can be acknowledged, nothing is lost", seconds: act)
+    play("one more node fails: 3 of 6 copies remain, so commits wait, but no data is lost", seconds: act)
     try fleet.start(NodeID(1))
-    play("the node is back: its copy catches up from its peers, commits go on", seconds: act)
+    play("the node restarts: its copy catches up from its peers, and commits continue", seconds: act)
     try fleet.startZone(ZoneID(2))
-    play("zone c is back: its copies heal while clients commit", seconds: act)
+    play("zone c recovers: its copies are repaired while clients commit", seconds: act)
 
     let old = volume
     let start = ContinuousClock.now
@@ -58,9 +59,9 @@ struct VolumeDemoCommand: ParsableCommand {
       """
 
       Try next:
-        swift run -c release borealis sim --seeds 100      the same machines in the deterministic simulator
-        swift run -c release borealis bench volume --quick figures of this machine, beside the physical limit
-        swift run -c release borealis crash --times 50     real processes, kill -9, nothing acknowledged lost
+        borealis sim --seeds 100        run the storage code in the deterministic simulator
+        borealis bench volume --quick   compare the volume with the limits of this machine's disk
+        borealis crash --times 50       kill real processes, and verify every acknowledged commit
       """)
     volume.close()
     if missing > 0 { throw ExitCode.failure }

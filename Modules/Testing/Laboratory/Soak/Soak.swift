@@ -60,7 +60,9 @@ struct Soak: Sendable {
     await running.value
     do {
       try await load.audit()
-      guard let address = cluster.writer.target()?.address else { throw BenchError("there is no writer at the end") }
+      guard let address = cluster.writer.target()?.address else {
+        throw BenchError("the cluster has no writer at the end of the run")
+      }
       tell("pg_amcheck")
       problems += try await bench.clients.on(address).amcheck().map { "pg_amcheck: \($0)" }
     } catch { problems.append("\(error)") }
@@ -111,7 +113,7 @@ struct Soak: Sendable {
       if isWell, zip(load.counts, before).allSatisfy({ $0 > $1 + 3 }) { return }
       guard ContinuousClock.now < deadline else {
         let states = status.instances.map { "\($0.identifier) \($0.role) \($0.state)" }.joined(separator: ", ")
-        throw BenchError("three minutes after '\(what)' the cluster does not work as before: \(states)")
+        throw BenchError("the cluster has not recovered three minutes after '\(what)': \(states)")
       }
       try await Task.sleep(for: .milliseconds(50))
     }

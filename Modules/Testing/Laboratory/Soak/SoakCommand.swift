@@ -6,24 +6,30 @@ import Foundation
 /// `borealis soak`.
 struct SoakCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "soak", abstract: "Break a PostgreSQL cluster under load for an hour, and check that nothing is lost.",
+    commandName: "soak", abstract: "Inject faults into a PostgreSQL cluster under load, and verify every commit.",
     discussion: """
-      Clients move money between accounts through the cluster endpoint, others read the sum through the reader endpoint, \
-      and every ten to twenty seconds something breaks: the writer, a reader, storage nodes, a zone; readers come and go. \
-      Each acknowledged transfer is looked for, the sums must be right, memory and disk must not grow, and pg_amcheck has \
-      the last word. Ctrl-C ends it earlier, with the report. Exit code 1: something was found.
+      Some clients transfer money between accounts through the cluster endpoint, while others read the total \
+      through the reader endpoint. Every 10 to 20 seconds, the writer, a reader, a storage node or a zone fails, or \
+      a reader is added or removed. The test verifies that every acknowledged transfer is present, that the totals \
+      are correct, that memory and disk usage do not grow, and that pg_amcheck finds no corruption. Ctrl-C ends the \
+      test early and still produces the report. The exit code is 1 if a problem was found.
+
+      Example:
+        borealis soak --minutes 10 --report Documentation/Internals
       """)
 
-  @Option(help: "How long.") var minutes = 60.0
-  @Option(help: "Clients that write.") var clients = 8
-  @Option(help: "Accounts: about 150 bytes each.") var accounts = 200_000
-  @Option(help: "Seed of what breaks, and when.") var seed: UInt64 = 1
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: ArgumentHelp("Where to write Soak.md and Soak.svg.", valueName: "dir")) var report: String?
+  @Option(help: "The duration of the test, in minutes.") var minutes = 60.0
+  @Option(help: "The number of clients that write.") var clients = 8
+  @Option(help: "The number of accounts. Each takes about 150 bytes.") var accounts = 200_000
+  @Option(help: "The random seed that determines the faults and their times.") var seed: UInt64 = 1
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(help: ArgumentHelp("The directory in which to write the report, Soak.md and Soak.svg.", valueName: "dir"))
+  var report: String?
 
   func validate() throws {
     guard minutes > 0, clients > 0, accounts > 1 else {
-      throw ValidationError("--minutes and --clients must be above 0, --accounts above 1")
+      throw ValidationError("--minutes and --clients must be greater than 0, and --accounts greater than 1")
     }
   }
   func run() throws {

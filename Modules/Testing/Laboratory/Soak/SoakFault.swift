@@ -4,16 +4,16 @@ import Foundation
 /// What is done to a cluster while it works.
 enum SoakFault: String, CaseIterable, Sendable {
   case killWriter = "the writer is killed"
-  case isolateWriter = "the writer cannot be reached, and still runs"
-  case hangWriter = "the writer's first process hangs, so that nobody new is let in"
+  case isolateWriter = "the writer is unreachable but still running"
+  case hangWriter = "the writer's postmaster hangs and accepts no new connections"
   case failover = "a planned failover"
   case killReader = "a reader is killed"
   case addReader = "a reader is added"
   case removeReader = "a reader is removed"
-  case stopNode = "a storage node is killed, and is back after some seconds"
-  case loseNode = "a storage node is gone for 40 s: a spare takes its place"
+  case stopNode = "a storage node is killed and restarts after a few seconds"
+  case loseNode = "a storage node is down for 40 s, and a spare replaces it"
   case stopNodeAndWriter = "a storage node is killed, then the writer"
-  case loseZone = "a zone is lost, with its instances, and is back after some seconds"
+  case loseZone = "a zone fails with its instances and recovers after a few seconds"
 
   /// Whether a failover has to follow.
   var endsWriter: Bool { [.killWriter, .isolateWriter, .hangWriter, .stopNodeAndWriter].contains(self) }

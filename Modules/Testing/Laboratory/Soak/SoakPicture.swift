@@ -10,9 +10,10 @@ extension SoakResult {
     func x(_ at: Double) -> Double { Self.left + at / end * Self.width }
     var body = ""
     let panels: [(String, String, (Sample) -> Double)] = [
-      ("transfers a second", "#1f6f8b", { $0.rate }), ("memory of the process, MiB", "#8b5a1f", { $0.memory }),
-      ("memory of PostgreSQL's servers, " + (knowsServers ? "MiB" : "not known here"), "#6b4f9e", { $0.servers }),
-      ("disk of all nodes, MiB", "#3f7d20", { $0.disk }),
+      ("transfers per second", "#1f6f8b", { $0.rate }),
+      ("memory of the Borealis process, MiB", "#8b5a1f", { $0.memory }),
+      ("memory of the PostgreSQL servers, " + (knowsServers ? "MiB" : "not available"), "#6b4f9e", { $0.servers }),
+      ("disk usage of all storage nodes, MiB", "#3f7d20", { $0.disk }),
     ]
     for (i, panel) in panels.enumerated() {
       let top = Self.gap + Double(i) * (Self.height + Self.gap)

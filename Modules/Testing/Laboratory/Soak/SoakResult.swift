@@ -44,7 +44,7 @@ struct SoakResult: Sendable {
     return [("memory", { $0.memory }), ("disk", { $0.disk })].compactMap { (name, value: (Sample) -> Double) in
       let (before, after) = (median(1, value), median(3, value))
       guard after > before * SoakResult.growthMax else { return nil }
-      return note("%@ has grown from %.0f to %.0f MiB", name, before, after)
+      return note("%@ usage grew from %.0f to %.0f MiB", name, before, after)
     }
   }
 
@@ -57,38 +57,38 @@ struct SoakResult: Sendable {
       return note("| %@ | %d | %.0f | %.0f |", kind.rawValue, pauses.count, pauses[pauses.count / 2], longest)
     }
     let servers =
-      knowsServers ? note("%.0f and %.0f MiB", median(1) { $0.servers }, median(3) { $0.servers }) : "not known here"
+      knowsServers ? note("%.0f and %.0f MiB", median(1) { $0.servers }, median(3) { $0.servers }) : "not available"
     let date = began.formatted(.iso8601.year().month().day())
     return """
-      # Soak
+      # Soak test report
 
-      `borealis soak --minutes \(note("%g", settings.minutes)) --clients \(settings.clients) --accounts \(settings.accounts) \
-      --seed \(settings.seed)`, \(date): PostgreSQL on six copies in three zones and three spare nodes, all on one machine, \
-      for \(note("%.0f", length)) minutes.
+      This report was generated on \(date) by `borealis soak --minutes \(note("%g", settings.minutes)) \
+      --clients \(settings.clients) --accounts \(settings.accounts) --seed \(settings.seed)`. The test ran PostgreSQL \
+      for \(note("%.0f", length)) minutes on six copies in three zones with three spare nodes, all on one machine.
 
-      **\(problems.isEmpty ? "Nothing was lost, and nothing was found wrong." : "Problems: \(problems.count)")**
+      **\(problems.isEmpty ? "No data was lost, and no problems were found." : "Problems: \(problems.count)")**
       \(problems.map { "- \($0)\n" }.joined())
-      | | |
+      | Measurement | Result |
       | --- | ---: |
-      | transfers acknowledged, and found again | \(totals.audited) of \(totals.acknowledged) |
-      | refused, and not there | \(totals.refused) |
-      | outcome unknown to the client | \(totals.unknown) |
-      | sums read through the reader endpoint, all right | \(totals.reads) |
-      | things broken | \(faults.count) |
-      | failovers | \(failovers.count) |
-      | longest pause of a client after a fault: median, 95 %, longest | \(Self.spread(outages)) |
-      | memory of the process, second and last quarter | \(note("%.0f and %.0f MiB", median(1) { $0.memory }, median(3) { $0.memory })) |
-      | memory of PostgreSQL's servers, second and last quarter | \(servers) |
-      | disk of all nodes, second and last quarter | \(note("%.0f and %.0f MiB", median(1) { $0.disk }, median(3) { $0.disk })) |
-      | their logs alone, of \(Soak.logLimit >> 20) MiB each at most | \(note("%.0f and %.0f MiB", median(1) { $0.logs }, median(3) { $0.logs })) |
+      | Acknowledged transfers that were verified | \(totals.audited) of \(totals.acknowledged) |
+      | Rejected transfers, verified to be absent | \(totals.refused) |
+      | Transfers with an outcome unknown to the client | \(totals.unknown) |
+      | Totals checked through the reader endpoint | \(totals.reads) |
+      | Faults injected | \(faults.count) |
+      | Failovers | \(failovers.count) |
+      | Longest client pause after a fault: median, p95, maximum | \(Self.spread(outages)) |
+      | Memory of the Borealis process, second and last quarter | \(note("%.0f and %.0f MiB", median(1) { $0.memory }, median(3) { $0.memory })) |
+      | Memory of the PostgreSQL servers, second and last quarter | \(servers) |
+      | Disk usage of all storage nodes, second and last quarter | \(note("%.0f and %.0f MiB", median(1) { $0.disk }, median(3) { $0.disk })) |
+      | Disk usage of their logs (at most \(Soak.logLimit >> 20) MiB each) | \(note("%.0f and %.0f MiB", median(1) { $0.logs }, median(3) { $0.logs })) |
 
-      ![Transfers a second, memory and disk over time; lines are faults](Soak.svg)
+      ![Throughput, memory and disk usage over time; vertical lines mark faults](Soak.svg)
 
-      | What broke | times | median pause (ms) | longest (ms) |
+      | Fault | Count | Median pause (ms) | Longest pause (ms) |
       | --- | ---: | ---: | ---: |
       \(kinds.joined(separator: "\n"))
 
-      At the end `pg_amcheck --heapallindexed --parent-check` compared all tables with their indexes.
+      At the end, `pg_amcheck --heapallindexed --parent-check` compared all tables with their indexes.
 
       """
   }

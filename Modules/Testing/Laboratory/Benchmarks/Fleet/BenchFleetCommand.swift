@@ -7,26 +7,33 @@ import Foundation
 /// `borealis bench fleet`.
 struct BenchFleetCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "fleet", abstract: "Measure a cluster of several processes on this machine's loopback.",
+    commandName: "fleet", abstract: "Measure a multi-process cluster on the loopback interface of this machine.",
     discussion: """
-      Commits and reads go to processes of `borealis node`, in turn with as many processes that only receive, write, \
-      flush and answer. host-lost runs three machines, each with a node, a host, a control and the installed etcd, and \
-      freezes the writer's under load.
+      The commit and read benchmarks use `borealis node` processes. Their baseline is the same number of processes \
+      that only receive, write, flush and reply. The host-lost benchmarks emulate three machines, each with a \
+      storage node, a host, a failover controller and the installed etcd, and freeze the writer's machine under \
+      load.
       """)
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
-  @Option(help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only:
-    String?
-  @Option(help: "Machines that host-lost-sqlite and host-lost-postgresql lose, one after the other.") var runs = 30
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
   @Option(
-    help: "The longest load before a loss. Default: 4 with SQLite, and 39 with PostgreSQL, which replays its log.")
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
+    String?
+  @Option(help: "The number of machine failures in host-lost-sqlite and host-lost-postgresql.") var runs = 30
+  @Option(
+    help: """
+      The maximum duration of the load before each failure, in seconds. Default: 4 for SQLite, and 39 for \
+      PostgreSQL, which replays its log.
+      """)
   var seconds: Int?
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard (1...10_000).contains(runs), (1...3600).contains(seconds ?? 1) else {
-      throw ValidationError("--runs takes 1 to 10000, and --seconds 1 to 3600")
+      throw ValidationError("--runs must be from 1 to 10000, and --seconds from 1 to 3600")
     }
   }
   func run() throws {
@@ -44,7 +51,7 @@ struct BenchFleetCommand: ParsableCommand {
       Benchmark(names: ["host-lost-" + engine]) { directory, effort in
         if let lack = Self.lack(for: engine) {
           if isAsked { throw BenchError("host-lost-\(engine) cannot run: \(lack)") }
-          tell("note: \(lack), and host-lost-\(engine) is left out")
+          tell("note: skipping host-lost-\(engine) because \(lack)")
           return []
         }
         let benchmark = HostLossBenchmark(
@@ -75,6 +82,6 @@ struct FleetPeer: ParsableCommand {
 
   func run() throws {
     borealis_network_serve(file, copies)
-    throw BenchError("the peer cannot serve with \(file): \(String(cString: strerror(errno)))")
+    throw BenchError("the baseline server cannot use \(file): \(String(cString: strerror(errno)))")
   }
 }

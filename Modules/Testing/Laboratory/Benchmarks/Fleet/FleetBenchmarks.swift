@@ -32,11 +32,13 @@ enum FleetBenchmarks {
     many = try CommitBenchmark.clients(32, commits: effort(1000), of: plain, seed: 100).flatMap(\.self)
     let manyRate = Double(many.count) / (ContinuousClock.now - start).seconds
     let oneRate = Double(ours.count) * 1e9 / Double(ours.reduce(0, +))
-    let (names, shape) = (commitNames(processes: processes), "\(processes) processes of \(6 / processes)")
+    let (names, shape) = (
+      commitNames(processes: processes), "\(processes) processes (copies in each: \(6 / processes))"
+    )
     return [
       median(
         names[0], Latencies(ours), beside: Latencies(limit), target: "ratio <= 1.3",
-        peer: "\(shape) that only receive, write, flush and answer"),
+        peer: "\(shape) that only receive, write, flush and reply"),
       median(names[1], Latencies(encrypted), beside: Latencies(ours), target: "ratio <= 1.1", peer: "without TLS"),
       Measurement(
         name: names[2], value: manyRate, unit: "1/s", peer: oneRate, ratio: manyRate / oneRate, target: "ratio >= 8",
@@ -140,7 +142,7 @@ private final class FleetBench {
     var nanoseconds = [UInt64](repeating: 0, count: requests)
     let result = borealis_network_limit(
       ports, Int32(ports.count), Int32(needed), isRead ? 1 : 0, Int32(requests), &nanoseconds)
-    guard result == 0 else { throw BenchError("the peers have not answered: \(Files.reason())") }
+    guard result == 0 else { throw BenchError("the baseline servers did not respond: \(Files.reason())") }
     return nanoseconds
   }
 }

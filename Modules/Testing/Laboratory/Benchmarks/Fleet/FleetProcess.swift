@@ -34,7 +34,9 @@ final class FleetProcess: Sendable {
   }
 
   /// Its name and its last lines, for an error.
-  var lastWords: String { "`\(name)` has said:" + told.withLock { $0.lines }.map { "\n  " + $0 }.joined() }
+  var lastWords: String {
+    "the last output of `\(name)` was:" + told.withLock { $0.lines }.map { "\n  " + $0 }.joined()
+  }
   /// Throws where it has ended.
   func check() throws { if let ending = child.ending { throw BenchError("\(ending); \(lastWords)") } }
   /// Waits until it says where it listens.
@@ -68,7 +70,9 @@ extension Interruption {
     while true {
       try check()
       if let found = try find() { return found }
-      guard ContinuousClock.now < deadline else { throw BenchError("two minutes have passed, and not yet: \(what)") }
+      guard ContinuousClock.now < deadline else {
+        throw BenchError("timed out after two minutes waiting until \(what)")
+      }
       usleep(pause * 1000)
     }
   }

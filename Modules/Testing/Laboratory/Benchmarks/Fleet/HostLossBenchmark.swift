@@ -40,7 +40,7 @@ struct HostLossBenchmark {
         ledger.back(since: now, without: writer)
       }
       outages.append(back.nanoseconds(since: lostAt))
-      tell("loss \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
+      tell("failure \(run + 1) of \(runs), machine \(writer + 1): \(outages[run] / 1_000_000) ms")
       machines.kill(writer)
     }
     ledger.stop()
@@ -49,7 +49,7 @@ struct HostLossBenchmark {
       name: "host-lost-" + engine, value: times.microseconds(0.95) / 1000, unit: "ms",
       target: "< \(targetSeconds * 1000) ms (p95)",
       note: note(
-        "p50 %.0f ms, slowest %.0f ms; %d times, each after up to %.0f s of load, until all clients of the other "
+        "p50 %.0f ms, slowest %.0f ms; %d runs, each after up to %.0f s of load, until all clients of the other "
           + "hosts have committed; %d rows acknowledged, 0 lost", times.microseconds(0.5) / 1000,
         times.microseconds(1) / 1000, runs, Double(loadMilliseconds) / 1000, acknowledged))
   }
@@ -76,7 +76,7 @@ private final class ThreeMachines {
       ports.append(port)
       if ports.count == 3 * Port.allCases.count { return }
     }
-    throw BenchError("too few ports of the loopback are free")
+    throw BenchError("not enough loopback ports are free")
   }
   /// The directory of a machine's host.
   func host(_ machine: Int) -> String { "\(directory)/host-\(machine + 1)" }
@@ -247,8 +247,10 @@ private final class Ledger: Sendable {
     )
     guard lost.isEmpty, unwanted.isEmpty else {
       throw BenchError(
-        "\(lost.count) acknowledged rows are missing (\(lost.prefix(5))), and \(unwanted.count) are there that were "
-          + "refused (\(unwanted.prefix(5)))")
+        """
+        \(lost.count) acknowledged rows are missing (\(lost.prefix(5))), and \(unwanted.count) rejected rows are \
+        present (\(unwanted.prefix(5)))
+        """)
     }
     return acknowledged.count
   }

@@ -4,33 +4,42 @@ import Foundation
 /// `borealis bench postgresql`.
 struct BenchPostgreSQLCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "postgresql", abstract: "Measure a PostgreSQL cluster beside PostgreSQL on a local directory.",
+    commandName: "postgresql", abstract: "Compare a PostgreSQL cluster with PostgreSQL on a local directory.",
     discussion: """
-      Runs the installed pgbench (-M prepared, TPC-B-like and -S) against a cluster of six copies on files, plain local \
-      PostgreSQL (one copy), and a primary with five synchronous standbys (ANY 3: the same durability), in turn on the same \
-      disk, with the same memory, connections and scale. \
-      Ctrl-C ends all servers and removes their files.
+      This command runs the installed pgbench (-M prepared, with the TPC-B-like and select-only workloads) against \
+      three configurations in turn: a cluster with six copies on files, a plain local PostgreSQL server with one \
+      copy, and a primary with five synchronous standbys (ANY 3, which gives the same durability as the cluster). \
+      All three use the same disk, memory, connections and scale factor. Ctrl-C stops all servers and removes their \
+      files.
       """)
 
-  @Flag(help: "Print one JSON object a line.") var json = false
-  @Option(help: "Where to put the files; a new directory in it is used and removed.") var directory = "/tmp"
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
   @Option(
-    help: ArgumentHelp("Only these, comma-separated; a name may be a prefix.", valueName: "names")) var only: String?
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
+    String?
   @Option(
     help: """
-      Seconds for each run of pgbench, two for each server; what only reads is run for 3 at a time. The cluster \
-      begins a checkpoint every 30 and takes some 9 for it: a run of 30 may have only the beginning of one in it, with 120 and \
-      more they count nearly in full.
+      The duration of each pgbench run, in seconds. Each server gets two runs, and read-only workloads run in \
+      3-second slices. The cluster starts a checkpoint every 30 seconds and needs about 9 seconds for it, so a \
+      30-second run may include only the start of one. Use 120 or more to include nearly the full cost of \
+      checkpoints.
       """) var seconds = 30
-  @Option(help: "pgbench's scale: 15 MB each. The servers' shared_buffers are 256 MB.") var scale = 10
-  @Option(help: "The scale of load-pg, rewrite-pg, index-pg and scan-after-load-pg; the disk needs 0.6 GB for each.")
+  @Option(help: "The pgbench scale factor. Each unit is 15 MB, and shared_buffers is 256 MB.") var scale = 10
+  @Option(
+    help: """
+      The scale factor for load-pg, rewrite-pg, index-pg and scan-after-load-pg. Each unit requires 0.6 GB of free \
+      disk space.
+      """)
   var loadScale = 60
-  @Option(help: "Failovers of failover-pg and failover-planned-pg.") var runs = 5
+  @Option(help: "The number of failovers in failover-pg and failover-planned-pg.") var runs = 5
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
     guard seconds > 0, scale > 0, loadScale > 0, runs > 0 else {
-      throw ValidationError("--seconds, --scale, --load-scale and --runs must be 1 or more")
+      throw ValidationError("--seconds, --scale, --load-scale and --runs must be at least 1")
     }
   }
   func run() throws {

@@ -19,7 +19,9 @@ final class HAProxy: @unchecked Sendable {
 
   /// Starts it; it takes connections when this returns.
   init(_ program: String, to server: EngineAddress, in directory: String) async throws {
-    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no port is free") }
+    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
+      throw BenchError("no free port is available for HAProxy")
+    }
     address = EngineAddress(host: "127.0.0.1", port: port)
     let file = directory + "/haproxy.cfg"
     try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
@@ -45,7 +47,7 @@ final class HAProxy: @unchecked Sendable {
       try await Task.sleep(for: .milliseconds(10))
     }
     stop()
-    throw BenchError("\(program) does not listen on \(address)")
+    throw BenchError("\(program) did not start listening on \(address)")
   }
   func stop() {
     guard process.isRunning else { return }

@@ -118,7 +118,7 @@ struct PGBench: Sendable {
       if now == before { return }
       before = now
     }
-    tell("note: the storage nodes are still busy with what was written")
+    tell("note: the storage nodes are still processing the written data")
   }
   /// Pages and chunks of the log that nodes have folded so far.
   private static func folded(by nodes: StorageFleet) -> UInt64 {
@@ -155,7 +155,7 @@ struct PGBench: Sendable {
       }
     }
     guard result.tps > 0, result.transactions > 0 else {
-      throw BenchError("pgbench told no figures: \(lines.suffix(4).joined(separator: "; "))")
+      throw BenchError("pgbench reported no results: \(lines.suffix(4).joined(separator: "; "))")
     }
     return result
   }
@@ -175,7 +175,7 @@ struct PGBench: Sendable {
   /// Bytes of write-ahead log so far.
   func logPosition() async throws -> Double {
     guard let text = try await sql("SELECT pg_current_wal_insert_lsn() - '0/0'::pg_lsn").first, let bytes = Double(text)
-    else { throw BenchError("no position of the log") }
+    else { throw BenchError("could not read the current WAL position") }
     return bytes
   }
 }

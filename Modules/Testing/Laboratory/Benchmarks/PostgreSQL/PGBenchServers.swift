@@ -62,7 +62,7 @@ struct BenchCluster: Sendable {
   }
   private static func password(in file: String) async throws -> String {
     let text = await onThread { try? String(contentsOfFile: file, encoding: .utf8) }
-    guard let line = text?.split(separator: "\n").first else { throw BenchError("\(file) cannot be read") }
+    guard let line = text?.split(separator: "\n").first else { throw BenchError("cannot read \(file)") }
     return String(line)
   }
   /// Removes the files, once nothing is mounted there.
@@ -72,7 +72,7 @@ struct BenchCluster: Sendable {
       guard mounts.contains(directory) else { return await removeFiles(directory) }
       try? await Task.sleep(for: .milliseconds(20))
     }
-    throw BenchError("a mount in \(directory) did not end; `umount -l` it and remove the directory")
+    throw BenchError("could not unmount a file system in \(directory); run `umount -l` on it, and remove the directory")
   }
 }
 
@@ -133,7 +133,7 @@ final class LocalServers: Sendable {
     for name in names { _ = try await start(name, data: name, role: .standby(of: clients.address, authority: nil)) }
     let deadline = ContinuousClock.now + .seconds(60)
     while try await !Self.allStream(clients) {
-      guard ContinuousClock.now < deadline else { throw BenchError("the standbys do not stream") }
+      guard ContinuousClock.now < deadline else { throw BenchError("the standbys did not start streaming") }
       try await Task.sleep(for: .milliseconds(100))
     }
     return clients
@@ -149,7 +149,9 @@ final class LocalServers: Sendable {
     _ name: String, data: String, role: ServerConfiguration.Role = .primary, parameters: [String: String] = [:]
   ) async throws -> PGBench {
     try options.interruption.check()
-    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no port is free") }
+    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
+      throw BenchError("no free port is available for PostgreSQL")
+    }
     let address = EngineAddress(host: "127.0.0.1", port: port)
     var configuration = ServerConfiguration(
       InstanceIdentifier(name), dataDirectory: directory + "/" + data, runDirectory: directory + "/run-" + name,

@@ -33,7 +33,7 @@ extension PostgreSQLBenchmarks {
         ) { run in
           let part = PostgreSQLEngineInstance.Part.allCases[run % PostgreSQLEngineInstance.Part.allCases.count]
           guard let writer = bench.cluster.writer.currentEngine as? PostgreSQLEngineInstance else {
-            throw BenchError("there is no writer")
+            throw BenchError("the cluster has no writer")
           }
           writer.lose(part)
           return part.rawValue
@@ -45,9 +45,9 @@ extension PostgreSQLBenchmarks {
             target: "< 5000 ms (p95)",
             note: note(
               """
-              p50 %.0f ms, slowest %.0f ms; %d times, in turn: kill -9 of the server's first process, its mount ended by the \
-              storage's process, which serves it and goes on, kill -9 of all the server's processes; each after up to 39 s of \
-              load by %d clients on %d MB; detection p50 %.0f ms; %d transfers acknowledged, 0 lost
+              p50 %.0f ms, slowest %.0f ms; %d runs that rotate among kill -9 of the postmaster, an abort of its \
+              mount by the storage process (which keeps running), and kill -9 of all server processes; each after \
+              up to 39 s of load by %d clients on %d MB; detection p50 %.0f ms; %d transfers acknowledged, 0 lost
               """, outages[outages.count / 2], outages[outages.count - 1], outages.count, clients, options.scale * 15,
               detection[detection.count / 2], transfers))
         ]
@@ -93,7 +93,7 @@ extension PostgreSQLBenchmarks {
       await router.stop()
       return try result.get()
     #else
-      throw BenchError("clients need an endpoint's address: build with `--traits Router`")
+      throw BenchError("the clients require an endpoint address; build with `--traits Router`")
     #endif
   }
 
@@ -150,7 +150,9 @@ extension PostgreSQLBenchmarks {
     await running.value
     try result.get()
     try await load.audit()
-    guard let address = cluster.writer.target()?.address else { throw BenchError("there is no writer at the end") }
+    guard let address = cluster.writer.target()?.address else {
+      throw BenchError("the cluster has no writer at the end of the run")
+    }
     tell("pg_amcheck")
     let problems = load.totals.problems + (try await bench.clients.on(address).amcheck())
     guard problems.isEmpty else { throw BenchError(problems.joined(separator: "; ")) }
@@ -167,7 +169,9 @@ extension PostgreSQLBenchmarks {
     let deadline = ContinuousClock.now + .seconds(120)
     while await !condition() {
       try options.interruption.check()
-      guard ContinuousClock.now < deadline else { throw BenchError("two minutes have passed, and not yet: \(what)") }
+      guard ContinuousClock.now < deadline else {
+        throw BenchError("timed out after two minutes waiting until \(what)")
+      }
       try await Task.sleep(for: .milliseconds(2))
     }
   }

@@ -76,7 +76,7 @@ extension PostgreSQLBenchmarks {
     }
     return Measurement(
       name: "scan-after-load-pg", value: times[0], unit: "s", peer: times[1], ratio: times[0] / times[1],
-      target: "ratio <= 2", note: "on a new reader; peer: the same when the nodes have folded their logs")
+      target: "ratio <= 2", note: "on a new reader; peer: the same scan after the nodes have coalesced their logs")
   }
 
   /// One-row commits of one client while a table is written, beside those without that.
@@ -107,6 +107,6 @@ extension PostgreSQLBenchmarks {
     guard p99.count == 2 else { throw BenchError("no commits were timed") }
     return Measurement(
       name: "beside-load-pg", value: p99[1], unit: "us", peer: p99[0], ratio: p99[1] / p99[0], target: "ratio <= 3",
-      note: "p99 of one-row commits beside CREATE TABLE AS; peer: without it")
+      note: "p99 of one-row commits during CREATE TABLE AS; peer: without it")
   }
 }

@@ -47,7 +47,7 @@ extension PostgreSQLBenchmarks {
       let rows = try await cluster.instance(name).rows("SELECT count(*) FROM pgbench_tellers")
       times.append((ContinuousClock.now - began).seconds)
       guard try rows.first?.get(0, as: Int.self) == options.scale * 10 else {
-        throw BenchError("the new reader shows \(rows)")
+        throw BenchError("the new reader returned an unexpected result: \(rows)")
       }
       for event in cluster.recentEvents {
         if case .instanceAdded(name, let copied) = event.kind { bytes.append(Double(copied)) }
@@ -57,7 +57,8 @@ extension PostgreSQLBenchmarks {
     return Measurement(
       name: readerNames[0], value: times.sorted()[times.count / 2], unit: "s", target: "< 5 s",
       note: note(
-        "median of %d, slowest %.2f s, to its first answer; %@, %.1f MiB read", times.count, times.max() ?? 0, size,
+        "median of %d, slowest %.2f s, until its first query result; %@, %.1f MiB read", times.count, times.max() ?? 0,
+        size,
         (bytes.max() ?? 0) / 1_048_576))
   }
 
@@ -90,7 +91,7 @@ extension PostgreSQLBenchmarks {
         let now = SystemClock.now
         if numbers != shown { progress = now }
         guard now.nanoseconds(since: progress) < 60_000_000_000 else {
-          throw BenchError("for a minute the reader has shown \(shown) of \(count) commits each, and none more")
+          throw BenchError("the reader made no progress for one minute, at \(shown) of \(count) commits per client")
         }
         commits.lags.withLock { for client in numbers.indices { $0[client].show(numbers[client], at: now) } }
         shown = numbers
@@ -124,10 +125,10 @@ extension PostgreSQLBenchmarks {
   static func line(lags: [UInt64], rate: Double, _ size: String) -> Measurement {
     let (found, isFast) = (Latencies(lags), rate >= commitRateMin)
     let text = note(
-      "p50 %.2f ms, p99 %.2f ms, from before the statement to the row seen; %@; %.0f commits a second",
+      "p50 %.2f ms, p99 %.2f ms, from statement start until the row is visible; %@; %.0f commits/s",
       found.microseconds(0.5) / 1000, found.microseconds(0.99) / 1000, size, rate)
     return Measurement(
       name: readerNames[1], value: found.microseconds(0.95) / 1000, unit: "ms", target: isFast ? "p95 < 20 ms" : nil,
-      note: isFast ? text : text + ", too few for the target, which is for \(commitRate)")
+      note: isFast ? text : text + ", below the \(commitRate) that the target assumes")
   }
 }

@@ -36,7 +36,7 @@ import Foundation
     ) async throws -> HAProxy? {
       guard options.wants(routerNames[2]) else { return nil }
       guard let program = HAProxy.find() else {
-        tell("note: HAProxy is not installed; `\(HAProxy.installLine)` installs it")
+        tell("note: HAProxy is not installed; install it with `\(HAProxy.installLine)`")
         return nil
       }
       return try await HAProxy(program, to: direct.address, in: directory + "/haproxy")
@@ -78,13 +78,13 @@ import Foundation
         guard options.wants(name), let value = sums[way] else { return nil }
         return Measurement(
           name: name, value: value, unit: "tps", peer: direct, ratio: value / direct, target: target,
-          note: "peer: the writer's own address; \(note)")
+          note: "peer: a direct connection to the writer; \(note)")
       }
       if let refusal { tell("note: \(refusal)") }
       return [
         sums[.kernel] == nil
-          ? line(routerNames[0], .relay, "ratio > 0.95", "through the relay: the kernel cannot do it here")
-          : line(routerNames[0], .kernel, "ratio > 0.95", "the kernel hands clients on"),
+          ? line(routerNames[0], .relay, "ratio > 0.95", "through the relay, because kernel forwarding is unavailable")
+          : line(routerNames[0], .kernel, "ratio > 0.95", "with kernel forwarding"),
         line(routerNames[1], .relay, nil, "through the relay"),
         line(routerNames[2], .proxy, nil, "through HAProxy, mode tcp"),
       ].compactMap { $0 }

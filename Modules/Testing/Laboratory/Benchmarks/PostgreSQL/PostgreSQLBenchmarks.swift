@@ -53,7 +53,7 @@ enum PostgreSQLBenchmarks {
           }
           try await measure(options, &sides)
           if !durable.isEmpty, try await !LocalServers.allStream(sides[2].clients) {
-            throw BenchError("a standby was lost meanwhile")
+            throw BenchError("a standby disconnected during the benchmark")
           }
           return sides
         }
@@ -85,7 +85,7 @@ enum PostgreSQLBenchmarks {
       measurements.append(
         Measurement(
           name: "wal-bytes", value: a, unit: "B/transaction", peer: b, ratio: a / b,
-          note: "write-ahead log; TPC-B-like, 8 clients, from a checkpoint on; peer: local, with full-page images"))
+          note: "write-ahead log; TPC-B-like, 8 clients, starting at a checkpoint; peer: local, with full-page images"))
     }
     return measurements
   }
@@ -171,7 +171,7 @@ enum PostgreSQLBenchmarks {
           name: "network-bytes", value: ours.bytes, unit: "B/transaction", peer: pages.bytes,
           ratio: ours.bytes / pages.bytes, target: "ratio <= 0.2",
           note: note(
-            "TPC-B-like, 8 clients, and the one checkpoint after it; %.1f messages a transaction, peer %.1f; peer: mirrored-pages",
+            "TPC-B-like, 8 clients, and the one checkpoint after it; %.1f messages per transaction, peer %.1f; peer: mirrored-pages",
             ours.messages, pages.messages))
       ]
     }
@@ -190,7 +190,7 @@ enum PostgreSQLBenchmarks {
       let result = try await cluster.clients.run(.tpcb, clients: 8, transactions(options))
       try await cluster.clients.sql("CHECKPOINT")
       guard let before, let after = await cluster.cluster.volumeStatistics, after.bytesSent > before.bytesSent else {
-        throw BenchError("the writer has changed meanwhile")
+        throw BenchError("the writer changed during the benchmark")
       }
       let count = Double(result.transactions)
       return (

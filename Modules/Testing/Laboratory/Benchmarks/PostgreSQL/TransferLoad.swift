@@ -153,10 +153,11 @@ final class TransferLoad: Sendable {
       seen.withLock { seen in
         seen.audited += acknowledged.count
         if let first = lost.min() {
-          seen.problems.append("client \(client): \(lost.count) acknowledged transfers are lost, from \(first) on")
+          seen.problems.append("client \(client): \(lost.count) acknowledged transfers are lost, starting at \(first)")
         }
         if let first = invented.min() {
-          seen.problems.append("client \(client): \(invented.count) refused transfers are there, from \(first) on")
+          seen.problems.append(
+            "client \(client): \(invented.count) rejected transfers are present, starting at \(first)")
         }
       }
       _ = try await persistently {
@@ -175,7 +176,7 @@ final class TransferLoad: Sendable {
     let deadline = ContinuousClock.now + .seconds(180)
     while true {
       do { return try await body() } catch {
-        guard ContinuousClock.now < deadline else { throw BenchError("for three minutes: \(error)") }
+        guard ContinuousClock.now < deadline else { throw BenchError("still failing after three minutes: \(error)") }
         try await Task.sleep(for: .milliseconds(20))
       }
     }
