@@ -44,12 +44,15 @@ stop() { borealis down "$dir" >/dev/null; wait "$up" || fail "'up' has ended wit
 is() { [ "$1" = "$2" ] || fail "$3 is '$1', not '$2'"; }
 
 is "$(borealis --version)" "$(dpkg-query -W -f '${Version}' borealis)" "the version"
-for page in borealis borealis-up borealis-sql; do
+for page in borealis borealis-up borealis-sql borealis-sim borealis-bench-volume; do
   [ -s /usr/share/man/man1/$page.1.gz ] || fail "there is no manual page of $page"
 done
 for script in bash-completion/completions/borealis zsh/vendor-completions/_borealis fish/vendor_completions.d/borealis.fish; do
   grep -qs add-reader "/usr/share/$script" || fail "/usr/share/$script does not complete the commands"
+  grep -qs seeds "/usr/share/$script" || fail "/usr/share/$script does not complete the options of borealis-lab"
 done
+zgrep -q seeds /usr/share/man/man1/borealis-sim.1.gz || fail "the man page of sim does not describe its options"
+borealis sim --seeds 1 >"$folder/sim" 2>&1 || fail "the simulator does not run from the package: $(tail -5 "$folder/sim")"
 grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
 # It ends with 0 after a misspelt setting, so any word of it counts.
 units=(borealis@orders.service borealis-{etcd,node,host,control}@orders.service borealis-machine@orders.target)

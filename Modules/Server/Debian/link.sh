@@ -1,5 +1,5 @@
 #!/bin/bash
-# link.sh BUILD BINARY: links the tool once more from the objects of a release build, with Swift's runtime in it.
+# link.sh BUILD BINARY: relinks borealis as BINARY, and borealis-lab next to it, with the Swift runtime linked statically.
 #
 # BUILD is what `swift build --show-bin-path` says. `swift build --static-swift-stdlib` gives the same, and compiles all for it again.
 set -euo pipefail
@@ -9,6 +9,12 @@ swiftc=$(dirname "$(realpath "$(command -v "${SWIFT:-swift}")")")/swiftc
 # Objects name the libraries that the shared Foundation comes with; the archives need these, too.
 foundation=(-lFoundationInternationalization -lFoundationEssentials -lCoreFoundation)
 foundation+=(-l_FoundationICU -l_FoundationCShims -l_FoundationCollections -lstdc++)
-"$swiftc" -static-stdlib -emit-executable -module-name borealis -o "$2" \
-  -Xlinker --defsym -Xlinker main=BorealisCommandLine_main "@$build/borealis.product/Objects.LinkFileList" \
-  -lsqlite3 "${foundation[@]}"
+
+link() { # link PRODUCT MODULE OUTPUT
+  local objects=$build/$1.product/Objects.LinkFileList
+  [ -x "$build/$1" ] || { echo "link.sh: $build/$1 is missing; build it with 'swift build --product $1'" >&2; exit 1; }
+  "$swiftc" -static-stdlib -emit-executable -module-name "${1//-/_}" -o "$3" \
+    -Xlinker --defsym -Xlinker "main=$2_main" "@$objects" -lsqlite3 "${foundation[@]}"
+}
+link borealis BorealisCommandLine "$2"
+link borealis-lab BorealisLaboratory "$(dirname "$2")/borealis-lab"

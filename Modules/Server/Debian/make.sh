@@ -2,8 +2,11 @@
 # make.sh BINARY FOLDER: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
 #
 # BINARY has the runtime of Swift in it (link.sh), so that it runs where no toolchain is. Needs dpkg-dev.
+# The package also contains borealis-lab, which must be in the same directory as BINARY.
 set -euo pipefail
 binary=$(realpath "${1:?usage: make.sh BINARY FOLDER}")
+laboratory=$(dirname "$binary")/borealis-lab
+[ -x "$laboratory" ] || { echo "make.sh: $laboratory is missing; create it with link.sh" >&2; exit 1; }
 mkdir -p "${2:?usage: make.sh BINARY FOLDER}"
 folder=$(realpath "$2")
 here=$(cd "$(dirname "$0")" && pwd)
@@ -17,18 +20,20 @@ mkdir -p "$root"/{DEBIAN,usr/bin,usr/lib/systemd/system,usr/share/man/man1,usr/s
 chmod 711 "$root/var/lib/borealis" # PostgreSQL's servers, which run as another user, have to get through
 
 strip -o "$root/usr/bin/borealis" "$binary"
-chmod 755 "$root/usr/bin/borealis"
+strip -o "$root/usr/bin/borealis-lab" "$laboratory"
+chmod 755 "$root"/usr/bin/*
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
-"$binary" --generate-completion-script bash >"$root/usr/share/bash-completion/completions/borealis"
-"$binary" --generate-completion-script zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
-"$binary" --generate-completion-script fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
+"$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
+"$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
+"$here/completions.py" "$binary" fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"
 "$here/manual.py" "$binary" "$root/usr/share/man/man1"
+ln -s borealis.1.gz "$root/usr/share/man/man1/borealis-lab.1.gz"
 
 # What it links says which libraries it needs, and in which versions.
 mkdir "$work/debian"
 printf 'Source: borealis\n\nPackage: borealis\nArchitecture: any\n' >"$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/borealis" 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
+libraries=$(cd "$work" && dpkg-shlibdeps -O "$root"/usr/bin/* 2>/dev/null | sed -n 's/^shlibs:Depends=//p')
 cat >"$root/DEBIAN/control" <<CONTROL
 Package: borealis
 Version: $version
@@ -40,8 +45,14 @@ Recommends: postgresql, postgresql-client
 Suggests: etcd-server
 Section: database
 Priority: optional
-Description: SQL clusters on a replicated log-structured volume
- One writer and up to fifteen readers share a volume with six copies in three
- zones. Runs SQLite in the process, or the PostgreSQL server of the machine.
+Description: self-hosted PostgreSQL and SQLite clusters on replicated storage
+ Borealis runs database clusters with the architecture of Amazon Aurora. One
+ writer and up to 15 read replicas share a log-structured volume that has six
+ copies in three zones. It provides automatic failover, point-in-time recovery,
+ copy-on-write clones, serverless scaling and global databases. The database
+ engine is either the installed PostgreSQL server or embedded SQLite.
+ .
+ This package contains the borealis command, its systemd units, and
+ borealis-lab, which implements the demos, benchmarks and fault tests.
 CONTROL
 dpkg-deb --root-owner-group --build -Zxz "$root" "$folder/borealis_${version}_$architecture.deb"

@@ -1,66 +1,235 @@
 #!/usr/bin/env python3
-"""manual.py BINARY FOLDER: writes a manual page for each command of the tool, from what it says of itself."""
+"""Generates the man pages and the command line reference from the help texts of borealis and borealis-lab.
 
+    manual.py BINARY FOLDER        writes one man page per command into FOLDER
+    manual.py BINARY --reference   writes Documentation/Reference/CLI.md
+    manual.py BINARY --check       fails if that page is out of date
+
+BINARY is the borealis program. The borealis-lab program must be in the same directory.
+"""
+
+import argparse
+import difflib
 import gzip
+import itertools
 import json
-import pathlib
+import re
 import subprocess
 import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+Command = dict[str, Any]
+Argument = dict[str, Any]
+
+REFERENCE = "Documentation/Reference/CLI.md"
+# Every command has these options, so the pages describe them only once.
+COMMON_OPTIONS = {"help", "version"}
+# The help text shows these defaults as computed on the machine that prints it.
+COMPUTED_DEFAULTS = {("sim", "threads"): "the number of CPUs"}
+INTRODUCTION = """\
+# Command line reference
+
+This page describes every command of the `borealis` program. `borealis COMMAND --help` prints the same information, and
+the Debian package installs it as man pages, such as `man borealis-up`. `borealis --version` prints the version.
+
+The commands {laboratory} are implemented by a second program, `borealis-lab`,
+which `borealis` runs from its own directory.
+
+This page is generated from the help texts. To update it, run
+`Modules/Server/Debian/manual.py PATH/TO/borealis --reference`.
+"""
 
 
-def escaped(text: str) -> str:
-    """A text as troff takes it: no line begins a request, and no backslash an escape."""
-    lines = text.replace("\\", "\\e").replace("-", "\\-").split("\n")
-    return "\n".join("\\&" + line if line[:1] in ".'" else line for line in lines)
+def output(program: Path, *arguments: str) -> str:
+    """Returns the standard output of a program."""
+    if not program.is_file():
+        sys.exit(f"{program} does not exist; build it with 'swift build --product {program.name}'")
+    return subprocess.run([program, *arguments], check=True, stdout=subprocess.PIPE, text=True).stdout
 
 
-def synopsis(argument: dict) -> str:
-    """How an argument is written, with its value."""
+def laboratory(binary: Path) -> Path:
+    """Returns the path of the borealis-lab program that belongs to a borealis program."""
+    return binary.with_name("borealis-lab")
+
+
+def describe(program: Path) -> Command:
+    """Returns the command tree of one program."""
+    return json.loads(output(program, "--experimental-dump-help"))["command"]
+
+
+def subcommands(command: Command) -> list[Command]:
+    """Returns the documented subcommands of a command."""
+    return [c for c in command.get("subcommands") or [] if c.get("shouldDisplay", True) and c["commandName"] != "help"]
+
+
+def command_tree(binary: Path) -> Command:
+    """Returns the command tree of borealis, with the commands of borealis-lab in place of their placeholders."""
+    root = describe(binary)
+    implemented = {command["commandName"]: command for command in subcommands(describe(laboratory(binary)))}
+    root["subcommands"] = [implemented.get(command["commandName"], command) for command in subcommands(root)]
+    return root
+
+
+def walk(command: Command, parents: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], Command]]:
+    """Yields a command and all commands below it, each with its path."""
+    path = (*parents, command["commandName"])
+    yield path, command
+    for subcommand in subcommands(command):
+        yield from walk(subcommand, path)
+
+
+def name(argument: Argument) -> str:
+    """Returns the name of an option without its dashes, or an empty string for a positional argument."""
+    return argument.get("preferredName", {}).get("name", "")
+
+
+def arguments(command: Command) -> list[Argument]:
+    """Returns the documented arguments of a command."""
+    return [a for a in command.get("arguments") or [] if a.get("shouldDisplay", True) and name(a) not in COMMON_OPTIONS]
+
+
+def sections(command: Command) -> dict[str, list[Argument]]:
+    """Groups the arguments under their titles, in the order of --help."""
+    titled: dict[str, list[Argument]] = {}
+    for argument in arguments(command):
+        default = "Arguments" if argument["kind"] == "positional" else "Options"
+        titled.setdefault(argument.get("sectionTitle") or default, []).append(argument)
+    return dict(sorted(titled.items(), key=lambda section: (section[0] != "Arguments", section[0] == "Options")))
+
+
+def spelling(argument: Argument) -> str:
+    """Returns an argument as the user writes it, including its value."""
+    value = f"<{argument.get('valueName', 'value')}>"
     if argument["kind"] == "positional":
-        return f"<{argument.get('valueName', 'value')}>"
-    names = [("--" if n["kind"] == "long" else "-") + n["name"] for n in argument.get("names") or []]
-    value = "" if argument["kind"] == "flag" else f" <{argument.get('valueName', 'value')}>"
-    return ", ".join(names) + value
+        return value + (" ..." if argument["isRepeating"] else "")
+    names = ", ".join(("--" if n["kind"] == "long" else "-") + n["name"] for n in argument["names"])
+    return names if argument["kind"] == "flag" else f"{names} {value}"
 
 
-def page(command: dict, path: list[str]) -> str:
-    """The page of one command."""
-    name = "\\-".join(path)
-    lines = [f'.TH "{"-".join(path).upper()}" 1', ".SH NAME", f"{name} \\- {escaped(command.get('abstract') or '')}"]
-    shown = [a for a in command.get("arguments") or [] if a.get("shouldDisplay", True)]
-    usage = " ".join(synopsis(a) if not a["isOptional"] else f"[{synopsis(a)}]" for a in shown)
-    lines += [".SH SYNOPSIS", f".B {escaped(' '.join(path))}", escaped(usage)]
-    if command.get("discussion"):
-        lines += [".SH DESCRIPTION", ".nf", escaped(command["discussion"]), ".fi"]
-    if shown:
-        lines.append(".SH OPTIONS")
-        for argument in shown:
-            text = argument.get("abstract") or ""
-            if argument.get("defaultValue"):
-                text += f" (default: {argument['defaultValue']})"
-            lines += [".TP", f".B {escaped(synopsis(argument))}", escaped(text)]
-    others = [c for c in command.get("subcommands") or [] if c.get("shouldDisplay", True)]
-    if others:
+def synopsis(command: Command) -> str:
+    """Returns what follows the name of a command: its required options and its positional arguments."""
+    if subcommands(command):
+        return "<command>"
+    options = [a for a in arguments(command) if a["kind"] != "positional"]
+    words = ["[options]"] if any(a["isOptional"] for a in options) else []
+    words += [spelling(a) for a in options if not a["isOptional"]]
+    words += [f"[{spelling(a)}]" if a["isOptional"] else spelling(a) for a in sections(command).get("Arguments", [])]
+    return " ".join(words)
+
+
+def explanation(argument: Argument, path: tuple[str, ...]) -> str:
+    """Returns the description of an argument, with its valid values and its default."""
+    sentences = [argument.get("abstract"), argument.get("discussion")]
+    if values := argument.get("allValues"):
+        sentences.append(f"Values: {', '.join(values)}.")
+    default = COMPUTED_DEFAULTS.get((path[-1], name(argument)), argument.get("defaultValue"))
+    if default and argument["kind"] != "flag":
+        sentences.append(f"Default: {default}.")
+    return " ".join(" ".join(filter(None, sentences)).split())
+
+
+def blocks(command: Command) -> Iterator[tuple[bool, str]]:
+    """Splits the discussion of a command into paragraphs and preformatted blocks, which are indented."""
+    for paragraph in (command.get("discussion") or "").split("\n\n"):
+        for is_code, group in itertools.groupby(paragraph.splitlines(), lambda line: line.startswith("  ")):
+            lines = list(group)
+            yield is_code, "\n".join(line[2:] for line in lines) if is_code else " ".join(lines)
+    if (default := command.get("defaultSubcommand")) in [c["commandName"] for c in subcommands(command)]:
+        yield False, f"The default subcommand is `{default}`."
+
+
+def troff(text: str) -> str:
+    """Escapes a text so that troff neither interprets it nor replaces its quotes and dashes."""
+    for character, escape in [("\\", "\\e"), ("-", "\\-"), ("'", "\\(aq"), ("`", "\\(ga")]:
+        text = text.replace(character, escape)
+    return re.sub(r"(?m)^\.", r"\\&.", text)
+
+
+def man_page(path: tuple[str, ...], command: Command) -> str:
+    """Returns the man page of one command."""
+    title = "-".join(path)
+    lines = [f'.TH "{title.upper()}" 1', ".SH NAME", f"{troff(title)} \\- {troff(command.get('abstract') or '')}"]
+    lines += [".SH SYNOPSIS", f".B {troff(' '.join(path))}", troff(synopsis(command))]
+    if description := list(blocks(command)):
+        lines.append(".SH DESCRIPTION")
+        for is_code, text in description:
+            lines += [".IP", ".nf", troff(text), ".fi"] if is_code else [".PP", troff(text)]
+    for heading, group in sections(command).items():
+        lines.append(f".SH {heading.upper()}")
+        for argument in group:
+            lines += [".TP", f".B {troff(spelling(argument))}", troff(explanation(argument, path))]
+    if subcommands(command):
         lines.append(".SH COMMANDS")
-        for other in others:
-            lines += [".TP", f".BR {escaped('-'.join(path + [other['commandName']]))} (1)", escaped(other.get("abstract") or "")]
+        for other in subcommands(command):
+            lines += [".TP", f".BR {troff(title + '-' + other['commandName'])} (1)", troff(other.get("abstract") or "")]
     return "\n".join(lines) + "\n"
 
 
-def write(command: dict, path: list[str], folder: pathlib.Path) -> None:
-    """Writes the page of a command, and those of the commands below it."""
-    with gzip.GzipFile(folder / f"{'-'.join(path)}.1.gz", "wb", mtime=0) as file:
-        file.write(page(command, path).encode())
-    for other in command.get("subcommands") or []:
-        if other.get("shouldDisplay", True) and other["commandName"] != "help":
-            write(other, path + [other["commandName"]], folder)
+def markdown(text: str) -> str:
+    """Sets option names in a text as code, and escapes everything else that Markdown would interpret."""
+    parts = re.split(r"(`[^`]*`)", text)
+    for i in range(0, len(parts), 2):
+        parts[i] = re.sub(r"(?<![\w-])--[a-z][a-z-]*", r"`\g<0>`", re.sub(r"[<*|\[]", r"\\\g<0>", parts[i]))
+    return "".join(parts)
+
+
+def reference_section(path: tuple[str, ...], command: Command) -> str:
+    """Returns the section of the reference for one command."""
+    title = " ".join(path)
+    parts = [f"{'#' * max(2, len(path))} {title}", markdown(command.get("abstract") or "")]
+    parts.append(f"```text\n{f'{title} {synopsis(command)}'.strip()}\n```")
+    parts += [f"```text\n{text}\n```" if is_code else markdown(text) for is_code, text in blocks(command)]
+    for heading, group in sections(command).items():
+        rows = [f"| `{spelling(a)}` | {markdown(explanation(a, path))} |" for a in group]
+        parts.append("\n".join([f"| {heading} | Description |", "| --- | --- |", *rows]))
+    if subcommands(command):
+        rows = [
+            f"| [`{c['commandName']}`](#{'-'.join((*path, c['commandName']))}) | {markdown(c.get('abstract') or '')} |"
+            for c in subcommands(command)
+        ]
+        parts.append("\n".join(["| Command | Description |", "| --- | --- |", *rows]))
+    return "\n\n".join(parts) + "\n"
+
+
+def reference(binary: Path) -> str:
+    """Returns the command line reference."""
+    commands = dict(walk(command_tree(binary)))
+    # This is the only option that depends on the traits of the build.
+    if "forwarding" not in map(name, arguments(commands["borealis", "up"])):
+        sys.exit(f"cannot generate the reference: {binary} was built without the trait Router; use 'make tool'")
+    *names, last = [f"`{command['commandName']}`" for command in subcommands(describe(laboratory(binary)))]
+    introduction = INTRODUCTION.format(laboratory=f"{', '.join(names)} and {last}")
+    return "\n".join([introduction, *itertools.starmap(reference_section, commands.items())])
 
 
 def main() -> None:
-    binary, folder = sys.argv[1], pathlib.Path(sys.argv[2])
-    told = subprocess.run([binary, "--experimental-dump-help"], check=True, capture_output=True, text=True)
-    command = json.loads(told.stdout)["command"]
-    write(command, [command["commandName"]], folder)
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("binary", type=Path)
+    mode = parser.add_mutually_exclusive_group(required=True)
+    mode.add_argument("folder", type=Path, nargs="?")
+    mode.add_argument("--reference", action="store_true")
+    mode.add_argument("--check", action="store_true")
+    options = parser.parse_args()
+    binary = options.binary.resolve()
+    if options.folder:
+        for path, command in walk(command_tree(binary)):
+            compressed = gzip.compress(man_page(path, command).encode(), mtime=0)
+            (options.folder / f"{'-'.join(path)}.1.gz").write_bytes(compressed)
+        return
+    page, text = Path(__file__).resolve().parents[3] / REFERENCE, reference(binary)
+    if options.reference:
+        page.parent.mkdir(exist_ok=True)
+        page.write_text(text, encoding="utf-8")
+        return
+    current = page.read_text(encoding="utf-8") if page.exists() else ""
+    if current != text:
+        sys.stderr.writelines(
+            difflib.unified_diff(current.splitlines(True), text.splitlines(True), REFERENCE, "--help")
+        )
+        sys.exit(f"{REFERENCE} is out of date; update it with '{sys.argv[0]} {options.binary} --reference'")
 
 
-main()
+if __name__ == "__main__":
+    main()
