@@ -45,7 +45,8 @@
       key.credentials = .init(accessKey: "nobody", secretKey: S3Server.secretKey)
       (bucket.bucket, region.region) = ("missing", "us-west-2")
       let cases = [
-        (secret, "AWS_SECRET_ACCESS_KEY"), (key, "AWS_ACCESS_KEY_ID"), (bucket, "make the"), (region, "eu-test-1"),
+        (secret, "AWS_SECRET_ACCESS_KEY"), (key, "AWS_ACCESS_KEY_ID"), (bucket, "create the bucket"),
+        (region, "eu-test-1"),
       ]
       for (options, advice) in cases {
         let sink = try S3BackupSink(options)
@@ -276,7 +277,7 @@
 
     @Test(
       arguments: [
-        ([:], "there are no keys"), (["AWS_PROFILE": "typo"], "'typo' is not in"),
+        ([:], "no S3 credentials"), (["AWS_PROFILE": "typo"], "'typo' was not found in"),
         (["AWS_PROFILE": "role"], "role_arn"),
         (["AWS_SECRET_ACCESS_KEY": "SECRET"], "only one of"),
       ] as [([String: String], String)])

@@ -109,7 +109,9 @@ import Testing
     let cluster = try await shop()
     for point in [PointInTime.ago(.days(1)), .time(.max), .lsn(0), .lsn(.max)] {
       let error = await #expect(throws: BackupError.self) { try await cluster.backtrack(to: point) }
-      #expect(error?.code == .notRestorable && error?.description.contains("any commit from 20") == true, "\(point)")
+      #expect(
+        error?.code == .notRestorable && error?.description.contains("the restorable window is from 20") == true,
+        "\(point)")
     }
     try await cluster.snapshot("one")
     for name in ["one", "../two", ""] { await #expect(throws: BackupError.self) { try await cluster.snapshot(name) } }

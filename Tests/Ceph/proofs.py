@@ -174,7 +174,7 @@ def shows_rows(host, count):
 def refusals():
     new = f"{work}/refused"
     refused("18 copies", "up", new, "--storage", "rados:borealis/refused", "--replication", "aurora")
-    refused("no pool 'none'", "up", new, "--storage", "rados:none")
+    refused("pool 'none' does not exist", "up", new, "--storage", "rados:none")
     refused("rados:POOL", "up", new, "--storage", "/srv/volume")
     refused("--storage", "up", new, "--zone-pools", "zone-a,zone-b,zone-c", code=64)
     # What was refused binds nobody.
@@ -319,7 +319,7 @@ def majority():
     described = json.load(open(second.directory + "/cluster.json"))
     json.dump(dict(described, spares=1), open(second.directory + "/cluster.json", "w"))
     second.up()
-    check("come back empty" in second.said(), f"the lost node is not told of:\n{second.said()}")
+    check("restarted with an empty disk" in second.said(), f"the lost node is not told of:\n{second.said()}")
     load.is_whole_on(second)
     second.down()
     return f"{count} commits; longest {longest:.2f} s with an OSD stopped"

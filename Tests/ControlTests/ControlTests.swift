@@ -348,7 +348,7 @@ struct ControlTests {
       let before = cluster.customEndpoints
       for (request, reason) in [
         (endpoint("add", "some"), "already"), (endpoint("add", "reader"), "is taken"),
-        (endpoint("add", "orders-1"), "is taken"), (endpoint("add", "Some"), "lower-case"),
+        (endpoint("add", "orders-1"), "is taken"), (endpoint("add", "Some"), "lowercase"),
         (endpoint("add", "x", ["static-members": "orders-9"]), "orders-9"),
         (endpoint("add", "x", ["static-members": ""]), "at least one"),
         (endpoint("add", "x", ["static-members": "orders-1", "excluded-members": "orders-2"]), "not both"),

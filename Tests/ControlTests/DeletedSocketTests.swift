@@ -15,7 +15,7 @@ struct DeletedSocketTests {
     let server = try ControlServer(ManagementService(cluster), directory: directory)
     try FileManager.default.removeItem(atPath: ClusterDirectory.socketPath(in: directory))
     func isMade() -> Bool {
-      cluster.recentEvents.contains { $0.description.contains("control.sock was gone, and was written anew") }
+      cluster.recentEvents.contains { $0.description.contains("control.sock was missing and has been recreated") }
     }
     while !isMade() { try await Task.sleep(for: .milliseconds(20)) }
     #expect(ControlClient.isRunning(directory))

@@ -115,11 +115,11 @@ struct EventTextTests {
       // "BorealisWire.RejectReason", "replace(n4, with: …)", "Optional(…)".
       #expect(!text.contains("Borealis") && !text.contains(#/[A-Za-z]\(/#) && text.contains(" "), "\(text)")
     }
-    #expect("\(VolumeEvent.repair(replaced))" == "n4 is down; n7 copies in its place")
+    #expect("\(VolumeEvent.repair(replaced))" == "n4 is down; replacing it with n7")
     #expect(
       "\(VolumeEvent.nodeTrouble(NodeID(3), .diskFull))"
-        == "the disk of n3 is full; it takes nothing until there is room")
-    #expect("\(VolumeEvent.repair(lost))".hasPrefix("zone c is lost"))
+        == "the disk of n3 is full; the node rejects writes until space is freed")
+    #expect("\(VolumeEvent.repair(lost))".hasPrefix("zone c is unavailable"))
     #expect(ClusterEvent(.volume(.repair(replaced))).level == .warning)
   }
 

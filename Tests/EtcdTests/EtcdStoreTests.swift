@@ -14,7 +14,7 @@
   /// Repeats a call for which a crowded machine has left etcd no time.
   private func patiently<T>(_ call: () throws -> T) throws -> T {
     for _ in 0..<30 {
-      do { return try call() } catch let error as MetadataStoreError where error.detail.hasPrefix("no member") {}
+      do { return try call() } catch let error as MetadataStoreError where error.detail.hasPrefix("no etcd member") {}
     }
     return try call()
   }
@@ -74,7 +74,7 @@
               #expect(isKept, "\(key.prefix(10).debugDescription)")
             }
           }
-          #expect(refusal { try store.value(of: "") }.contains("refuses the call"))
+          #expect(refusal { try store.value(of: "") }.contains("rejected the request"))
           #expect(refusal { try store.replace("k", expecting: nil, with: large + large + large) }.contains("too large"))
 
           try Data([0xFF, 0xFE]).write(to: URL(filePath: folder + "/bytes"))

@@ -144,7 +144,7 @@ def disk_lost(fleet, ledger):
     empty.kill("node")
     empty.wipe("node")
     empty.start("node")
-    fleet.until("the status says why", lambda: all("has come back empty" in m.ask("status") for m in (writer, other)))
+    fleet.until("the status says why", lambda: all("with an empty disk" in m.ask("status") for m in (writer, other)))
     fleet.until("the node says why", lambda: "--replace makes new nodes" in empty.said("node"))
     ledger.goes_on()
     empty.stop("node")

@@ -48,7 +48,7 @@ import Testing
       let error = await #expect(throws: SQLError.self) { try await reading.rows("SELECT hex(v) FROM unread") }
       // A reader that is slow to follow the new writer is started anew, which ends the connection, too.
       let message = error?.message ?? ""
-      let isExplained = message.contains("begin it again") || message.contains("its writer; connect again")
+      let isExplained = message.contains("retry the transaction") || message.contains("its writer; connect again")
       #expect(error?.isRetryable == true && isExplained, "\(message)")
     }
   }

@@ -290,7 +290,7 @@ extension PostgreSQLTests {
         let batch = try await openBatch()
         let first = Task { try await cluster.addReader() }
         try await eventually("it says what it waits for") {
-          cluster.underWay.contains { $0.contains("more than 64 savepoints") }
+          cluster.underWay.contains { $0.contains("more than 64 subtransactions") }
         }
         // Longer than a start may take otherwise.
         try await Task.sleep(for: .milliseconds(options.startMilliseconds + 1000))
@@ -305,7 +305,9 @@ extension PostgreSQLTests {
 
         let other = try await openBatch()
         let second = Task { try await cluster.addReader() }
-        try await eventually("it waits, too") { cluster.underWay.contains { $0.contains("more than 64 savepoints") } }
+        try await eventually("it waits, too") {
+          cluster.underWay.contains { $0.contains("more than 64 subtransactions") }
+        }
         try await cluster.chaos.killWriter()
         try await eventually("the writer is replaced", seconds: 40) { await cluster.failoverReports.count == 1 }
         // It goes on with the next one.
@@ -461,7 +463,7 @@ extension PostgreSQLTests {
         }
         for _ in 0..<2 { try await cluster.writer.execute("CHECKPOINT") }
         #expect(kill(receiver, SIGCONT) == 0)
-        try await eventually("it has ended") { failures("no longer has the log") == 1 }
+        try await eventually("it has ended") { failures("already removed WAL") == 1 }
         try await expectAll()
 
         // For somebody who never comes the reader keeps the log that it has replayed.

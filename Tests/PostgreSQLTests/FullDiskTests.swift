@@ -156,7 +156,7 @@ extension PostgreSQLTests {
       try await Self.untilNoticed()
       #expect(limit.refusesGrowth && limit.refusesGrowth)
       #expect(
-        told.withLock { $0.count == 1 && $0[0]?.hasPrefix("room for tables to grow: the disks have 5 MiB") == true })
+        told.withLock { $0.count == 1 && $0[0]?.hasPrefix("free space for table growth: 5 MiB") == true })
       room.withLock { $0.free = .gibibytes(9) }
       try await Self.untilNoticed()
       limit.lookAgain()

@@ -276,11 +276,11 @@ extension PostgreSQLTests {
       arguments: [
         (
           "walreceiver FATAL:  could not receive data from WAL stream: ERROR:  requested WAL segment 0000000100000000000000A3 "
-            + "has already been removed", "the writer no longer has the log that it needs"
+            + "has already been removed", "the writer has already removed WAL that this reader needs"
         ),
         (
           "startup FATAL:  recovery aborted because of insufficient parameter settings",
-          "the writer's settings are above its own"
+          "the writer's parameter settings are higher than this reader's"
         ),
         ("client backend ERROR:  invalid input syntax: \"has already been removed\"", nil),
         ("checkpointer LOG:  checkpoint starting: time", nil),

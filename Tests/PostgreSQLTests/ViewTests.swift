@@ -296,7 +296,7 @@ extension PostgreSQLTests {
         let told = try await Self.end(of: reader) {
           _ = try await connection.execute("INSERT INTO t VALUES (1)", parameters: [])
         }
-        #expect(told?.contains("fresh read point") == true, "\(told ?? "")")
+        #expect(told?.contains("new read point") == true, "\(told ?? "")")
         await pair.end(reader)
       }
     }

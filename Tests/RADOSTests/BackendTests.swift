@@ -136,7 +136,7 @@
             if error == nil { try before.perform(change) }
           }
           ending.join()
-          try #require(error?.code == .inputOutput && error?.detail.contains("taken the volume over") == true)
+          try #require(error?.code == .inputOutput && error?.detail.contains("taken over the volume") == true)
           try #require(failure { try backend.bytes(.pages, count: 1) }?.code == .inputOutput)
           let next = try RADOSStorageBackend.open(NodeID(0), in: options)
           defer { next.close() }

@@ -118,12 +118,12 @@
       try await blockingTest {
         let cases: [(String, [String], any ReplicationPolicy, String)] = [
           ("borealis", [], .aurora, "18 copies"), ("borealis", [], .majority, "9 copies"),
-          ("coded", [], .aurora, "18 parts"), ("zone-a", [], .majority, "the same disks"),
+          ("coded", [], .aurora, "18 chunks"), ("zone-a", [], .majority, "the same disks"),
           ("borealis", ["zone-a", "zone-b", "borealis"], .majority, "9 copies"),
           ("borealis", ["zone-a", "zone-b"], .majority, "has 3 zones"),
           ("borealis", ["zone-a", "zone-b", "zone-a"], .majority, "has 3 zones"),
-          ("borealis", ["zone-a", "zone-b", "none"], .majority, "no pool 'none'"),
-          ("none", [], .single, "no pool 'none'"), ("two words", [], .single, "is no name"),
+          ("borealis", ["zone-a", "zone-b", "none"], .majority, "pool 'none' does not exist"),
+          ("none", [], .single, "pool 'none' does not exist"), ("two words", [], .single, "is not a valid pool"),
         ]
         for (pool, zones, policy, reason) in cases {
           var options = try TestCeph.options(pool: pool, zonePools: zones)

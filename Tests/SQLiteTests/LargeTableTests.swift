@@ -75,7 +75,7 @@ struct LargeTableTests {
       Issue.record("the database does not fit one transaction")
     } catch {
       #expect(error.code == SQLITE_FULL)
-      #expect("\(error)".contains("VACUUM writes all "))
+      #expect("\(error)".contains("VACUUM rewrites all "))
     }
     #expect(try session.query("PRAGMA secure_delete = ON")[0][0] == 1)
     #expect(codeOf { try session.execute("DROP TABLE t") } == SQLITE_FULL)

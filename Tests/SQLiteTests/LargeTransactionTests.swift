@@ -188,7 +188,7 @@ struct LargeTransactionTests {
     room.state.withLock { $0 = (pthread_self(), 56 << 20) }
     let error = #expect(throws: SQLiteError.self) { try session.execute(sql) }
     room.state.withLock { $0 = nil }
-    #expect(error?.code == SQLITE_FULL && error?.description.contains("nothing was committed: make room") == true)
+    #expect(error?.code == SQLITE_FULL && error?.description.contains("nothing was committed. Free up") == true)
     #expect(one.volume.statistics.recordBytes > before + (1 << 20))
     #expect(comesTrue { one.isSettled })
     #expect(try one.files.check().problems == [])

@@ -31,16 +31,18 @@ public enum IdentifierRules {
   public static func problem(of name: String) -> String? {
     let bytes = Array(name.utf8)
     let isLower: (UInt8) -> Bool = { (97...122).contains($0) }
-    guard let first = bytes.first else { return "is empty; use 1 to \(charactersMax) letters, digits and hyphens" }
+    guard let first = bytes.first else {
+      return "is empty; use 1 to \(charactersMax) lowercase letters, digits and hyphens"
+    }
     if bytes.count > charactersMax { return "has \(bytes.count) characters; at most \(charactersMax) are allowed" }
-    if !isLower(first) { return "begins with '\(name.prefix(1))'; begin with a lower-case letter" }
+    if !isLower(first) { return "begins with '\(name.prefix(1))'; it must begin with a lowercase letter" }
     for (i, byte) in bytes.enumerated() {
       let isHyphen = byte == 45
       if !isLower(byte), !(48...57).contains(byte), !isHyphen {
-        return "contains a character other than lower-case letters, digits and hyphens; replace it"
+        return "contains an invalid character; use only lowercase letters, digits and hyphens"
       }
-      if isHyphen, i + 1 == bytes.count { return "ends with a hyphen; remove it" }
-      if isHyphen, bytes[i + 1] == 45 { return "has two hyphens in a row; remove one" }
+      if isHyphen, i + 1 == bytes.count { return "ends with a hyphen; remove the hyphen" }
+      if isHyphen, bytes[i + 1] == 45 { return "contains two consecutive hyphens; remove one" }
     }
     return nil
   }

@@ -10,7 +10,7 @@
 
   /// Makes an empty cache that keeps at most `capacity` values.
   @inlinable package init(capacity: Int) {
-    precondition(capacity > 0, "a cache has room for one value at least")
+    precondition(capacity > 0, "the capacity of a cache must be at least 1")
     self.capacity = capacity
   }
 

@@ -37,8 +37,8 @@ package final class ChildProcess: Sendable {
     case killed(Int32)
     package var description: String {
       switch self {
-      case .exited(let code): "it ended with code \(code)"
-      case .killed(let signal): "it was ended by signal \(signal)"
+      case .exited(let code): "exited with code \(code)"
+      case .killed(let signal): "was terminated by signal \(signal)"
       }
     }
   }
@@ -69,7 +69,7 @@ package final class ChildProcess: Sendable {
   ) throws(Failure) {
     var ends: [Int32] = [-1, -1]
     guard borealis_pipe(&ends) == 0 else {
-      throw Failure(SystemError(.program, program.path, "no pipe for its output: \(Files.reason())"))
+      throw Failure(SystemError(.program, program.path, "could not create a pipe for the output: \(Files.reason())"))
     }
     let (output, input) = (ends[0], ends[1])
     _ = WorkerThread { [self] in guardProgram(program, input, onEnd) }
@@ -77,7 +77,7 @@ package final class ChildProcess: Sendable {
     let code = state.withLock { $0.failure }
     guard code == 0 else {
       close(output)
-      throw Failure(SystemError(.program, program.path, "cannot be started: \(Files.reason(code))"))
+      throw Failure(SystemError(.program, program.path, "could not start the program: \(Files.reason(code))"))
     }
     _ = WorkerThread { [self] in
       ChildProcess.readLines(output, onLine)
@@ -220,7 +220,7 @@ package final class ChildProcess: Sendable {
     guard let ending else {
       child.signal(SIGKILL)
       _ = child.waitForEnd(milliseconds: 1000)
-      throw Failure(SystemError(.timedOut, program.name, "did not end in time (\(milliseconds) ms) and was killed"))
+      throw Failure(SystemError(.timedOut, program.name, "timed out after \(milliseconds) ms and was killed"))
     }
     let written = lines.withLock { $0 }
     guard ending == .exited(0) else {

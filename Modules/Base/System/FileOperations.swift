@@ -102,10 +102,10 @@ package enum FileOperations<Failure: SystemFailure> {
       made += (i == 0 && !path.hasPrefix("/") ? "" : "/") + part
       // What lies above must be passable for a server of another user, and shows nothing.
       if mkdir(made, i == parts.count - 1 ? mode : 0o711) != 0, errno != EEXIST {
-        throw failed(made, "the directory cannot be made")
+        throw failed(made, "could not create the directory")
       }
     }
-    guard chmod(path, mode) == 0 else { throw failed(path, "its mode cannot be set") }
+    guard chmod(path, mode) == 0 else { throw failed(path, "could not set permissions") }
     try give(path, to: owner)
   }
   /// Makes a directory that others can enter, and only this process's user can change.
@@ -117,7 +117,7 @@ package enum FileOperations<Failure: SystemFailure> {
     var status = stat()
     if lstat(path, &status) == 0, status.st_uid != geteuid() {
       guard lchown(path, geteuid(), getegid()) == 0, chmod(path, 0o700) == 0 else {
-        throw failed(path, "it belongs to another user, and cannot be taken over; remove it")
+        throw failed(path, "could not take ownership from another user; remove it and try again")
       }
       for name in names(in: path) { unlink(path + "/" + name) }
     }
@@ -126,7 +126,9 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Makes a user the owner, of a link itself where it is one; nobody: it stays as it is.
   package static func give(_ path: String, to owner: ServiceUser?) throws(Failure) {
     guard let owner else { return }
-    guard lchown(path, owner.user, owner.group) == 0 else { throw failed(path, "it cannot be given to \(owner.name)") }
+    guard lchown(path, owner.user, owner.group) == 0 else {
+      throw failed(path, "could not change the owner to \(owner.name)")
+    }
   }
 
   /// Lets a user's group read a file that stays ours: a server's settings and key, which who works as that user must
@@ -134,7 +136,7 @@ package enum FileOperations<Failure: SystemFailure> {
   package static func share(_ path: String, with reader: ServiceUser?) throws(Failure) {
     guard let reader else { return }
     guard lchown(path, geteuid(), reader.group) == 0, chmod(path, 0o640) == 0 else {
-      throw failed(path, "\(reader.name) cannot be allowed to read it")
+      throw failed(path, "could not grant read access to \(reader.name)")
     }
   }
 
@@ -147,7 +149,7 @@ package enum FileOperations<Failure: SystemFailure> {
     let new = path + ".new"
     try make(new, text, mode: mode, for: path)
     try give(new, to: owner)
-    guard rename(new, path) == 0 else { throw failed(path, "the file cannot be put in place") }
+    guard rename(new, path) == 0 else { throw failed(path, "could not rename the temporary file to this path") }
     try syncDirectory(of: path)
   }
   /// Writes a file as a whole unless there is one: of two processes that begin at once, both find the first one's.
@@ -157,7 +159,9 @@ package enum FileOperations<Failure: SystemFailure> {
     let new = path + ".\(getpid())"
     try make(new, text, mode: mode, for: path)
     defer { unlink(new) }
-    guard link(new, path) == 0 || errno == EEXIST else { throw failed(path, "the file cannot be put in place") }
+    guard link(new, path) == 0 || errno == EEXIST else {
+      throw failed(path, "could not link the temporary file to this path")
+    }
     try syncDirectory(of: path)
   }
   /// Writes and flushes the file `new`, which is to become `path`.
@@ -165,7 +169,7 @@ package enum FileOperations<Failure: SystemFailure> {
     unlink(new)
     // The mode from the first moment on: nobody else can open a secret before it is shut.
     let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
-    guard file >= 0 else { throw failed(new, "the file cannot be made") }
+    guard file >= 0 else { throw failed(new, "could not create the file") }
     let bytes = Array(text.utf8)
     var done = 0
     var isWritten = true
@@ -178,7 +182,7 @@ package enum FileOperations<Failure: SystemFailure> {
     close(file)
     guard isWritten else {
       unlink(new)
-      throw Failure(SystemError(.file, path, "the file cannot be written: \(reason(code))", number: code))
+      throw Failure(SystemError(.file, path, "could not write the file: \(reason(code))", number: code))
     }
   }
   /// Adds a line to a log that only its owner can read; a full one becomes `PATH.1` first, in place of the one before
@@ -205,16 +209,16 @@ package enum FileOperations<Failure: SystemFailure> {
   }
   /// Moves a directory or file, durably.
   package static func move(_ path: String, to new: String) throws(Failure) {
-    guard rename(path, new) == 0 else { throw failed(path, "it cannot be moved to \(new)") }
+    guard rename(path, new) == 0 else { throw failed(path, "could not rename to \(new)") }
     try syncDirectory(of: new)
   }
   /// Makes the name `path` durable in its directory.
   package static func syncDirectory(of path: String) throws(Failure) {
     let parent = parent(of: path)
     let directory = open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard directory >= 0 else { throw failed(parent, "the directory cannot be opened") }
+    guard directory >= 0 else { throw failed(parent, "could not open the directory") }
     defer { close(directory) }
-    guard fsync(directory) == 0 else { throw failed(parent, "the directory cannot be made durable") }
+    guard fsync(directory) == 0 else { throw failed(parent, "could not fsync the directory") }
   }
   /// The directory that a path is in.
   package static func parent(of path: String) -> String {
@@ -247,7 +251,8 @@ package enum FileOperations<Failure: SystemFailure> {
   package static func checkWay(to path: String, for user: ServiceUser?) throws(Failure) {
     guard let user, let closed = impassable(path, for: user) else { return }
     let advice = "choose another directory, or run 'chmod o+x \(closed)'"
-    throw Failure(SystemError(.file, closed, "user \(user.name), as whom the server runs, cannot enter it: \(advice)"))
+    throw Failure(
+      SystemError(.file, closed, "the server runs as user \(user.name), who cannot access this directory; \(advice)"))
   }
   /// The first directory on the way to `path` that users other than its owner cannot pass; nil where all can be passed.
   package static func impassable(_ path: String, for user: ServiceUser) -> String? {

@@ -2,12 +2,12 @@
 /// use.
 package func systemAdvice(_ number: Int32) -> String? {
   switch number {
-  case EACCES, EPERM: "let the user who runs this process read and write there"
-  case EROFS: "mount the file system for writing"
-  case ENOSPC, EDQUOT: "make room there"
+  case EACCES, EPERM: "grant read and write access to the user who runs this process"
+  case EROFS: "remount the file system read-write"
+  case ENOSPC, EDQUOT: "free up disk space"
   case ENOENT, ENOTDIR: "check that the directory exists"
-  case EMFILE, ENFILE: "raise the limit of open files"
-  case EIO: "check the device"
+  case EMFILE, ENFILE: "raise the open file limit (ulimit -n)"
+  case EIO: "check the storage device"
   default: nil
   }
 }

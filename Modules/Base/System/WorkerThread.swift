@@ -43,7 +43,7 @@ package final class WorkerThread: @unchecked Sendable {
           return nil
         }, retained)
     #endif
-    precondition(code == 0, "cannot make a thread: \(String(cString: strerror(code)))")
+    precondition(code == 0, "could not create a thread: \(String(cString: strerror(code)))")
   }
 
   /// Has the calling thread never interrupt the one that wakes it.

@@ -38,7 +38,9 @@ package struct Inheritance: Sendable {
     }
     guard let fields else { return nil }
     guard fields.version == 1 else {
-      throw VolumeError(.damaged, operation: "open", detail: "what the volume inherits is written in a later version")
+      throw VolumeError(
+        .damaged, operation: "open",
+        detail: "the volume's inheritance record was written by a later version of Borealis; upgrade to open it")
     }
     self.init(generation: fields.generation, origin: fields.origin, pageSize: page.count)
   }

@@ -42,7 +42,7 @@ package struct LayerWriter: Sendable {
   }
   private mutating func begin(_ page: PageID) {
     guard open?.page != page else { return }
-    precondition(open.map { $0.page < page } ?? true, "the pages of a layer ascend")
+    precondition(open.map { $0.page < page } ?? true, "the pages of a log file must be in ascending order")
     endPage()
     open = (page, data.count)
   }

@@ -2,24 +2,30 @@ import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
 
-/// Where backups are kept: a sink, and the address by which clones and restored volumes find it again.
+/// A destination for backups: a sink, and the address that clones and restored volumes use to find it again.
 public struct BackupDestination: Sendable {
-  /// A path, `s3://bucket/prefix`, or a name of one's own.
+  /// A path, a URL such as `s3://bucket/prefix`, or a name that the application chooses.
   public let address: String
-  /// The sink.
+  /// The sink that stores the backup objects.
   public let sink: any BackupSink
   /// Opens other places of the same kind by their addresses; nil for an address of another kind.
   let sibling: @Sendable (String) -> BackupDestination?
 
-  /// Describes a place.
+  /// Creates a backup destination.
   ///
-  /// - Parameter sibling: opens the place of another address, for volumes that were made from a backup there.
+  /// - Parameters:
+  ///   - address: The address that identifies the destination.
+  ///   - sink: The sink that stores the objects.
+  ///   - sibling: Opens the destination at another address, for volumes that were created from a backup there. It
+  ///     returns nil for an unknown address.
   public init(
     _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupDestination? = { _ in nil }
   ) {
     (self.address, self.sink, self.sibling) = (address, sink, sibling)
   }
-  /// A new sink in memory, gone with the process, that holds `capacity` at most.
+  /// Creates an in-memory destination that holds at most `capacity` bytes.
+  ///
+  /// Its contents are lost when the process exits.
   public static func inMemory(capacity: ByteCount = .mebibytes(256)) -> BackupDestination {
     BackupDestination(
       "memory:" + hexadecimal(.random(in: 0...UInt64.max), digits: 16),
@@ -35,7 +41,9 @@ extension BackupDestination {
   func forward() async throws(BackupError) {
     do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
   }
-  /// The same place, written to through a spool in `near`, which nobody else may use meanwhile.
+  /// Returns the same destination with writes buffered in a spool in `near`.
+  ///
+  /// The spool needs exclusive use of `near`.
   public func spooled(in near: any BackupSink) -> BackupDestination {
     BackupDestination(address, sink: SpoolingBackupSink(near: near, far: sink), sibling: sibling)
   }
@@ -51,34 +59,37 @@ package struct KnownPlaces: Sendable {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.address == address }) { return found }
     for known in places { if let found = known.sibling(address) { return found } }
-    throw BackupError(.notFound, "'\(address)' is no place that this cluster knows: name it in `Backup.sources`")
+    throw BackupError(
+      .notFound, "'\(address)' is not a known backup destination of this cluster; add it to `Backup.sources`")
   }
 }
 
-/// A moment in a cluster's past.
+/// A recovery target in a cluster's history.
 ///
-/// Each stands for the last commit at or before it.
+/// Each value selects the last commit at or before it.
 public enum PointInTime: Hashable, Sendable, Codable {
-  /// The last commit; of a cluster that runs, all that was acknowledged before the call.
+  /// The latest commit.
+  ///
+  /// For a running cluster, this includes every commit that was acknowledged before the call.
   case latest
-  /// By the wall clock of the writer, in nanoseconds since 1970.
+  /// A time on the writer's wall clock, in nanoseconds since the Unix epoch.
   case time(UInt64)
-  /// So long before now.
+  /// The time that is the given duration before now.
   case ago(Duration)
-  /// By an LSN of the volume.
+  /// A log sequence number (LSN) of the volume.
   case lsn(UInt64)
-  /// By the name of a snapshot.
+  /// The snapshot with the given name.
   case snapshot(String)
 }
 
 /// A commit that can be restored.
 public struct RestorePoint: Hashable, Sendable, Codable, CustomStringConvertible {
-  /// Its LSN.
+  /// The LSN of the commit.
   public let lsn: UInt64
-  /// When it was made, in nanoseconds since 1970.
+  /// The commit time, in nanoseconds since the Unix epoch.
   public let time: UInt64
   package init(lsn: LSN, time: UInt64) { (self.lsn, self.time) = (lsn.value, time) }
-  /// `2026-12-21 14:03:09.871 UTC, LSN 8123311`.
+  /// The time and LSN, in the form `2026-12-21 14:03:09.871 UTC, LSN 8123311`.
   public var description: String { "\(utc(time)), LSN \(lsn)" }
 }
 

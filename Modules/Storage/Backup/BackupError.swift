@@ -2,30 +2,36 @@ import BorealisBackupSink
 import BorealisCore
 import BorealisVolume
 
-/// Why something could not be backed up, found in a backup, or restored.
+/// An error from creating, finding or restoring a backup.
 public struct BackupError: Error, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   ///
-  /// More may come: switch with a `default`.
+  /// Include a `default` case when you switch over them.
   public enum Code: String, Sendable, Hashable {
-    /// There is no such backup or snapshot, or it is not clear which one is meant.
+    /// The backup or snapshot does not exist, or the name is ambiguous.
     case notFound
-    /// That moment cannot be restored; the text names the nearest ones that can.
+    /// The target cannot be restored.
+    ///
+    /// The description names the targets that can.
     case notRestorable
-    /// The request is not allowed as things are; the text says why.
+    /// The request is not allowed in the current state.
+    ///
+    /// The description gives the reason.
     case refused
-    /// An object is missing, or is not what was written.
+    /// A backup object is missing or corrupt.
     case damaged
-    /// The sink has failed, as `sinkError` says.
+    /// The sink failed.
+    ///
+    /// `sinkError` has the cause.
     case sink
-    /// The cluster or its volume has failed.
+    /// The cluster or its volume failed.
     case cluster
   }
   /// The kind of failure.
   public let code: Code
-  /// What happened and what to do.
+  /// A message that says what failed and what to do.
   public let description: String
-  /// What the sink said, where it has failed.
+  /// The sink's error, or nil if the sink was not the cause.
   public let sinkError: BackupSinkError?
 
   package init(_ code: Code, _ description: String) {
@@ -36,7 +42,7 @@ public struct BackupError: Error, Sendable, CustomStringConvertible {
     (code, description, sinkError) = (isLost ? .damaged : .sink, "\(place): \(error)", error)
   }
   package init(_ error: VolumeError) { self.init(.cluster, "\(error)") }
-  /// Whether the same call may succeed later.
+  /// Whether the same call may succeed later, which is true only after a transient failure of the sink.
   public var isRetryable: Bool { sinkError?.isRetryable ?? false }
 }
 
@@ -45,7 +51,7 @@ extension VolumeError {
   init(_ error: BackupError) {
     self.init(
       error.code == .sink ? .unavailable : .damaged, operation: "read",
-      detail: "the volume has pages in the backup that it was made from: \(error)",
-      advice: "bring that backup back where it was")
+      detail: "the volume depends on pages in its source backup, which cannot be read: \(error)",
+      advice: "make the source backup available at its original address")
   }
 }

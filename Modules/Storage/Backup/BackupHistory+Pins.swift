@@ -59,10 +59,14 @@ extension BackupHistory {
       places)
     try await release(origin.hold, at: origin.position, places)
   }
-  /// Ends the hold of that name, which `summary` shows: the clone that had it must be gone, or it loses its data.
+  /// Releases a hold that `summary()` lists.
+  ///
+  /// Delete the clone that depends on the hold first; otherwise that clone loses data.
+  ///
+  /// - Throws: `.notFound` if the hold does not exist.
   public func release(hold name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let holds = try await pins(in: ArchiveName.holds).filter { $0.name.hasPrefix(name + ".") }
-    guard !holds.isEmpty else { throw BackupError(.notFound, "backup \(identifier) has no hold '\(name)'") }
+    guard !holds.isEmpty else { throw BackupError(.notFound, "backup \(identifier) has no hold named '\(name)'") }
     for hold in holds { try await release(name, at: hold.pin.position, KnownPlaces([place] + sources)) }
   }
 
@@ -72,37 +76,43 @@ extension BackupHistory {
     let all = try await pins(in: ArchiveName.snapshots)
     if let found = all.first(where: { $0.name == name }) { return found.pin }
     let names = all.isEmpty ? "none" : all.map(\.name).joined(separator: ", ")
-    throw BackupError(.notFound, "there is no snapshot '\(name)'; there are: \(names)")
+    throw BackupError(.notFound, "snapshot '\(name)' does not exist; available snapshots: \(names)")
   }
   /// Gives a point a name, and keeps it until the snapshot is deleted.
   ///
   /// Nothing is copied.
   package func makeSnapshot(_ name: String, at point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {
     if let problem = IdentifierRules.problem(of: name) {
-      throw BackupError(.refused, "'\(name)' is no name for a snapshot: it \(problem)")
+      throw BackupError(.refused, "'\(name)' is not a valid snapshot name: it \(problem)")
     }
     guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil else {
-      throw BackupError(.refused, "there is a snapshot '\(name)' already; delete it first, or choose another name")
+      throw BackupError(.refused, "snapshot '\(name)' already exists; delete it first, or choose another name")
     }
     let pin = ArchivePin(point.position, time: point.commit.time, owner: "snapshot \(name) of backup \(identifier)")
     try await place(pin, at: ArchiveName.snapshots + name, as: "\(identifier)-\(name)", places)
   }
-  /// Deletes a snapshot; the next collection of a running cluster frees what it alone has kept.
+  /// Deletes a snapshot.
   ///
-  /// - Parameter sources: places of backups that the volume was made from, where they are of another kind than this
-  ///   one.
+  /// A running cluster later removes the objects that only this snapshot needed.
+  ///
+  /// - Parameters:
+  ///   - name: The name of the snapshot.
+  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
     let pin = try await snapshot(name)
     await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
     try await delete(ArchiveName.snapshots + name)
   }
-  /// Copies a snapshot to another place, where it needs nothing else; gives the new history that holds it.
+  /// Copies a snapshot to another backup destination and returns the new, self-contained history.
   ///
-  /// A copy that is interrupted leaves objects, but no history that is listed.
+  /// An interrupted copy leaves objects behind, but no history is listed for it.
   ///
   /// - Parameters:
-  ///   - sources: as for `deleteSnapshot`.
-  ///   - progress: called with the bytes that are copied so far.
+  ///   - name: The name of the snapshot.
+  ///   - target: The destination of the copy.
+  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  ///   - progress: Called with the number of bytes copied so far.
   @discardableResult
   public func copySnapshot(
     _ name: String, to target: BackupDestination, sources: [BackupDestination] = [],

@@ -42,14 +42,15 @@ extension BackupHistory {
     let time = point.time(now: complete ?? SystemClock.wallClock)
     let (moment, asked): (CommitSearch.Moment, String) =
       switch point {
-      case .latest, .snapshot: (.latest, "the last commit")
+      case .latest, .snapshot: (.latest, "the latest commit")
       case .lsn(let lsn): (.lsn(LSN(lsn)), "LSN \(lsn)")
       case .time, .ago: (.time(time, complete: complete), utc(time))
       }
     var search = CommitSearch(for: moment, in: map, upTo: head ?? map.head)
     guard !search.stretches.isEmpty else {
       throw BackupError(
-        .notRestorable, "nothing can be restored from \(place.address) yet: its first full copy is not complete")
+        .notRestorable,
+        "cannot restore from \(place.address) yet: the first base backup is not complete; try again later")
     }
     while let layer = search.wanted { search.take(try await commits(of: layer)) }
     let found = search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
@@ -57,11 +58,11 @@ extension BackupHistory {
     guard found.isEmpty else {
       let both = found.map { "LSN \($0.commit.lsn)" }.joined(separator: " or ")
       throw BackupError(
-        .notRestorable, "\(asked) has happened more than once, since the clock was set back: name \(both)")
+        .notRestorable, "\(asked) is ambiguous because the clock was set back; specify \(both)")
     }
     let windows = search.stretches.reversed().compactMap(\.window).map { "from \($0.from) to \($0.to)" }
     throw BackupError(
-      .notRestorable, "\(asked) cannot be restored; any commit \(windows.joined(separator: ", and ")) can")
+      .notRestorable, "\(asked) cannot be restored; the restorable window is \(windows.joined(separator: ", and "))")
   }
 }
 
@@ -88,10 +89,10 @@ extension ArchiveMap.Stretch {
   }
 }
 
-/// A span of time in which every commit can be restored.
+/// An interval in which every commit can be restored.
 public struct RestoreWindow: Hashable, Sendable, Codable {
-  /// Its first moment.
+  /// The earliest restorable point.
   public let from: RestorePoint
-  /// Its last commit.
+  /// The latest restorable commit.
   public let to: RestorePoint
 }

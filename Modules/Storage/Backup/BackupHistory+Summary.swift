@@ -2,39 +2,39 @@ import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
 
-/// What a history holds.
+/// The contents of a backup history.
 public struct BackupSummary: Hashable, Sendable, Codable {
   /// A snapshot or a hold.
   public struct Pin: Hashable, Sendable, Codable {
-    /// Its name.
+    /// The name of the snapshot or hold.
     public let name: String
-    /// The commit that it keeps.
+    /// The commit that it keeps restorable.
     public let point: RestorePoint
-    /// Who needs it, for people.
+    /// A description of what depends on it.
     public let owner: String
-    /// When it ends by itself, in nanoseconds since 1970; nil for never.
+    /// The expiry time in nanoseconds since the Unix epoch, or nil if it does not expire.
     public let expires: UInt64?
   }
   /// The history's identifier.
   public let history: String
-  /// The name of the cluster that began it.
+  /// The name of the cluster that created the history.
   public let cluster: String
-  /// That cluster's engine.
+  /// The name of that cluster's engine.
   public let engine: String
-  /// What can be restored, the oldest first.
+  /// The restorable windows, oldest first.
   ///
-  /// Between two windows there is a gap.
+  /// Consecutive windows are separated by a gap in the log.
   public let windows: [RestoreWindow]
-  /// The snapshots, by name.
+  /// The snapshots, sorted by name.
   public let snapshots: [Pin]
-  /// What clones and restores hold.
+  /// The holds of clones and restored volumes that depend on this history.
   public let holds: [Pin]
-  /// Bytes in the sink.
+  /// The size of the history in the sink, in bytes.
   public let bytes: UInt64
 }
 
 extension BackupHistory {
-  /// Lists the history; reads no page.
+  /// Summarizes the history without reading any pages.
   public func summary() async throws(BackupError) -> BackupSummary {
     func described(_ folder: String) async throws(BackupError) -> [BackupSummary.Pin] {
       try await pins(in: folder).map { name, pin in
@@ -51,20 +51,20 @@ extension BackupHistory {
       bytes: map.bytes(of: map.names))
   }
 
-  /// Reads every object that a window, a snapshot or a hold needs, and checks its checksums.
+  /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.
   ///
   /// - Parameters:
-  ///   - sources: places of backups that the volume was made from, where they are of another kind than this one.
-  ///   - progress: called with the bytes that are checked, and with how many there are.
-  /// - Returns: what is wrong, for people; empty where all is well. A gap in the log is among it.
-  /// - Throws: where the sink cannot be read.
+  ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
+  ///   - progress: Called with the number of bytes verified and the total number of bytes.
+  /// - Returns: A description of each problem, including gaps in the log. The array is empty if the backup is intact.
+  /// - Throws: `BackupError` if the sink cannot be read.
   public func verify(
     sources: [BackupDestination] = [], progress: (_ done: UInt64, _ total: UInt64) -> Void = { _, _ in }
   ) async throws(BackupError) -> [String] {
     let map = try await map()
-    guard let head = map.head else { return ["nothing is archived yet"] }
+    guard let head = map.head else { return ["nothing has been archived yet"] }
     var problems: [String] = []
-    var positions = [("the last commit", head)]
+    var positions = [("the latest commit", head)]
     for folder in [ArchiveName.snapshots, ArchiveName.holds] {
       positions += try await pins(in: folder).map { (folder + $0.name, $0.pin.position) }
     }
@@ -80,7 +80,7 @@ extension BackupHistory {
       guard let end = older.steps.last, let begin = newer.steps.first,
         !positions.contains(where: { end.layer.after.lsn < $0.1.lsn && $0.1.lsn <= end.upTo })
       else { continue }
-      problems.append("the log has a gap from \(utc(end.layer.lastTime)) to \(utc(begin.layer.firstTime))")
+      problems.append("the archived log has a gap from \(utc(end.layer.lastTime)) to \(utc(begin.layer.firstTime))")
     }
     var layers = stretches.flatMap { $0.steps.map(\.layer.name) }
     for base in stretches.flatMap(\.bases) {

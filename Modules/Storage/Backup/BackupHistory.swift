@@ -3,32 +3,32 @@ import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
 
-/// The backups of one volume: a folder of a sink, named by a random number.
+/// The backups of one volume, stored in a folder of a sink that is named by a random number.
 public struct BackupHistory: Sendable {
   private static let cards = "histories/"
-  /// Where it is kept.
+  /// The backup destination that stores the history.
   public let place: BackupDestination
   package let number: UInt64
-  /// The number in 16 hexadecimal digits: the name of its folder.
+  /// The identifier of the history: 16 hexadecimal digits, which are also the name of its folder.
   public var identifier: String { hexadecimal(number, digits: 16) }
 
   package init(_ number: UInt64, in place: BackupDestination) { (self.number, self.place) = (number, place) }
 
-  /// The one history of a place, or the one whose identifier or cluster's name is `name`.
+  /// Finds the history whose identifier or cluster name is `name`, or the only history if `name` is nil.
   ///
-  /// - Throws: `.notFound` where there is none, or several; the text lists those that there are.
+  /// - Throws: `.notFound` if no history or several histories match; the description lists the existing ones.
   public static func find(_ name: String? = nil, in place: BackupDestination) async throws(BackupError) -> BackupHistory
   {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
     if found.count == 1 { return found[0].history }
     guard !all.isEmpty else {
-      throw BackupError(.notFound, "there are no backups in \(place.address): is that the place?")
+      throw BackupError(.notFound, "no backups were found in \(place.address); check the backup destination")
     }
     let list = all.map { "\($0.history.identifier) (\($0.cluster))" }.joined(separator: ", ")
-    throw BackupError(.notFound, "name one of the backups in \(place.address): \(list)")
+    throw BackupError(.notFound, "specify one of the backups in \(place.address): \(list)")
   }
-  /// All histories of a place, with the names of their clusters.
+  /// Returns all histories in a backup destination, with the names of their clusters.
   public static func all(in place: BackupDestination) async throws(BackupError) -> [(
     history: BackupHistory, cluster: String
   )] {
@@ -131,7 +131,9 @@ public struct BackupHistory: Sendable {
 
   func decoding<T>(_ name: String, _ body: () throws(DecodeError) -> T) throws(BackupError) -> T {
     do { return try body() } catch {
-      let cause = error.code == .unsupportedVersion ? "was written by a later version" : "is damaged (\(error))"
+      let cause =
+        error.code == .unsupportedVersion
+        ? "was written by a later version of Borealis; upgrade to read it" : "is damaged (\(error))"
       throw BackupError(.damaged, "\(place.address): backup object '\(identifier)/\(name)' \(cause)")
     }
   }

@@ -1,66 +1,73 @@
-/// How a cluster's backup is, for people and tools.
+/// The state of a cluster's continuous backup.
 ///
-/// Times are in nanoseconds since 1970.
+/// Times are in nanoseconds since the Unix epoch.
 public struct BackupStatus: Hashable, Sendable, Codable {
-  /// The address of its place; nil where the backup is switched off.
+  /// The address of the backup destination, or nil if backups are disabled.
   public var place: String?
-  /// The identifier of its history; nil before the sink has answered.
+  /// The identifier of the backup history, or nil until the sink has responded.
   public var history: String?
-  /// How far back it is to reach, in seconds.
+  /// The retention period, in seconds.
   public var windowSeconds: UInt64
-  /// The earliest moment that can be restored; nil while there is none.
+  /// The earliest restorable time, or nil if nothing can be restored yet.
   public var earliest: UInt64?
-  /// All that was committed up to this moment can be restored; nil while nothing can.
+  /// The latest restorable time, or nil if nothing can be restored yet.
   public var latest: UInt64?
-  /// Bytes of log that are durable on the volume and not yet in the sink.
+  /// The number of log bytes that are durable on the volume but not yet archived.
   public var backlogBytes: UInt64 = 0
-  /// Spans of time between `earliest` and `latest` that cannot be restored.
+  /// The number of intervals between `earliest` and `latest` that cannot be restored.
   public var gaps = 0
-  /// Bytes in the sink, as last counted.
+  /// The size of the backup in the sink at the last count, in bytes.
   public var bytes: UInt64 = 0
-  /// Bytes of a full copy that is being written; nil where none is.
+  /// The size in bytes of the base backup in progress, or nil if none is in progress.
   public var fullCopyBytes: UInt64?
-  /// Why the backup does not go on, for people; nil where it does.
+  /// A description of the problem that has stalled the backup, or nil if there is none.
   public var trouble: String?
-  /// Of a clone, or while a restore or a backtrack copies pages: from which backup and commit the volume has some.
+  /// The source backup and commit of a clone, or of a restore or backtrack that is still copying pages.
   public var origin: String?
-  /// Bytes that are copied from there so far; nil where nothing is being copied.
+  /// The number of bytes copied from the source backup so far, or nil if no copy is in progress.
   public var copiedBytes: UInt64?
-  /// About how many there are to copy.
+  /// An estimate of the total number of bytes to copy from the source backup.
   public var bytesToCopy: UInt64?
 }
 
-/// Something that happened to a cluster's backup.
+/// An event of a cluster's backup.
 ///
-/// More kinds may come: switch with a `default`.
+/// Include a `default` case when you switch over it.
 public enum BackupEvent: Hashable, Sendable, CustomStringConvertible {
-  /// The backup has not gone on for a while; commits do.
+  /// The backup is stalled for the given reason.
+  ///
+  /// Commits are not affected.
   case trouble(String)
-  /// It goes on again.
+  /// The backup has resumed.
   case troubleEnded
-  /// Some records were not archived in time, and the storage nodes no longer have them.
+  /// The log has a gap, because the storage nodes discarded records before they were archived.
   case gap(afterLSN: UInt64)
-  /// The place had no room for a new full copy beside the last one and its log, so the backup begins anew.
+  /// The restorable window was discarded, because the destination could not hold a new base backup in addition to the
+  /// previous one and its log.
   case startedOver
-  /// Another copy of the volume has written to its history, so it begins a new one with this identifier.
+  /// Another copy of the volume has written to the same history, so a new history with this identifier was started.
   case newHistory(String)
-  /// All pages of a restore or a backtrack are on the storage nodes.
+  /// A restore or backtrack has copied all pages to the storage nodes.
   case copied
-  /// The cluster was taken back to a commit, and has left the second one.
+  /// The cluster was backtracked to the commit `to`, from the commit `from`.
   case backtracked(to: RestorePoint, from: RestorePoint)
 
-  /// A sentence for whoever operates the cluster.
+  /// A description of the event for operators.
   public var description: String {
     switch self {
-    case .trouble(let reason): "the backup does not go on, and commits do: \(reason)"
-    case .troubleEnded: "the backup goes on again"
+    case .trouble(let reason): "the backup is stalled (commits are not affected): \(reason)"
+    case .troubleEnded: "the backup has resumed"
     case .gap(let lsn):
-      "the backup has a gap after LSN \(lsn): the nodes no longer had those records; commits can be restored again once a new full copy is complete"
+      "the backup has a gap after LSN \(lsn) because the storage nodes no longer had those log records; "
+        + "later commits become restorable when a new base backup is complete"
     case .startedOver:
-      "the backup's place is too small, so the backup gives up its window and begins with a new full copy; snapshots and holds stay. Give it more room"
-    case .newHistory(let name): "another copy of this cluster uses its backup; this one goes on as backup \(name)"
+      "the backup destination is too small, so the restorable window was discarded and a new base backup was "
+        + "started; snapshots and holds are kept. Increase the capacity of the destination"
+    case .newHistory(let name):
+      "another copy of this cluster is writing to the same backup; this cluster continues with the new backup "
+        + "\(name)"
     case .copied: "all pages have been copied from the backup"
-    case .backtracked(let to, let from): "the cluster was taken back to \(to); it has left \(from)"
+    case .backtracked(let to, let from): "the cluster was backtracked to \(to) from \(from)"
     }
   }
 }

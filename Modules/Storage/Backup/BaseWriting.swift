@@ -49,7 +49,7 @@ extension BackupHistory {
   ) async throws(BackupError) -> BaseList {
     var (list, bytes, next): (BaseList, UInt64, PageID?) = (BaseList(), 0, PageID(object: ObjectID(1), index: 0))
     while let first = next {
-      guard !Task.isCancelled else { throw BackupError(.cluster, "the copy was cancelled") }
+      guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
       let part = try await onThread(throwing: { () throws(BackupError) in try source.part(from: first) })
       next = part.next
       guard let last = part.last else { continue }
@@ -69,7 +69,7 @@ extension PageSource {
   func bytesOfBase() async throws(BackupError) -> UInt64 {
     var (bytes, next): (UInt64, PageID?) = (0, PageID(object: ObjectID(1), index: 0))
     while let first = next {
-      guard !Task.isCancelled else { throw BackupError(.cluster, "the count was cancelled") }
+      guard !Task.isCancelled else { throw BackupError(.cluster, "the size estimate of the base backup was cancelled") }
       let part = try await onThread(throwing: { () throws(BackupError) in try self.part(from: first) })
       (bytes, next) = (bytes + UInt64(part.bytes.count), part.next)
     }

@@ -21,7 +21,7 @@ struct Collector {
     }
     while let step = collection.next() {
       // The next writer's collector ends the announcements of this one.
-      guard !Task.isCancelled else { throw BackupError(.cluster, "the collection was cancelled") }
+      guard !Task.isCancelled else { throw BackupError(.cluster, "the removal of expired backups was cancelled") }
       switch step {
       case .readPins: collection.spare(try await pins(), now: SystemClock.wallClock)
       case .announce(let name, let list):

@@ -19,7 +19,9 @@ extension LogArchiverHost {
   /// Throws as a full sink does, where this history alone would leave no room to delete anything.
   func checkRoom(for bytes: Int, _ name: String) throws(BackupError) {
     guard let usableBytes, shown.withLock({ $0.bytes }) + UInt64(bytes) > usableBytes else { return }
-    let detail = "the place holds \(ByteCount(usableBytes)) of log and full copies: choose one with more room"
+    let detail =
+      "the backup destination can hold only \(ByteCount(usableBytes)) of log files and base backups; choose a "
+      + "larger destination"
     throw BackupError(BackupSinkError(.full, name, detail), in: settings.place.address)
   }
   /// The sink has refused an object.
@@ -64,7 +66,7 @@ extension LogArchiverHost {
     while run?.number ?? stuck.number == stuck.number {
       wake("log")
       guard (try? await Task.sleep(for: .milliseconds(10))) != nil else {
-        throw BackupError(.cluster, "the writer has ended")
+        throw BackupError(.cluster, "the writer has stopped")
       }
     }
   }

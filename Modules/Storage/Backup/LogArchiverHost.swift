@@ -96,7 +96,8 @@ package actor LogArchiverHost {
     var status = shown.withLock { $0 }
     if settings.isOn, let spool = settings.place.spool {
       status.backlogBytes += spool.backlogBytes
-      status.trouble = status.trouble ?? spool.forwardingFailure.map { "the log waits in the spool: \($0)" }
+      status.trouble =
+        status.trouble ?? spool.forwardingFailure.map { "archived log is waiting in the local spool: \($0)" }
     }
     return status
   }
@@ -148,7 +149,7 @@ package actor LogArchiverHost {
   ///
   /// - Throws: what has kept the backup from going on for some seconds.
   package func flush() async throws(BackupError) -> (history: BackupHistory, head: ArchivePosition) {
-    guard settings.isOn else { throw BackupError(.refused, "the backup of \(settings.cluster) is switched off") }
+    guard settings.isOn else { throw BackupError(.refused, "backups are disabled for cluster \(settings.cluster)") }
     let (end, begin) = (volume.vdl, SystemClock.now)
     while true {
       try await waitForLog(upTo: end)
@@ -171,10 +172,10 @@ package actor LogArchiverHost {
   }
   private func pause(since begin: Instant, for job: String) async throws(BackupError) {
     if let trouble = troubles[job], SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
-      throw BackupError(.sink, "the backup does not go on: \(trouble.text)")
+      throw BackupError(.sink, "the backup is stalled: \(trouble.text)")
     }
     guard !tasks.isEmpty, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
-      throw BackupError(.cluster, "the writer has ended before its log was in the backup; try again")
+      throw BackupError(.cluster, "the writer stopped before its log was archived; try again")
     }
   }
 

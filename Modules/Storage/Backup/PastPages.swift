@@ -51,7 +51,7 @@ final class PastPages: Sendable {
     if plan == nil, try await history.isSettled() { plan = try await history.map().plan(to: position) }
     guard let plan, let list: BaseList = try await history.document(plan.base.name) else {
       throw BackupError(
-        .damaged, "\(history.place.address) no longer has LSN \(position.lsn) of backup \(history.identifier)")
+        .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
     }
     var layers = Layers()
     layers.base = list.parts.enumerated().map { (Source(name: plan.base.partName($0), size: $1.size), $1.last) }
@@ -129,7 +129,7 @@ final class PastPages: Sendable {
       try await history.read(source.name, (first * size)..<end)
     }
     guard bytes.count == end - first * size else {
-      throw BackupError(.damaged, "\(history.place.address): backup object '\(source.name)' is shorter than it was")
+      throw BackupError(.damaged, "\(history.place.address): backup object '\(source.name)' is truncated")
     }
     chunks.withLock { chunks in
       for start in stride(from: 0, to: min(bytes.count, (Self.chunksAhead + 2) * size), by: size) {

@@ -99,7 +99,10 @@ extension VolumeAccess {
       if let known = last.withLock({ $0 }), known.origin == bytes { return known.volume }
       do throws(BackupError) {
         guard let origin = try? VolumeOrigin(decoding: bytes) else {
-          throw BackupError(.damaged, "its address cannot be read; was it written by a later version?")
+          throw BackupError(
+            .damaged,
+            "could not decode the address of the source backup; it may have been written by a later version of "
+              + "Borealis")
         }
         let history = BackupHistory(origin.history, in: try places.place(at: origin.address, own: own))
         let volume = try blocking { () async throws(BackupError) in

@@ -20,7 +20,7 @@ public struct FileName: Hashable, Sendable, ExpressibleByStringLiteral, CustomSt
       throw FileSystemError(.nameTooLong, operation: operation, path: description)
     }
     guard !bytes.isEmpty, bytes != [46], bytes != [46, 46], !bytes.contains(47), !bytes.contains(0) else {
-      throw FileSystemError(.invalidArgument, operation: operation, path: description, detail: "not a name")
+      throw FileSystemError(.invalidArgument, operation: operation, path: description, detail: "invalid file name")
     }
   }
 

@@ -170,7 +170,7 @@ struct FileSystemCore: Sendable {
       if at == .root { return false }
       at = try self.directory(at).parent
       steps += 1
-      guard steps < tree.edited.inodesReserved else { throw tree.damaged("directories in a circle at \(directory)") }
+      guard steps < tree.edited.inodesReserved else { throw tree.damaged("directory cycle at inode \(directory)") }
     }
   }
 

@@ -1,162 +1,171 @@
 public import BorealisCore
 
-/// Shows a file system to other processes as a directory of this machine.
+/// Exposes a volume's file system to other processes as a local directory.
 ///
-/// An engine that is a server of its own asks its mounter for its data directory; `BorealisMount` has one on FUSE.
+/// An engine that runs as a separate server obtains its data directory from a mounter. `BorealisMount` provides an
+/// implementation that uses FUSE.
 ///
 /// ## Contract
 ///
-/// 1. `mount` returns when the directory can be used. What an earlier process left mounted there, and no process serves
-///    any more, is cleaned away first; a directory that is in use is refused.
-/// 2. What a caller of the mount has been told is in the file system, in the order in which it was told; after `fsync`,
-///    `fdatasync` (of a file or directory) or a write with `O_SYNC` has returned 0, it is durable on the volume.
-/// 3. No call of the mount blocks a thread of Swift's pool.
+/// 1. `mount` returns when the directory is usable. It first removes a stale mount that an earlier process left there,
+///    and it refuses a directory that is in use.
+/// 2. Acknowledged operations are in the file system in the order of their acknowledgment. They are durable on the
+///    volume once `fsync` or `fdatasync` (of a file or directory), or a write with `O_SYNC`, has succeeded.
+/// 3. No operation on the mount blocks a thread of Swift's cooperative pool.
 public protocol FileSystemMounter: Sendable {
-  /// Mounts `files` at `path`, an empty directory that is there.
+  /// Mounts `files` at `path`, which must be an existing, empty directory.
   ///
-  /// Blocks for as long as it takes to mount: not for Swift's threads.
+  /// The call blocks until the mount is usable, so do not make it on Swift's cooperative pool.
   func mount(_ files: VolumeFileSystem, at path: String, options: MountOptions) throws(MountError)
     -> any MountedFileSystem
 }
 
-/// How a file system is mounted for other processes.
+/// The options of a mount.
 public struct MountOptions: Sendable {
-  /// Shown as the device: `borealis:orders`.
+  /// The device name that the system shows for the mount, such as `borealis:orders`.
   public var source = "borealis"
-  /// Whether processes of other users may use it; as an ordinary user that needs `user_allow_other` in
-  /// `/etc/fuse.conf`.
+  /// Whether processes of other users may access the mount.
+  ///
+  /// For an unprivileged user, this requires `user_allow_other` in `/etc/fuse.conf`.
   public var allowsOtherUsers = false
-  /// Every change is refused with `EROFS`.
+  /// Whether every modification fails with `EROFS`.
   public var isReadOnly = false
-  /// Whether data may change by other ways than this mount: the kernel then keeps none of it, and files cannot be
-  /// mapped shared.
+  /// Whether data may change other than through this mount.
   ///
-  /// A space that follows a writer is known to do so. The view of a PostgreSQL reader does without: its read point
-  /// moves on only to what that server has replayed itself (Documentation/PostgreSQL.md).
+  /// If so, the kernel caches no data, and shared mappings are refused. This is assumed for a page space that follows a
+  /// writer. A PostgreSQL reader does not need it, because its read point advances only to what the server has already
+  /// replayed.
   public var contentsMayMove = false
-  /// Threads that serve it when none of them waits for the volume: 1...`threadsMax`.
+  /// The number of serving threads while none is waiting for the volume, in `1...threadsMax`.
   public var threads = 4
-  /// The most threads, up to 1024.
+  /// The maximum number of serving threads, at most 1024.
   ///
-  /// More than `threads` are started while calls wait, since a read that waits must not hold up others.
+  /// Additional threads start while requests are waiting, so that a slow read does not delay other requests.
   public var threadsMax = 64
-  /// The kernel keeps no data of files: every read comes here, and every write whole.
+  /// Whether to bypass the kernel's page cache, so that every read and every whole write reaches the mount.
   ///
-  /// Shared mappings are refused then.
+  /// Shared mappings are refused in this mode.
   public var bypassesKernelCache = false
-  /// Files whose blocks must never be half written, whatever a crash interrupts; nil: none.
+  /// The files whose blocks must never be torn by a crash, or nil for none.
   public var wholeBlocks: WholeBlocks?
-  /// Files that stay on this machine, since nobody needs them after a crash; nil: none do.
+  /// The files that are kept on the local disk because they are not needed after a crash, or nil for none.
   public var scratch: ScratchFiles?
-  /// What `statfs` says; must not block.
+  /// Returns the capacity that `statfs` reports, and must not block.
   ///
-  /// Nil: the limit of an overlay; else 128 TiB, all free, since a volume grows.
+  /// If nil, an overlay reports its limit, and any other mount reports 128 TiB, all free.
   public var capacity: (@Sendable () -> MountCapacity)?
-  /// Whether so little room is left that files should grow no more; must not block.
+  /// Returns whether free space is too low for files to grow, and must not block.
   ///
-  /// Nil: they always may. Asked when a file of `growingFreely` bytes or more is to grow by a write or `fallocate`,
-  /// which then fails with `ENOSPC`. Everything else goes on, so that an engine can still write its log, and make room.
+  /// It is called when a write or `fallocate` would extend a file of at least `growingFreely` bytes; if it returns
+  /// true, that call fails with `ENOSPC`. Other operations continue, so that an engine can still write its log and free
+  /// space. If nil, files may always grow.
   public var refusesGrowth: (@Sendable () -> Bool)?
   /// Is told how files grow and are filled, for whoever answers `refusesGrowth`.
   package var promised: PromisedRoom?
-  /// A file smaller than this may grow however little room is left.
+  /// The size below which a file may grow regardless of free space.
   ///
-  /// An engine that fills the segments of its log before their use needs the size of one: it ends where it cannot write
-  /// them.
+  /// For an engine that preallocates log segments, set this to the segment size, because the engine exits if it cannot
+  /// write one.
   public var growingFreely = ByteCount.mebibytes(1)
-  /// Whether new symbolic links are refused with `EPERM` at the moment; must not block.
+  /// Returns whether new symbolic links are currently refused with `EPERM`, and must not block.
   ///
-  /// What they lead to is not on the volume. Nil: they never are.
+  /// The target of a link may be outside the volume. If nil, links are always allowed.
   public var refusesLinks: (@Sendable () -> Bool)?
-  /// The defaults.
+  /// Creates the default options.
   public init() {}
 }
 
-/// The room that `statfs` tells of.
+/// The capacity that `statfs` reports.
 public struct MountCapacity: Hashable, Sendable {
-  /// Bytes of everything.
+  /// The total size.
   public var total: ByteCount
-  /// Bytes of `total` that may be written still.
+  /// The part of `total` that is free.
   public var free: ByteCount
-  /// Makes a capacity.
+  /// Creates a capacity from a total size and its free part.
   public init(total: ByteCount, free: ByteCount) {
     self.total = total
     self.free = free
   }
 }
 
-/// A file system that other processes see.
+/// A file system that is mounted for other processes.
 public protocol MountedFileSystem: AnyObject, Sendable {
-  /// Where.
+  /// The mount point.
   var path: String { get }
-  /// Whether it is still served.
+  /// Whether the mount is still being served.
   var isMounted: Bool { get }
-  /// What was asked of it.
+  /// The request counters of the mount.
   var statistics: MountStatistics { get }
-  /// The threads that answer it, by the numbers that the system's tools show; none where that is not known.
+  /// The kernel thread IDs of the serving threads, or an empty array if they are unknown.
   var threads: [Int32] { get }
-  /// Unmounts: waits for calls under way, then ends the threads. The file system stays mounted in the process.
+  /// Waits for requests in progress, unmounts the directory and stops the serving threads.
   ///
-  /// Nothing happens where it has ended. Blocks: not for Swift's threads.
-  /// - Throws: `.busy` where files in it are still open after the time; it stays mounted then.
+  /// The file system remains usable within this process. The call has no effect if the mount has already ended. It
+  /// blocks, so do not make it on Swift's cooperative pool.
+  ///
+  /// - Throws: `.busy` if files are still open after the timeout. The directory then stays mounted.
   func unmount(timeoutMilliseconds: UInt64) throws(MountError)
-  /// Ends it as the death of the process would: calls under way and later ones fail with `ENOTCONN` or `ECONNABORTED`,
-  /// and the directory is free again, whatever is still open in it.
+  /// Ends the mount as if the process had crashed.
+  ///
+  /// Requests in progress and later requests fail with `ENOTCONN` or `ECONNABORTED`, and the mount point is released
+  /// even if files are still open.
   func abort()
 }
 
 extension MountedFileSystem {
-  /// None.
+  /// An empty array, for mounts that do not know their threads.
   public var threads: [Int32] { [] }
 }
 
-/// What processes have asked of a mount.
+/// Cumulative request counters of a mount.
 public struct MountStatistics: Hashable, Sendable {
-  /// Requests to read.
+  /// The number of read requests.
   public var reads: UInt64 = 0
-  /// Bytes read.
+  /// The number of bytes read.
   public var bytesRead: UInt64 = 0
-  /// Requests to write.
+  /// The number of write requests.
   public var writes: UInt64 = 0
-  /// Bytes written.
+  /// The number of bytes written.
   public var bytesWritten: UInt64 = 0
-  /// `fsync`, `fdatasync`, directories too.
+  /// The number of `fsync` and `fdatasync` requests, including those for directories.
   public var syncs: UInt64 = 0
-  /// Nanoseconds that those took, added up.
+  /// The total duration of the sync requests, in nanoseconds.
   public var syncNanoseconds: UInt64 = 0
-  /// All other requests.
+  /// The number of all other requests.
   public var others: UInt64 = 0
-  /// Requests answered with an error other than `ENOENT`.
+  /// The number of requests that failed with an error other than `ENOENT`.
   public var failures: UInt64 = 0
-  /// All zero.
+  /// Creates statistics with all counters at zero.
   public init() {}
 }
 
-/// Why a directory could not be mounted or unmounted.
+/// An error from mounting or unmounting a directory.
 public struct MountError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable, CaseIterable {
-    /// This machine or user cannot mount: no `/dev/fuse`, no `fusermount3`, no right to.
+    /// This machine or user cannot mount, because `/dev/fuse`, `fusermount3` or the required privilege is missing.
     case notPossible
-    /// The path is no empty directory, or something is mounted there.
+    /// The path is not an empty directory, or is already a mount point.
     case unusableDirectory
-    /// Files in it are open.
+    /// Files in the mount are open.
     case busy
-    /// The system said no; `detail` says what it said.
+    /// A system call failed.
+    ///
+    /// `detail` has the reason.
     case system
   }
   /// The kind of failure.
   public let code: Code
-  /// The directory.
+  /// The mount point.
   public let path: String
-  /// What happened, and what to do.
+  /// The cause and the recommended action.
   public let detail: String
-  /// Makes an error.
+  /// Creates an error for the mount point `path`.
   public init(_ code: Code, _ path: String, _ detail: String) {
     self.code = code
     self.path = path
     self.detail = detail
   }
-  /// One line for people.
-  public var description: String { "mount at \(path): \(code.rawValue): \(detail)" }
+  /// A one-line message with the mount point, the code and the detail.
+  public var description: String { "mount point \(path): \(code.rawValue): \(detail)" }
 }

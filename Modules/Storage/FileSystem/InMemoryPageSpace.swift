@@ -92,7 +92,8 @@ public final class InMemoryPageSpace: WritablePageSpace {
       steps.append(Step(page: page, offset: offset, bytes: bytes.map { Array($0) }))
     }
     guard transaction.pageSize == pageSize, !steps.isEmpty else {
-      throw VolumeError(.invalidArgument, operation: "commit", detail: "empty, or another page size")
+      throw VolumeError(
+        .invalidArgument, operation: "commit", detail: "the mini-transaction is empty or has a different page size")
     }
     return try commit(steps)
   }

@@ -30,7 +30,8 @@ extension OverlaySpace {
         count(bytes, &after)
         after.kept += 1
         guard after.bytes <= limit.value / 4 * 3 else {
-          throw VolumeError(.tooLarge, operation: "keep", isFull: true, detail: "the overlay may hold \(limit)")
+          throw VolumeError(
+            .tooLarge, operation: "keep", isFull: true, detail: "the overlay has reached its limit of \(limit)")
         }
         state.put(Page(bytes: bytes, lsn: LSN(state.next)), at: page)
         state.next += 1

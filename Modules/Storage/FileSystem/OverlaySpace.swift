@@ -120,7 +120,8 @@ public final class OverlaySpace: WritablePageSpace {
   /// - Throws: `.tooLarge` with `isFull` where it does not fit; what reading the base threw.
   public func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     guard transaction.pageSize == pageSize, !transaction.isEmpty else {
-      throw VolumeError(.invalidArgument, operation: "commit", detail: "empty, or another page size")
+      throw VolumeError(
+        .invalidArgument, operation: "commit", detail: "the mini-transaction is empty or has a different page size")
     }
     return try turn.withLock { _ throws(VolumeError) in
       var changed: [PageID: [UInt8]?] = [:]
@@ -154,7 +155,8 @@ public final class OverlaySpace: WritablePageSpace {
     }
     guard after.bytes <= limit.value || after.bytes <= state.statistics.bytes else {
       state.statistics.refused += 1
-      throw VolumeError(.tooLarge, operation: "commit", isFull: true, detail: "the overlay may hold \(limit)")
+      throw VolumeError(
+        .tooLarge, operation: "commit", isFull: true, detail: "the overlay has reached its limit of \(limit)")
     }
     let lsn = LSN(state.next)
     state.next += 1

@@ -93,7 +93,9 @@ extension VolumeFileSystem {
         for number in orphans {
           let inode = InodeNumber(number)
           let attributes = try core.attributes(inode)
-          guard attributes.links == 0 else { throw core.tree.damaged("inode \(inode) has a name, and is an orphan") }
+          guard attributes.links == 0 else {
+            throw core.tree.damaged("inode \(inode) is listed as an orphan but still has links")
+          }
           try core.tree.remove(TreeKey.orphan(inode))
           try core.erase(attributes)
         }

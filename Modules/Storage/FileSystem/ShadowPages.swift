@@ -123,7 +123,8 @@ package struct PageLocator {
       position >= ShadowPages.mapPages(runs: shadow.runs, pageSize: pageSize)
     else {
       loaded = nil
-      throw VolumeError(.damaged, operation: "read", page: page, detail: "entry \(number) of a file's map is malformed")
+      throw VolumeError(
+        .damaged, operation: "read", page: page, detail: "entry \(number) of a file's page map is malformed")
     }
     return ShadowPages.Run(pages: first..<(first + count), position: position)
   }

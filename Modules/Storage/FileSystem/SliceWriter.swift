@@ -79,7 +79,8 @@ struct SliceWriter {
     else { return }
     throw VolumeError(
       .tooLarge, operation: "commit", isFull: true,
-      detail: "the transaction writes \(ByteCount(total)) to each copy, and after \(ByteCount(done)) the disks of the "
-        + "storage nodes have \(ByteCount(free)) free; nothing was committed: make room, or split it")
+      detail: "the transaction writes \(ByteCount(total)) to each copy, but after \(ByteCount(done)) the storage "
+        + "nodes have only \(ByteCount(free)) of free space; nothing was committed. Free up disk space, or split "
+        + "the transaction")
   }
 }

@@ -130,7 +130,7 @@ struct TreePage: Sendable, Equatable {
   /// Inserts a cell; there must be room, and the place must be the key's.
   mutating func insert(at i: Int, _ key: some Collection<UInt8>, _ value: some Collection<UInt8>) {
     let size = TreePage.cellOverhead + key.count + value.count
-    precondition(i <= count && used + size + 2 <= capacity, "no room for the cell")
+    precondition(i <= count && used + size + 2 <= capacity, "the cell does not fit in the page")
     if heapStart - slotsEnd < size + 2 { compact() }
     let start = heapStart - size
     bytes.storeInteger(UInt16(key.count), at: start)

@@ -49,7 +49,7 @@ extension TreeStore {
       let leaf = try leaf(for: from, path: &path, bound: &bound)
       for i in leaf.search(from).at..<leaf.count where !(try body(leaf.key(i), leaf.value(i))) { return }
       guard let next = bound else { return }
-      guard from.lexicographicallyPrecedes(next) else { throw damaged("keys of the tree do not ascend") }
+      guard from.lexicographicallyPrecedes(next) else { throw damaged("tree keys are not in ascending order") }
       from = next
     }
   }
@@ -62,7 +62,7 @@ extension TreeStore {
     var bound: [UInt8]?
     let leaf = try leaf(for: key, path: &path, bound: &bound)
     let (at, found) = leaf.search(key)
-    guard !found else { throw damaged("an item is there already") }
+    guard !found else { throw damaged("duplicate tree item") }
     if leaf.hasRoom(key: key.count, value: value.count) {
       edit(leaf) { $0.insert(at: at, key, value) }
       return
@@ -75,7 +75,7 @@ extension TreeStore {
     var bound: [UInt8]?
     let leaf = try leaf(for: key, path: &path, bound: &bound)
     let (at, found) = leaf.search(key)
-    guard found, leaf.valueRange(at).count == value.count else { throw damaged("an item is not there") }
+    guard found, leaf.valueRange(at).count == value.count else { throw damaged("missing tree item") }
     edit(leaf) { $0.setValue(at: at, value) }
   }
   /// Removes an item.
@@ -84,7 +84,7 @@ extension TreeStore {
     var bound: [UInt8]?
     let leaf = try leaf(for: key, path: &path, bound: &bound)
     let (at, found) = leaf.search(key)
-    guard found else { throw damaged("an item is not there") }
+    guard found else { throw damaged("missing tree item") }
     let (used, count) = edit(leaf) { page in
       page.remove(at: at)
       return (page.used, page.count)
@@ -123,7 +123,9 @@ extension TreeStore {
     var value: [UInt8] = []
     value.appendInteger(child)
     guard let step = path.last else {
-      guard left.index == edited.root, left.level + 1 <= TreePage.levelMax else { throw damaged("no root") }
+      guard left.index == edited.root, left.level + 1 <= TreePage.levelMax else {
+        throw damaged("the root page of the tree is invalid")
+      }
       var root = try allocate(.branch, level: left.level + 1)
       var first: [UInt8] = []
       first.appendInteger(left.index)

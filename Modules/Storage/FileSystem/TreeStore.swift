@@ -67,7 +67,7 @@ struct TreeStore: Sendable {
     for edit in edits where edit.index == index { return edit.page }
     let known = cache.find(index)
     if isStill, let known { return known.page }
-    guard index > 0, !isStill || index < edited.pageCount else { throw damaged("no tree page \(index)") }
+    guard index > 0, !isStill || index < edited.pageCount else { throw damaged("tree page \(index) does not exist") }
     let (bytes, lsn) = try readBytes(index)
     if !isStill {
       observed.append(Observed(index: index, lsn: lsn))
@@ -124,7 +124,7 @@ struct TreeStore: Sendable {
       let free = try load(index)
       guard free.kind == .free, edited.freeCount > 0, free.nextFree < edited.pageCount,
         (free.nextFree == 0) == (edited.freeCount == 1)
-      else { throw damaged("the list of free pages is broken at \(index)") }
+      else { throw damaged("the free page list is corrupt at page \(index)") }
       edited.freeHead = free.nextFree
       edited.freeCount -= 1
     } else {
@@ -208,7 +208,7 @@ struct TreeStore: Sendable {
     switch result {
     case .success(.some(let superblock)): return superblock
     case .success(.none):
-      throw FileSystemError(.notFound, operation: operation, detail: "there is no file system on this volume")
+      throw FileSystemError(.notFound, operation: operation, detail: "the volume does not contain a file system")
     case .failure(let error): throw FileSystemError(.corrupt, operation: operation, detail: "\(error)")
     }
   }

@@ -84,7 +84,9 @@ public final class ViewFollower {
         for index in range.lowerBound..<min(end, range.upperBound) {
           guard try overlay.keep(PageID(object: object, index: index)) else { continue }
           left -= 1
-          if left == 0 { throw VolumeError(.tooLarge, operation: "keep", isFull: true, detail: "too many pages") }
+          if left == 0 {
+            throw VolumeError(.tooLarge, operation: "keep", isFull: true, detail: "too many pages are retained")
+          }
         }
         at = range.upperBound
       }
@@ -96,7 +98,10 @@ public final class ViewFollower {
   /// - Throws: `.noSpace` where the writer has removed a file that the view still has, and it is too great to be
   ///   copied: the view stays where it is, and a later read point may do. `.volume`, `.corrupt`.
   public func advance(to base: any PageSpace) throws(FileSystemError) {
-    guard isFollowing else { throw FileSystemError(.invalidArgument, operation: "follow", detail: "not begun") }
+    guard isFollowing else {
+      throw FileSystemError(
+        .invalidArgument, operation: "follow", detail: "the view has not started following the writer")
+    }
     let new = try VolumeFileSystem.readOnly(on: base, options: files.options)
     for (object, source) in followed.sorted(by: { $0.key < $1.key }) {
       if try new.object(of: source.inode) == source.object { continue }
@@ -168,7 +173,7 @@ extension VolumeFileSystem {
         } catch { failure = error }
         return failure == nil
       }
-      if let failure { throw core.tree.damaged("an inode: \(failure)") }
+      if let failure { throw core.tree.damaged("could not decode an inode: \(failure)") }
       return (found, core.tree.edited.pageCount)
     }
   }

@@ -73,7 +73,7 @@ struct FileSystemCheck {
     try walkTree()
     try walkFreePages()
     if UInt64(seen.count) + 1 != tree.superblock.pageCount {
-      problem("\(seen.count) tree pages can be reached or are free, of \(tree.superblock.pageCount - 1)")
+      problem("\(seen.count) of \(tree.superblock.pageCount - 1) tree pages are reachable or free")
     }
     checkNames()
     checkDirectories()
@@ -86,10 +86,10 @@ struct FileSystemCheck {
     var stack = [Place(index: tree.superblock.root, level: tree.superblock.level, lower: [], upper: nil)]
     while let place = stack.popLast() {
       guard seen.insert(place.index).inserted else {
-        problem("tree page \(place.index) is reached twice")
+        problem("tree page \(place.index) is referenced twice")
         continue
       }
-      if place.index >= tree.superblock.pageCount { problem("tree page \(place.index) is beyond the last one") }
+      if place.index >= tree.superblock.pageCount { problem("tree page \(place.index) is beyond the end of the tree") }
       let page = try tree.page(place.index, level: place.level)
       if page.count == 0, place.index != tree.superblock.root { problem("tree page \(place.index) is empty") }
       for i in 0..<page.count {
@@ -115,13 +115,15 @@ struct FileSystemCheck {
     var store = tree
     while next != 0 {
       guard seen.insert(next).inserted else {
-        problem("tree page \(next) is free, and in use or free twice")
+        problem("tree page \(next) is on the free list but is also in use or listed twice")
         return
       }
       next = try store.freePage(next)
       count += 1
     }
-    if count != tree.superblock.freeCount { problem("\(count) tree pages are free, not \(tree.superblock.freeCount)") }
+    if count != tree.superblock.freeCount {
+      problem("\(count) tree pages are free, but the superblock records \(tree.superblock.freeCount)")
+    }
   }
   private mutating func take(_ key: [UInt8], _ value: ArraySlice<UInt8>) throws(FileSystemError) {
     let inode = InodeNumber(TreeKey.number(key, at: 0))
@@ -130,24 +132,26 @@ struct FileSystemCheck {
       do throws(DecodeError) {
         inodes[inode] = Inode(attributes: try InodeRecord.decode(value, inode))
       } catch { problem("inode \(inode): \(error)") }
-      if inode.value >= tree.superblock.inodesReserved { problem("inode \(inode) was never given out") }
+      if inode.value >= tree.superblock.inodesReserved { problem("inode \(inode) was never allocated") }
     case (.entry, false) where key.count > TreeKey.prefixSize + 8:
       do throws(DecodeError) {
         let entry = try InodeRecord.decodeEntry(value)
         names.append(Name(directory: inode, inode: entry.inode, type: entry.type))
-      } catch { problem("entry in \(inode): \(error)") }
+      } catch { problem("directory entry in inode \(inode): \(error)") }
     case (.orphan, true) where key.count == 17: orphans.append(InodeNumber(TreeKey.number(key, at: 9)))
     case (.doomed, true) where key.count == 17:
       report.doomed += 1
-      use(TreeKey.number(key, at: 9), "the list of doomed objects")
-    default: problem("an item of no known kind: \(key)")
+      use(TreeKey.number(key, at: 9), "the list of objects pending deletion")
+    default: problem("tree item of unknown kind: \(key)")
     }
   }
   private mutating func use(_ object: UInt64, _ user: String) {
     if object <= 1 || object >= tree.superblock.objectsReserved {
-      problem("object \(object) of \(user) was never given out")
+      problem("object \(object) of \(user) was never allocated")
     }
-    if !report.objects.insert(ObjectID(object)).inserted { problem("object \(object) is used twice, by \(user) too") }
+    if !report.objects.insert(ObjectID(object)).inserted {
+      problem("object \(object) is used twice; the second use is by \(user)")
+    }
   }
 
   // MARK: Names
@@ -155,16 +159,16 @@ struct FileSystemCheck {
   private mutating func checkNames() {
     for inode in orphans {
       report.orphans += 1
-      if inodes[inode] == nil { problem("orphan \(inode) is not there") }
+      if inodes[inode] == nil { problem("orphan inode \(inode) does not exist") }
       inodes[inode]?.isOrphan = true
     }
     for name in names {
       guard let found = inodes[name.inode] else {
-        problem("a name in \(name.directory) stands for inode \(name.inode), which is not there")
+        problem("an entry of directory \(name.directory) refers to inode \(name.inode), which does not exist")
         continue
       }
-      if found.attributes.type != name.type { problem("inode \(name.inode) is no \(name.type)") }
-      if inodes[name.directory]?.attributes.type != .directory { problem("inode \(name.directory) is no directory") }
+      if found.attributes.type != name.type { problem("inode \(name.inode) is not of type \(name.type)") }
+      if inodes[name.directory]?.attributes.type != .directory { problem("inode \(name.directory) is not a directory") }
       inodes[name.inode]?.names += 1
       inodes[name.inode]?.container = name.directory
     }
@@ -173,21 +177,21 @@ struct FileSystemCheck {
       if attributes.type == .directory { report.directories += 1 } else { report.files += 1 }
       if inode == .root {
         if attributes.type != .directory || found.names != 0 || attributes.links != 1 || attributes.parent != .root {
-          problem("the root is malformed")
+          problem("the root directory is malformed")
         }
       } else if found.names != UInt64(attributes.links) {
-        problem("inode \(inode) has \(found.names) names and \(attributes.links) links")
+        problem("inode \(inode) has \(found.names) directory entries but a link count of \(attributes.links)")
       } else if (attributes.links == 0) != found.isOrphan {
         problem("inode \(inode) has \(attributes.links) links, orphan: \(found.isOrphan)")
       }
       if attributes.object != 0 { use(attributes.object, "inode \(inode)") }
       if let shadow = attributes.shadow { use(shadow.object, "the shadow of inode \(inode)") }
     }
-    if inodes[.root] == nil { problem("there is no root") }
+    if inodes[.root] == nil { problem("the root directory is missing") }
   }
   private mutating func checkDirectories() {
     for (inode, found) in inodes where inode != .root && found.attributes.type == .directory {
-      if found.attributes.parent != found.container { problem("directory \(inode) has another parent") }
+      if found.attributes.parent != found.container { problem("directory \(inode) has the wrong parent") }
       var at = inode
       var steps = 0
       while at != .root, steps <= inodes.count, let next = inodes[at]?.attributes.parent {
@@ -210,7 +214,7 @@ struct FileSystemCheck {
     do throws(VolumeError) {
       var next: UInt64 = 0
       while let shadow = attributes.shadow, let run = try locator.run(from: next, in: shadow, read) {
-        if run.pages.lowerBound < next { problem("inode \(attributes.inode): its map is out of order") }
+        if run.pages.lowerBound < next { problem("inode \(attributes.inode): the page map is out of order") }
         next = max(next + 1, run.pages.upperBound)
       }
       let whole = (attributes.size + UInt64(pageSize) - 1) / UInt64(pageSize)
@@ -221,7 +225,7 @@ struct FileSystemCheck {
           let bytes = try TreeStore.read(tree.space, page).0
           let end = index < whole ? Int(attributes.size - index * UInt64(pageSize)) : 0
           if bytes[end...].contains(where: { $0 != 0 }) {
-            problem("inode \(attributes.inode): data beyond its end, in page \(index)")
+            problem("inode \(attributes.inode): page \(index) has data beyond the end of the file")
           }
         }
         from = range.upperBound

@@ -60,7 +60,7 @@ extension VolumeFileSystem {
   public func readLink(_ inode: InodeNumber) throws(FileSystemError) -> [UInt8] {
     let attributes = try attributes(of: inode)
     guard attributes.type == .symbolicLink else {
-      throw FileSystemError(.invalidArgument, operation: "readLink", inode: inode, detail: "no symbolic link")
+      throw FileSystemError(.invalidArgument, operation: "readLink", inode: inode, detail: "not a symbolic link")
     }
     var target = [UInt8](repeating: 0, count: Int(attributes.size))
     let failure = target.withUnsafeMutableBytes { buffer -> FileSystemError? in

@@ -232,7 +232,7 @@ extension FileSystemCore {
       if end > first { pages.append(max(first, write.offset / page)..<end) }
     }
     guard pages.reduce(0, { $0 + $1.count }) <= most else {
-      throw error(.tooLarge, nil, nil, "more than \(most) pages to give back in one mini-transaction")
+      throw error(.tooLarge, nil, nil, "cannot release more than \(most) pages in one mini-transaction")
     }
     for range in pages {
       for index in range { tree.transaction.discard(PageID(object: ObjectID(object), index: index)) }

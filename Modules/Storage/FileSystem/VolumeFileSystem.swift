@@ -60,7 +60,7 @@ public final class VolumeFileSystem: Sendable {
     on space: any WritablePageSpace, options: FileSystemOptions = FileSystemOptions()
   ) throws(FileSystemError) -> VolumeFileSystem {
     guard space.pageSize >= TreePage.pageSizeMin else {
-      throw FileSystemError(.invalidArgument, operation: "format", detail: "pages must have 2048 bytes or more")
+      throw FileSystemError(.invalidArgument, operation: "format", detail: "the page size must be at least 2048 bytes")
     }
     try check(options, space, "format")
     var isThere = true
@@ -136,14 +136,15 @@ public final class VolumeFileSystem: Sendable {
     let chunk = options.writeBytesMax.value
     guard chunk >= UInt64(space.pageSize), chunk <= 4 << 20, chunk % UInt64(space.pageSize) == 0 else {
       throw FileSystemError(
-        .invalidArgument, operation: operation, detail: "writeBytesMax must be whole pages up to 4 MiB")
+        .invalidArgument, operation: operation,
+        detail: "writeBytesMax must be a multiple of the page size and at most 4 MiB")
     }
     guard (1...65536).contains(options.discardPagesMax),
       (0...options.discardPagesMax).contains(options.discardPagesSmall)
     else {
       throw FileSystemError(
         .invalidArgument, operation: operation,
-        detail: "discardPagesMax must be 1...65536, and discardPagesSmall no more than it")
+        detail: "discardPagesMax must be in 1...65536, and discardPagesSmall must not exceed it")
     }
   }
 
@@ -220,7 +221,7 @@ public final class VolumeFileSystem: Sendable {
         }
       }
       throw FileSystemError(
-        VolumeError(.unavailable, operation: "read", detail: "the pages changed too fast to be read together"),
+        VolumeError(.unavailable, operation: "read", detail: "the pages changed too quickly for a consistent read"),
         operation: operation)
     }
   }

@@ -16,7 +16,7 @@ public struct WholeBlocks: Sendable {
   ///
   /// Whatever else is written to them may be lost: the beginning of a block is kept back until the rest has come.
   public init(size: Int, in directories: [[FileName]], _ isIncluded: @escaping @Sendable (FileName) -> Bool) {
-    precondition(size > 0, "a block has bytes")
+    precondition(size > 0, "the block size must be positive")
     self.size = size
     self.directories = directories
     self.isIncluded = isIncluded

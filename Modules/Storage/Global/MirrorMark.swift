@@ -33,7 +33,9 @@ package struct MirrorMark: Hashable, Sendable {
     }
     guard let found, found.magic == magic else { return nil }
     guard found.version == version else {
-      throw VolumeError(.damaged, operation: "open", detail: "the volume's mirror mark is written in a later version")
+      throw VolumeError(
+        .damaged, operation: "open",
+        detail: "the volume's replication marker was written by a later version of Borealis; upgrade to open it")
     }
     return found.mark
   }

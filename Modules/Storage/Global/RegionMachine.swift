@@ -54,8 +54,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     state = try RegionState.load(at: volume.vdl, volume.ownPage)
     guard let known = state?.name, known != name else { return }
     throw VolumeError(
-      .invalidArgument, operation: "open", detail: "the volume is that of Region '\(known)', and not of '\(name)'",
-      advice: "give that name")
+      .invalidArgument, operation: "open", detail: "the volume belongs to Region '\(known)', not '\(name)'",
+      advice: "start it with the name of the Region that it belongs to")
   }
   package var isPrimary: Bool { state?.isPrimary == true }
   /// Whether a secondary compares its pages with the primary's, and the bytes that it has got in this session.
@@ -223,7 +223,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     if var known = state {
       guard known.position != nil else {
-        throw VolumeError(.invalidArgument, operation: "detach", detail: "\(name) does not have all pages yet")
+        throw VolumeError(
+          .invalidArgument, operation: "detach", detail: "Region \(name) has not finished its initial copy")
       }
       try VolumeFollower.applySpool(&known, volume, limits)
       try volume.release(RegionState.spool, within: 0..<UInt64.max)
@@ -265,7 +266,8 @@ package struct RegionMachine<Volume: RegionVolume> {
   /// This Region never writes in its term again once this has returned, and the successor begins when it hears of it.
   package mutating func handOver(to successor: String, after lsn: LSN) throws(VolumeError) {
     guard var new = state, new.isPrimary, let position = secondary(successor).position, position.lsn >= lsn.value else {
-      throw VolumeError(.invalidArgument, operation: "switchover", detail: "\(successor) does not have all commits")
+      throw VolumeError(
+        .invalidArgument, operation: "switchover", detail: "Region \(successor) has not received all commits")
     }
     new.position = position
     new.record.fork = GlobalRecord.Fork(term: position.term, lsns: lsn.value...UInt64.max, isOrderly: true)
@@ -281,7 +283,8 @@ package struct RegionMachine<Volume: RegionVolume> {
     try stopMirroring()
     guard let position = state?.position, var record = state?.record, !isPrimary else {
       throw VolumeError(
-        .invalidArgument, operation: "failover", detail: "\(name) does not have all pages yet, or is the primary")
+        .invalidArgument, operation: "failover",
+        detail: "Region \(name) has not finished its initial copy, or is already the primary")
     }
     record.fork = GlobalRecord.Fork(term: position.term, lsns: position.lsn...position.lsn, isOrderly: false)
     if limits.plantedBug != .promoteWithoutTerm { record.term = nextTerm(after: record.term) }

@@ -74,7 +74,8 @@ package struct RegionState: Hashable, Sendable {
     }
     guard head.version == version, let state = Array(bytes[16...]).decoded(RegionState.init(from:)) else {
       throw VolumeError(
-        .damaged, operation: "open", detail: "the volume's place in its global database is written in a later version")
+        .damaged, operation: "open",
+        detail: "the volume's global database state was written by a later version of Borealis; upgrade to open it")
     }
     return state
   }

@@ -193,7 +193,8 @@ struct VolumeFollower {
     for (object, pages) in releases { try volume.release(object, within: pages) }
   }
   private static func damaged(_ error: DecodeError) -> VolumeError {
-    VolumeError(.damaged, operation: "follow", detail: "the changes of the primary cannot be read: \(error)")
+    VolumeError(
+      .damaged, operation: "follow", detail: "could not decode a replication batch from the primary Region: \(error)")
   }
 
   // MARK: The spool

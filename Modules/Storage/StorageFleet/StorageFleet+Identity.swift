@@ -121,14 +121,14 @@ extension StorageFleet {
   private func emptied(_ i: Int) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil,
-      detail: "\(placements[i].node) has come back empty, and has forgotten what it acknowledged: is its disk mounted? "
-        + "Where the disk is lost, a spare takes the node's place")
+      detail: "storage node \(placements[i].node) restarted with an empty disk and has lost writes that it "
+        + "acknowledged; check that its disk is mounted. If the disk is lost, a spare replaces the node")
   }
   private func anotherDisk(_ i: Int) -> StorageBackendError {
     StorageBackendError(
       .cannotOpen, operation: "open", file: nil,
       detail:
-        "\(placements[i].node) has another disk than the one that the other nodes know it by: bring that one back, or let a "
-        + "spare take the node's place")
+        "storage node \(placements[i].node) has a different disk from the one that the other nodes have "
+        + "recorded; reattach the original disk, or let a spare replace the node")
   }
 }

@@ -10,19 +10,21 @@ import BorealisVolumeHost
 import BorealisWire
 import Synchronization
 
-/// The storage nodes of one volume, with the transport and metadata store that reach them.
+/// The storage nodes of one volume, together with their transport and the volume's metadata store.
 ///
-/// Nodes can be stopped (as after kill -9), and started again on what their backends kept. They run in this process,
-/// where they can be cut off as well, unless the fleet is that of `StorageLocation.nodes`.
+/// A node can be stopped abruptly, as by `kill -9`, and restarted from the data in its backend. The nodes run in this
+/// process, where they can also be disconnected, unless the fleet belongs to `StorageLocation.nodes`.
 public final class StorageFleet: Sendable {
-  /// Opens the backend of a node; called at each start of the node.
+  /// A function that opens a node's backend each time the node starts.
   public typealias OpenBackend = @Sendable (NodePlacement) throws(StorageBackendError) -> any StorageBackend
 
   /// The volume whose segments the nodes hold.
   public let volume: VolumeID
   /// All nodes and their zones, spares included.
   public var topology: [NodePlacement] { remote?.access.topology ?? placements }
-  /// How messages travel to the nodes of this process; `access` has the way to all.
+  /// The transport to the nodes in this process.
+  ///
+  /// Use `access` to reach all nodes.
   public let transport: InProcessTransport
   /// The nodes of this process.
   let placements: [NodePlacement]
@@ -30,9 +32,9 @@ public final class StorageFleet: Sendable {
   let network: (any Transport)?
   /// The nodes, where all of them run in other processes.
   package let remote: (any RemoteNodes)?
-  /// Where the volume's metadata lives.
+  /// The store that holds the volume's metadata.
   public let metadataStore: any MetadataStore
-  /// Limits and intervals of the nodes.
+  /// The limits and intervals of the nodes.
   public let configuration: StorageNodeConfiguration
   let openBackend: OpenBackend
   private let hosts = Mutex<[StorageNodeHost?]>([])
@@ -51,9 +53,11 @@ public final class StorageFleet: Sendable {
   /// The way to the nodes, without what only this object knows.
   private let plainAccess: VolumeAccess
 
-  /// Starts every node of `topology`; of a volume that exists, those whose place can be opened.
+  /// Starts every node of `topology`.
   ///
-  /// - Throws: the first backend error, naming the file; nodes that were started are stopped again.
+  /// For an existing volume, nodes whose storage cannot be opened stay down.
+  ///
+  /// - Throws: The first backend error, which names the file. Nodes that had started are stopped again.
   public convenience init(
     volume: VolumeID, topology: [NodePlacement], metadataStore: any MetadataStore,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration(), openBackend: @escaping OpenBackend
@@ -67,7 +71,7 @@ public final class StorageFleet: Sendable {
     self.init(remote.access.volume, [], remote.access.metadataStore, configuration, nil, remote) {
       node throws(StorageBackendError) in
       throw StorageBackendError(
-        .cannotOpen, operation: "open", file: nil, detail: "\(node.node) is not in this process")
+        .cannotOpen, operation: "open", file: nil, detail: "storage node \(node.node) does not run in this process")
     }
   }
   private init(
@@ -111,7 +115,9 @@ public final class StorageFleet: Sendable {
   /// Whether the volume was created, by its metadata.
   var exists: Bool { (try? metadataStore.load())?.isBeingCreated == false }
 
-  /// Six nodes (or what `policy` asks for) in memory: everything ends with the process.
+  /// Creates the nodes that `policy` requires (six by default) in memory.
+  ///
+  /// All data is lost when the process exits.
   public static func inMemory(
     policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
@@ -130,18 +136,18 @@ public final class StorageFleet: Sendable {
     }
   }
 
-  /// One node for each copy of `policy`, zone by zone, and `spares` more in turn over the zones.
+  /// Returns one node for each copy of `policy`, ordered by zone, and `spares` more that are distributed round-robin.
   public static func topology(for policy: any ReplicationPolicy, spares: Int = 0) -> [NodePlacement] {
     (0..<(policy.copies + spares)).map { i in
       NodePlacement(node: NodeID(UInt32(i)), zone: ZoneID(UInt8(i % policy.zones)))
     }
   }
 
-  /// Starts a node that is stopped, on what its backend kept.
+  /// Starts a stopped node from the data in its backend.
   ///
-  /// Nothing happens when it runs.
+  /// The call has no effect on a running node.
   ///
-  /// - Throws: what the backend throws; `.cannotOpen` where the node has come back empty, or with another disk.
+  /// - Throws: The backend's error, or `.cannotOpen` if the node's disk is empty or is not the one that it had before.
   public func start(_ node: NodeID) throws(StorageBackendError) {
     if let remote { return try remote.setRunning(true, node) }
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
@@ -185,7 +191,7 @@ public final class StorageFleet: Sendable {
   /// The nodes that run.
   var running: [StorageNodeHost] { hosts.withLock { $0.compactMap { $0 } } }
 
-  /// Stops a node at once, as kill -9 would: what was not flushed is not flushed.
+  /// Stops a node immediately without flushing, as `kill -9` would.
   public func stop(_ node: NodeID) {
     try? remote?.setRunning(false, node)
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return }
@@ -209,7 +215,9 @@ public final class StorageFleet: Sendable {
     for node in topology where node.zone == zone { try start(node.node) }
   }
 
-  /// Stops every node of this process; those of others go on, and are reached no more.
+  /// Stops every node in this process.
+  ///
+  /// Nodes in other processes keep running, but this fleet disconnects from them.
   public func stop() {
     for node in placements { stop(node.node) }
     remote?.close()
@@ -217,18 +225,19 @@ public final class StorageFleet: Sendable {
     sharing.withLock { $0.atStop }?()
   }
 
-  /// The node, where it runs in this process; else nil.
+  /// Returns the node if it is running in this process, and nil otherwise.
   public func host(_ node: NodeID) -> StorageNodeHost? {
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return nil }
     return hosts.withLock { $0[i] }
   }
 
-  /// Hands what happens to the nodes' disks to `handler`, on any thread.
+  /// Sets the handler for disk events, replacing any previous one.
   ///
-  /// The last handler counts. What happened before anybody listened is told at once.
+  /// The handler may be called on any thread. Events that occurred while no handler was set are delivered immediately.
   public func onEvent(_ handler: (@Sendable (StorageFleetEvent) -> Void)?) { news.listen(handler) }
-  /// Why a node is down that nobody has stopped: it could not be opened with the fleet, or has lost its files since;
-  /// nil for all others.
+  /// Returns the error of a node that is down because it could not be opened or has lost its files.
+  ///
+  /// The result is nil for all other nodes, including those that were stopped deliberately.
   public func startFailure(of node: NodeID) -> StorageBackendError? {
     if let remote { return remote.failure(of: node) }
     guard let i = placements.firstIndex(where: { $0.node == node }) else { return nil }
@@ -237,9 +246,9 @@ public final class StorageFleet: Sendable {
 
   func setFailure(_ error: StorageBackendError?, of i: Int) { failures.withLock { $0[i] = error } }
 
-  /// How writers and readers reach these nodes.
+  /// The handle through which writers and readers reach these nodes.
   ///
-  /// Whoever holds it keeps the fleet alive.
+  /// It holds a strong reference to the fleet.
   public var access: VolumeAccess {
     if let remote { return remote.access }
     var access = plainAccess

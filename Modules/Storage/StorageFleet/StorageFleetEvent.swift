@@ -2,62 +2,65 @@ public import BorealisCore
 public import BorealisStorageBackend
 import BorealisSystem
 
-/// Something that happened to what a fleet keeps on its disks; each trouble is told once.
+/// An event that concerns the disks of a fleet.
 ///
-/// Redundancy hides such troubles from everybody who reads and writes, until there are too many.
+/// Each problem is reported once. Redundancy hides these problems from readers and writers until too many accumulate.
 public enum StorageFleetEvent: Sendable, CustomStringConvertible {
-  /// The files of a node that runs were deleted, moved, replaced or cut off.
+  /// The files of a running node were deleted, moved, replaced or truncated.
   ///
-  /// Such a node is a lost disk. Told again where its state changes.
+  /// The node is treated as a lost disk. The event is repeated when its state changes.
   case nodeLost(NodeID, StorageBackendError, LostNodeState)
-  /// The files of such a node, which was not taken down, are where they were again.
+  /// The files of a node that kept running after losing them are available again.
   case nodeFound(NodeID)
-  /// Records or pages on a node's disk were not what had been written there, or could not be read: so many were found,
-  /// and so many were replaced by what peers have, since the last event of the node.
+  /// Records or pages on a node's disk were corrupt or unreadable.
+  ///
+  /// The counts say how many were found, and how many were repaired from other nodes, since the node's last event.
   case damage(NodeID, found: UInt64, repaired: UInt64)
-  /// A file that the next start needs was gone, and was written anew.
+  /// A file that the next start requires was missing and has been recreated.
   case fileRestored(String)
-  /// A file that the next start needs is gone, and could not be written anew.
+  /// A file that the next start requires is missing and could not be recreated.
   case fileLost(String, reason: String)
 
-  /// The node concerned; nil where it is a file of all of them.
+  /// The affected node, or nil if the file is shared by all nodes.
   public var node: NodeID? {
     switch self {
     case .nodeLost(let node, _, _), .nodeFound(let node), .damage(let node, _, _): node
     case .fileRestored, .fileLost: nil
     }
   }
-  /// A sentence for whoever operates the nodes.
+  /// A description of the event for operators.
   public var description: String {
     switch self {
-    case .nodeLost(let node, let error, let state): "\(node) has lost its files (\(error.detail)); \(state.sentence)"
-    case .nodeFound(let node): "the files of \(node) are where they were again"
+    case .nodeLost(let node, let error, let state):
+      "storage node \(node) has lost its files (\(error.detail)); \(state.sentence)"
+    case .nodeFound(let node): "the files of storage node \(node) are available again"
     case .damage(let node, let found, let repaired):
-      "the disk of \(node) had \(found) damaged places; \(repaired) were mended from its peers: if there are more, replace the disk"
-    case .fileRestored(let path): "\(path) was gone, and was written anew"
-    case .fileLost(let path, let reason): "\(path) is gone, and the next start needs it: \(reason)"
+      "damaged records or pages on the disk of \(node): \(found) found, \(repaired) repaired from other "
+        + "nodes; replace the disk if this recurs"
+    case .fileRestored(let path): "\(path) was missing and has been recreated"
+    case .fileLost(let path, let reason): "\(path) is missing and is required for the next start: \(reason)"
     }
   }
 }
 
-/// What becomes of a node that has lost its files.
+/// The state of a node that has lost its files.
 public enum LostNodeState: String, Sendable, Hashable {
-  /// It is down: a spare takes its place.
+  /// The node is down, and a spare replaces it if one is available.
   case isDown
-  /// It serves on, because the others have no write quorum without it, until spares have taken the place of enough of
-  /// them.
+  /// The node keeps running until spares have replaced enough nodes, because the write quorum depends on it.
   case servesOn
-  /// It serves reads, and takes no writes: too few copies are left that the next start would find.
+  /// The node serves reads but rejects writes, because too few copies would survive a restart.
   case servesReads
 
-  /// What that means for whoever operates the nodes.
+  /// An explanation of the state for operators.
   public var sentence: String {
     switch self {
-    case .isDown: "it is down, and a spare takes its place where there is one"
+    case .isDown: "the node is down, and a spare replaces it if one is available"
     case .servesOn:
-      "it serves on, since without it nothing could be committed; before spares have taken the place of others another start would fail: where there are none, take the data out first"
+      "the node keeps running because the write quorum depends on it. A restart would fail until spares have "
+        + "replaced enough nodes; if there are no spares, export the data before you stop the cluster"
     case .servesReads:
-      "too few copies are left for another start: nothing is committed any more; copy the data to another place before this process ends"
+      "too few copies remain for a restart, so commits are refused; export the data before this process exits"
     }
   }
 }

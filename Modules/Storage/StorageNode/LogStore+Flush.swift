@@ -229,7 +229,7 @@ extension LogStore {
 
   /// See `NodeStore.endFlush`.
   mutating func endFlush(succeeded: Bool) -> FlushedBlock {
-    guard var block = flight else { preconditionFailure("no flush is under way") }
+    guard var block = flight else { preconditionFailure("no flush is in progress") }
     flight = nil
     block.succeeded = succeeded
     completedTicket = block.completedTicket

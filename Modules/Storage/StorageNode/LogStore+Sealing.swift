@@ -32,7 +32,7 @@ extension LogStore {
     let entries = open.sorted()
     let filter = PageFilter(entries)
     let offset = indexOffset(chunks[i])
-    precondition(offset >= chunks[i].used, "room was kept for the index")
+    precondition(offset >= chunks[i].used, "space was reserved for the index")
     chunks[i].phase = .writing
     chunks[i].filter = filter
     chunks[i].loaded = SealedIndex(entries)

@@ -365,7 +365,7 @@ package struct LogStore: ~Copyable, Sendable {
     if let active {
       slots.insert(active.slot)
       count += 1
-      if active.used + IndexBlock.size(index.count) > chunkSize { wrong.append("log: no room for the active index") }
+      if active.used + IndexBlock.size(index.count) > chunkSize { wrong.append("log: no space for the active index") }
       if index.count > active.written { wrong.append("log: more records indexed than written") }
     }
     let kept = (0..<UInt32(slotCount)).filter { isKept($0) }

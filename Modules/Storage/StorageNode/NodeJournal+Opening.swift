@@ -95,7 +95,8 @@ extension NodeJournal {
       if let frame = try Self.frame(backend, live, at: probe, size: size, generation: generation, &buffer),
         frame.number > number
       {
-        throw Self.damaged(live, "frame \(number) at byte \(at), but frame \(frame.number) is whole")
+        throw Self.damaged(
+          live, "frame \(number) at byte \(at) is invalid, but the later frame \(frame.number) is intact")
       }
       probe += 512
     }

@@ -85,7 +85,7 @@ extension NodeStore {
 
   /// Ends the job.
   package mutating func endBackgroundJob(succeeded: Bool) -> BackgroundOutcome {
-    guard let done = job else { preconditionFailure("no background job is under way") }
+    guard let done = job else { preconditionFailure("no background job is in progress") }
     job = nil
     var outcome = BackgroundOutcome(kind: done.kind, succeeded: succeeded)
     if !succeeded { waiting |= 1 << UInt16(done.kind.rawValue) }

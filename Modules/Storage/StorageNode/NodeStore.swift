@@ -157,7 +157,8 @@ package struct NodeStore: ~Copyable, Sendable {
       guard found.identity == identity, found.pageSize == UInt32(configuration.pageSize) else {
         throw StorageBackendError(
           .cannotOpen, operation: "open", file: found.live,
-          detail: "holds \(found.identity.volume) of \(found.identity.node), pages of \(found.pageSize) bytes")
+          detail: "the files belong to volume \(found.identity.volume) on node \(found.identity.node), with a page "
+            + "size of \(found.pageSize) bytes")
       }
       journal = found
     } else {
@@ -165,7 +166,7 @@ package struct NodeStore: ~Copyable, Sendable {
       for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 {
         throw StorageBackendError(
           .inputOutput, operation: "open", file: .journalA,
-          detail: "no journal has a valid header, but \(file) is there")
+          detail: "no journal has a valid header, although \(file) exists")
       }
       report.wasFormatted = true
       journal = try NodeJournal.format(

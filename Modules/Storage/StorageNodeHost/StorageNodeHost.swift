@@ -237,7 +237,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Violated invariants; empty when all hold.
   public func checkInvariants() -> [String] {
-    ask { $0.checkInvariants() } ?? ["\(id) does not answer: its disk hangs"]
+    ask { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
   }
 
   /// Stops threads and delivery and closes the backend.

@@ -28,11 +28,11 @@ package struct DiskRefusals: Sendable {
     let (full, failed) = (names(.diskFull), names(.diskFailed))
     return [
       full.isEmpty ? "" : "no space left on the disk of \(full)",
-      failed.isEmpty ? "" : "the disk of \(failed) fails to write",
+      failed.isEmpty ? "" : "writes to the disk of \(failed) are failing",
     ].filter { !$0.isEmpty }.joined(separator: ", and ")
   }
   /// What to do about it.
   package var advice: String {
-    areFull ? "make room there, and try again: nothing is lost" : "check the devices, and try again"
+    areFull ? "free up disk space and try again; no data was lost" : "check the storage devices and try again"
   }
 }

@@ -102,14 +102,16 @@ struct GroupMembership: Sendable {
     func refuse(_ why: String) -> VolumeError {
       VolumeError(.conflict, operation: "change", group: decided.group, detail: why)
     }
-    guard !base.isHandedOver else { throw refuse("the new members are already in force") }
+    guard !base.isHandedOver else { throw refuse("the new members are already active") }
     let next: GroupConfiguration
     switch plan {
     case .commit:
-      guard proposal == nil, decided.isHydrating, isHydrated else { throw refuse("the new members are not hydrated") }
+      guard proposal == nil, decided.isHydrating, isHydrated else {
+        throw refuse("the new members have not finished copying data")
+      }
       next = handover
     case .revert, .replace, .loseZone, .returnZone:
-      if case .revert = plan {} else if proposal != nil { throw refuse("a proposal is under way") }
+      if case .revert = plan {} else if proposal != nil { throw refuse("another membership change is in progress") }
       do throws(ReplicationPolicyError) {
         next = try policy.configuration(after: plan, from: base, target: pgcl, by: epoch)
       } catch {
@@ -124,7 +126,8 @@ struct GroupMembership: Sendable {
     geometry count: UInt32, envelope: MessageHeader, now: Instant, into out: inout [Outgoing]
   ) throws(VolumeError) {
     guard proposal == nil else {
-      throw VolumeError(.conflict, operation: "grow", group: decided.group, detail: "a proposal is under way")
+      throw VolumeError(
+        .conflict, operation: "grow", group: decided.group, detail: "another membership change is in progress")
     }
     var next = decided
     next.geometry = count

@@ -103,10 +103,11 @@ struct RecoveredChain: Sendable, Equatable {
         let (mine, other) = (sample[i].completeness(under: list), sample[b].completeness(under: list))
         if mine > other || (mine == other && sample[i].linksBegin < sample[b].linksBegin) { best = i }
       }
-      guard let best else { throw Obstacle(group: group, reason: "no answer") }
+      guard let best else { throw Obstacle(group: group, reason: "no segment has responded") }
       let pgcl = sample[best].completeness(under: list)
       guard sample[best].linksBegin <= start || pgcl <= start else {
-        throw Obstacle(group: group, reason: "the most complete segment's log does not reach down to the known VDL")
+        throw Obstacle(
+          group: group, reason: "the log of the most complete segment does not reach back to the known VDL")
       }
       for link in sample[best].links where link.lsn > start && link.lsn <= pgcl && !list.isVoid(link.lsn) {
         merged.append(link)
@@ -159,7 +160,7 @@ struct RecoveredChain: Sendable, Equatable {
       mostCompleteThatNames = max(mostCompleteThatNames ?? .zero, completeness)
     }
     guard mostCompleteThatNames == mostComplete || isReadQuorum(group, naming) else {
-      throw Obstacle(group: group, reason: "no answer names the last kept record")
+      throw Obstacle(group: group, reason: "no response identifies the last retained record")
     }
     return tail
   }

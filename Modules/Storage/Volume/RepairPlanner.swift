@@ -178,9 +178,9 @@ public struct RepairPlanner: Sendable {
       if let pending = configuration.pending,
         pending.members.subtracting(configuration.rule.members) == zone(lost, of: configuration)
       {
-        return (.revert, "zone \(lost) is lost again")
+        return (.revert, "zone \(lost) is unavailable again")
       }
-      return (.loseZone(lost), "zone \(lost) is lost")
+      return (.loseZone(lost), "zone \(lost) is unavailable")
     }
     // A newcomer that has died is replaced like any other; and members that are down, one at a time.
     for (i, member) in configuration.members.enumerated()
@@ -224,10 +224,12 @@ public struct RepairPlanner: Sendable {
           && group.members[i].lag <= settings.lagMax
       }
     let isStillCopying = coming.isEmpty || !all(coming) { i in group.members[i].lag == 0 }
-    if areLeavingBack, isStillCopying, group.isRepair { return "the members to be given up are back" }
+    if areLeavingBack, isStillCopying, group.isRepair {
+      return "the members that were being replaced are available again"
+    }
     // Without the coming members writes would stall as soon as one more is missing; where the old rule can go on alone,
     // it does.
-    if !pending.isWriteQuorum(up), configuration.rule.isWriteQuorum(up) { return "the new members do not answer" }
+    if !pending.isWriteQuorum(up), configuration.rule.isWriteQuorum(up) { return "the new members are not responding" }
     return nil
   }
 
@@ -295,7 +297,7 @@ public struct RepairPlanner: Sendable {
       let usual = placed.first { $0.node == node }.flatMap { kinds.firstIndex(of: $0.kind) }
       members.append(SegmentMember(node: node, zone: zone, kind: kinds.remove(at: usual ?? 0)))
     }
-    return (.returnZone(members), "zone \(zone) is back")
+    return (.returnZone(members), "zone \(zone) is available again")
   }
 }
 

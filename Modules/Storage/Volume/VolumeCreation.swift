@@ -89,7 +89,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
       for configuration in held {
         let id = Int(configuration.group.value)
         guard id >= groups.count || configuration.epoch > groups[id].epoch else { continue }
-        return fail(.conflict, "\(configuration.group) exists already, with membership epoch \(configuration.epoch)")
+        return fail(.conflict, "\(configuration.group) already exists, with membership epoch \(configuration.epoch)")
       }
       guard !inventoried.contains(node) else { return }
       inventoried.append(node)
@@ -102,7 +102,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
     let id = Int(configuration.group.value)
     guard id < groups.count else { return }
     if configuration.supersedes(groups[id]) {
-      return fail(.conflict, "\(configuration.group) exists already, with membership epoch \(configuration.epoch)")
+      return fail(.conflict, "\(configuration.group) already exists, with membership epoch \(configuration.epoch)")
     }
     guard configuration.isSameProposal(as: groups[id]), let index = groups[id].index(of: node) else { return }
     configured[id].insert(MemberSet(member: index))
@@ -127,7 +127,7 @@ public struct VolumeCreation: ~Copyable, Sendable {
       for (i, member) in groups[id].members.enumerated() where !configured[id].contains(MemberSet(member: i)) {
         missing.append(member.node.description)
       }
-      return "creating: pg\(id) needs a write quorum (\(groups[id].rule)); has \(configured[id]), not "
+      return "creating: pg\(id) needs a write quorum (\(groups[id].rule)); it has \(configured[id]) and is missing "
         + missing.joined(separator: ", ")
     }
   }

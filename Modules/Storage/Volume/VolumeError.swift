@@ -1,59 +1,65 @@
 public import BorealisCore
 
-/// Why an operation of a volume failed, what may have happened, and what to do.
+/// An error from a volume operation, with its outcome and a hint.
 public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable {
-    /// Another writer has opened the volume at a higher epoch: this one can do nothing any more.
+    /// Another writer has opened the volume at a higher epoch.
+    ///
+    /// This writer is permanently fenced.
     case fenced
-    /// The mini-transaction can never fit: more records than LAL, or more bytes than may be in flight.
+    /// The mini-transaction exceeds a fixed limit, such as the LSN allocation limit or the limit on bytes in flight.
     case tooLarge
-    /// No segment could serve the request in time.
+    /// No segment served the request before the timeout.
     case unavailable
-    /// The read point is below PGMRPL: versions may be gone.
+    /// The read point is below the minimum read point (PGMRPL), so its page versions may have been removed.
     case readPointTooOld
-    /// No room at the moment (back-pressure): nothing was applied; try again after `VolumeEffects.hasRoom`.
+    /// The volume is applying back-pressure, and nothing was applied.
+    ///
+    /// Retry after `VolumeEffects.hasRoom` is set.
     case wouldBlock
-    /// The volume is not open (yet, or any more).
+    /// The volume is not open yet, or has been closed.
     case closed
-    /// Bytes that should be there are malformed on every copy that could be asked.
+    /// The data is corrupt on every reachable copy.
     case damaged
-    /// An argument is outside its range: page size, offset, object 0, a read point above VDL.
+    /// An argument is out of range, such as a page size, an offset, object 0, or a read point above the VDL.
     case invalidArgument
-    /// The volume, group or page named does not exist.
+    /// The specified volume, protection group or page does not exist.
     case notFound
-    /// Another change of the same kind is under way.
+    /// Another change of the same kind is in progress.
     case conflict
   }
-  /// What may have happened to the operation that failed.
+  /// Whether the failed operation may have taken effect.
   public enum Outcome: String, Hashable, Sendable {
-    /// Nothing of it took effect, nor will.
+    /// The operation had no effect and never will.
     case notApplied
-    /// It may or may not be found applied later.
+    /// The operation may or may not turn out to have been applied.
     case unknown
   }
   /// The kind of failure.
   public let code: Code
-  /// What may have happened.
+  /// Whether the operation may have taken effect.
   public let outcome: Outcome
-  /// The operation that failed: `commit`, `read`.
+  /// The name of the operation that failed, such as `commit` or `read`.
   public let operation: StaticString
-  /// The LSN concerned, where there is one.
+  /// The affected LSN, if any.
   public let lsn: LSN?
-  /// The page concerned, where there is one.
+  /// The affected page, if any.
   public let page: PageID?
-  /// The group concerned, where there is one.
+  /// The affected protection group, if any.
   public let group: ProtectionGroupID?
-  /// Whether it failed for want of room that waiting does not bring.
+  /// Whether the cause is a lack of space that waiting does not resolve.
   public let isFull: Bool
-  /// More for people.
+  /// A description of the cause, which may be empty.
+  ///
+  /// Its wording may change between releases.
   public let detail: String
-  /// What to do about this very cause; nil: what `hint` says of all of its kind.
+  /// Advice for this specific cause, or nil if the general `hint` for the code applies.
   public let advice: String?
   /// Whether an opening has run out of time, and no node has refused anything.
   package var isLate = false
 
-  /// Makes an error.
+  /// Creates an error whose outcome is `.notApplied` unless another is given.
   public init(
     _ code: Code, operation: StaticString, outcome: Outcome = .notApplied, lsn: LSN? = nil, page: PageID? = nil,
     group: ProtectionGroupID? = nil, isFull: Bool = false, detail: String = "", advice: String? = nil
@@ -69,29 +75,33 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
     self.detail = detail
   }
   /// Whether the same call may succeed later on the same instance.
+  ///
+  /// This is true for `.unavailable`, `.wouldBlock` and `.conflict`. Check `outcome` before you repeat a write.
   public var isRetryable: Bool {
     switch code {
     case .unavailable, .wouldBlock, .conflict: true
     case .fenced, .tooLarge, .readPointTooOld, .closed, .damaged, .invalidArgument, .notFound: false
     }
   }
-  /// What to do about it.
+  /// The recommended action.
   public var hint: String {
     if let advice { return advice }
     return switch code {
-    case .fenced: "another writer owns the volume; open it again to take it back"
+    case .fenced: "another writer owns the volume; reopen the volume to become the writer again"
     case .tooLarge: "split the mini-transaction, or raise the limit"
-    case .unavailable: "check which storage nodes are reachable; a read needs one full segment, a commit a write quorum"
-    case .readPointTooOld: "take a new read point"
-    case .wouldBlock: "wait until the volume has room and try again"
+    case .unavailable:
+      "check that the storage nodes are reachable; a read requires one full segment, and a commit requires a "
+        + "write quorum"
+    case .readPointTooOld: "retry at a new read point"
+    case .wouldBlock: "wait until the volume accepts writes, and try again"
     case .closed: "open the volume first"
-    case .damaged: "check the devices of the group's nodes"
+    case .damaged: "check the storage devices of the protection group's nodes"
     case .invalidArgument: "correct the argument"
     case .notFound: "check the name"
-    case .conflict: "wait until the change under way has ended"
+    case .conflict: "wait for the change in progress to finish, and try again"
     }
   }
-  /// One line for people.
+  /// A one-line message with the operation, the cause and the hint.
   public var description: String {
     var text = "volume \(operation) failed: \(code.rawValue)"
     if let page { text += ", page \(page)" }
@@ -101,12 +111,12 @@ public struct VolumeError: Error, Hashable, Sendable, CustomStringConvertible {
     if outcome == .unknown { text += "; whether it took effect is unknown" }
     return text + "; " + hint
   }
-  /// Equal when everything but the detail is.
+  /// Compares the code, outcome, operation, LSN, page and group.
   public static func == (lhs: VolumeError, rhs: VolumeError) -> Bool {
     lhs.code == rhs.code && lhs.outcome == rhs.outcome && lhs.lsn == rhs.lsn && lhs.page == rhs.page
       && lhs.group == rhs.group && lhs.operation.description == rhs.operation.description
   }
-  /// Hashes code, LSN and page.
+  /// Hashes the code, LSN and page.
   public func hash(into hasher: inout Hasher) {
     hasher.combine(code)
     hasher.combine(lsn)

@@ -9,22 +9,25 @@ extension VolumeEvent: CustomStringConvertible {
   public var description: String {
     switch self {
     case .fenced(let epoch):
-      "another writer has opened the volume (epoch \(epoch)); this one can commit nothing any more"
+      "another writer has opened the volume (epoch \(epoch)); this writer is fenced and can no longer commit"
     case .grown: "the volume has grown"
-    case .growthStalled(_, let reason): "the volume cannot grow, and this is tried again: \(reason)"
+    case .growthStalled(_, let reason): "the volume could not grow and will retry: \(reason)"
     case .configured(let configuration):
       configuration.pending == nil || configuration.isHandedOver
-        ? "the copies are on \(configuration.targetNodes)" : "copies are on the way to \(configuration.targetNodes)"
-    case .readerAttached: "a reader follows the volume's log"
-    case .readerExpired: "a reader was silent for too long; storage keeps no old versions for it any more"
+        ? "the copies are on \(configuration.targetNodes)"
+        : "the copies are being moved to \(configuration.targetNodes)"
+    case .readerAttached: "a reader has attached to the volume's log stream"
+    case .readerExpired: "a reader's heartbeat timed out; storage no longer retains old page versions for it"
     case .readPointsExpired(let lsn):
-      "a reader stood still while too much was written: what it read before LSN \(lsn) is no longer kept, and it begins anew"
-    case .attached(let vdl): "this reader follows its writer from LSN \(vdl) on, with an empty cache"
-    case .lostStream(let reason): "this reader has lost its writer's log and attaches again: \(reason)"
+      "a reader fell too far behind the writer; page versions before LSN \(lsn) are no longer retained, and "
+        + "the reader must attach again"
+    case .attached(let vdl): "this reader attached to the writer at LSN \(vdl) with an empty cache"
+    case .lostStream(let reason): "this reader lost the writer's log stream and is attaching again: \(reason)"
     case .repair(let action): action.sentence
-    case .repairRefused(let action, let reason): "\(action.sentence): not possible yet, and tried again (\(reason))"
+    case .repairRefused(let action, let reason):
+      "\(action.sentence): this is not possible yet and will be retried (\(reason))"
     case .nodeTrouble(let node, let reason): reason.trouble(of: node)
-    case .nodeTroubleEnded(let node): "the disk of \(node) takes records again"
+    case .nodeTroubleEnded(let node): "the disk of \(node) accepts writes again"
     }
   }
 }
@@ -42,12 +45,13 @@ extension RepairPlanner.Action {
   /// Why, and what is done.
   fileprivate var sentence: String {
     switch plan {
-    case .replace(_, let member): "\(reason); \(member.node) copies in its place"
-    case .loseZone(let zone): "\(reason); commits go on with the copies outside of zone \(zone)"
+    case .replace(_, let member): "\(reason); replacing it with \(member.node)"
+    case .loseZone(let zone): "\(reason); commits continue with the copies outside zone \(zone)"
     case .returnZone(let members):
-      "\(reason); \(members.map(\.node.description).joined(separator: ", ")) \(members.count == 1 ? "catches" : "catch") up"
-    case .commit: "\(reason); the change of copies is completed"
-    case .revert: "\(reason); the copies stay where they were"
+      "\(reason); \(members.map(\.node.description).joined(separator: ", ")) "
+        + "\(members.count == 1 ? "is" : "are") catching up"
+    case .commit: "\(reason); completing the membership change"
+    case .revert: "\(reason); reverting the membership change"
     }
   }
 }
@@ -55,13 +59,13 @@ extension RepairPlanner.Action {
 extension RejectReason {
   fileprivate func trouble(of node: NodeID) -> String {
     switch self {
-    case .diskFull: "the disk of \(node) is full; it takes nothing until there is room"
-    case .diskFailed: "the disk of \(node) has failed to write; it takes nothing until it has been opened again"
-    case .damaged: "\(node) has damaged data; it fetches them from its peers"
-    case .busy: "\(node) has no room in its log at the moment"
+    case .diskFull: "the disk of \(node) is full; the node rejects writes until space is freed"
+    case .diskFailed: "a write to the disk of \(node) failed; the node rejects writes until it is restarted"
+    case .damaged: "\(node) has damaged data and is repairing it from other nodes"
+    case .busy: "the log of \(node) is temporarily full"
     case .staleVolumeEpoch, .staleMembershipEpoch, .noSuchSegment, .readPointTooOld, .notComplete, .tailSegment,
       .belowGCPoint:
-      "\(node) cannot do what it is asked to at the moment"
+      "\(node) is temporarily unable to serve requests"
     }
   }
 }

@@ -68,7 +68,7 @@ extension VolumeReader {
       knownVDL = max(knownVDL, vdl)
       apply(now: now, into: &e)
     case .detached:
-      if phase != .attaching { lose("the writer has no registration", now: now, into: &e) }
+      if phase != .attaching { lose("the reader is not registered with the writer", now: now, into: &e) }
     case .configurations(let configurations):
       if phase != .attaching { adopt(configurations, now: now, into: &e) }
     default: counters.messagesDropped += 1
@@ -151,14 +151,14 @@ extension VolumeReader {
   ) {
     guard phase == .loading, completion.readPoint == loader.readPoint else { return }
     guard case .success(let (lsn, image)) = completion.result else {
-      lose("the catalog cannot be read", now: now, into: &e)
+      lose("the volume catalog could not be read", now: now, into: &e)
       return
     }
     loader.receive(completion.page, lsn: lsn, image: image, into: &catalog)
     // A volume whose first mini-transaction is not durable yet: the stream will bring the catalog.
     if loader.phase == .absent { loader.finish() }
     if loader.phase == .failed {
-      lose("the catalog is damaged", now: now, into: &e)
+      lose("the volume catalog is damaged", now: now, into: &e)
       return
     }
     while let page = loader.next() {
@@ -194,12 +194,12 @@ extension VolumeReader {
       try buffer.add(batch, epoch: epoch)
     } catch {
       counters.messagesDropped += 1
-      lose("a malformed record: \(error)", now: now, into: &e)
+      lose("received a malformed record: \(error)", now: now, into: &e)
       return
     }
     guard buffer.bytes <= configuration.streamBytesMax else {
       if phase == .attaching { buffer.stop() }
-      lose("too much to keep", now: now, into: &e)
+      lose("the stream buffer is full", now: now, into: &e)
       return
     }
     guard phase != .attaching else { return }
@@ -244,7 +244,7 @@ extension VolumeReader {
           let start = first.offset + RecordHeader.encodedSize
           failure = apply(header, UnsafeRawBufferPointer(rebasing: raw[start..<(start + header.payloadSize)]))
         } catch {
-          failure = "a malformed record: \(error)"
+          failure = "received a malformed record: \(error)"
         }
       }
       if lastAppliedIsConsistencyPoint { whole = appliedVDL }
@@ -261,7 +261,7 @@ extension VolumeReader {
   /// Applies one record; what is wrong with it, nil when nothing.
   private mutating func apply(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) -> String? {
     let number = Int(header.group.value)
-    guard number < groups.count else { return "a record of \(header.group), which was not announced" }
+    guard number < groups.count else { return "received a record for the unknown protection group \(header.group)" }
     do throws(DecodeError) {
       if header.page.object == .catalog {
         try catalog.apply(header, payload: payload)
@@ -279,7 +279,7 @@ extension VolumeReader {
         counters.recordsDiscarded += 1
       }
     } catch {
-      return "a malformed record: \(error)"
+      return "received a malformed record: \(error)"
     }
     groups[number].tail.advance(to: header.lsn, points: pages.readPoints)
     appliedVDL = header.lsn
@@ -292,7 +292,7 @@ extension VolumeReader {
 
   /// Ends reads that have waited for the stream for too long.
   private mutating func endWaitingReads(now: Instant, into e: inout VolumeEffects) {
-    pages.failUnasked("no stream to follow", now: now, into: &e)
+    pages.failUnasked("the reader is not attached to a log stream", now: now, into: &e)
   }
 
   /// Reports, deadlines, attaching again: to be called every 5 ms or so.
@@ -305,7 +305,7 @@ extension VolumeReader {
     case .loading, .attached:
       if phase == .loading { endWaitingReads(now: now, into: &e) }
       if let holeSince, now.nanoseconds(since: holeSince) >= configuration.holeTimeout {
-        lose("a hole in the stream", now: now, into: &e)
+        lose("records are missing from the log stream", now: now, into: &e)
       } else if now.nanoseconds(since: reportedAt) >= configuration.reportInterval {
         reportedAt = now
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)

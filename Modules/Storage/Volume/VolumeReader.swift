@@ -65,7 +65,7 @@ public struct VolumeReader: ~Copyable, Sendable {
     volume: VolumeID, instance: PeerID, writer: PeerID, configuration: VolumeReaderConfiguration, now: Instant
   ) {
     precondition(configuration.pageSize >= 512 && configuration.pageSize <= 65536)
-    precondition(configuration.pageSize & (configuration.pageSize - 1) == 0, "a page size is a power of two")
+    precondition(configuration.pageSize & (configuration.pageSize - 1) == 0, "the page size must be a power of two")
     self.configuration = configuration
     self.volume = volume
     self.instance = instance

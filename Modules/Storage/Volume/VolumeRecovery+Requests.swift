@@ -129,11 +129,11 @@ extension VolumeRecovery {
     case .learning:
       let missing = nodes.filter { !inventoried.contains($0) }
       guard geometry > 0 else {
-        return "learning: pg0 is not known yet; \(VolumeRecovery.list(missing)) not answered"
+        return "discovery: pg0 is not known yet; no response from: \(VolumeRecovery.list(missing))"
       }
       let unknown = unknownGroups
-      return "learning: no decided configuration of \(unknown.map { "pg\($0)" }.joined(separator: ", ")) known; "
-        + "\(VolumeRecovery.list(missing)) not answered"
+      return "discovery: no committed configuration is known for "
+        + "\(unknown.map { "pg\($0)" }.joined(separator: ", ")); no response from: " + "\(VolumeRecovery.list(missing))"
     case .preparing:
       guard let id = groups.prefix(geometry).firstIndex(where: { !$0.isReady }) else {
         return obstacle.map { "preparing: pg\($0.group): \($0.reason)" } ?? "preparing: read quorums complete"
@@ -162,12 +162,12 @@ extension VolumeRecovery {
     guard let configuration = groups[id].configuration else { return "\(phase): pg\(id) is not known" }
     let missing = configuration.members.enumerated().filter { !present.contains(MemberSet(member: $0.offset)) }
     let lost = missing.filter { groups[id].lacking.contains($0.element.node) }.map(\.element.node)
-    return "\(phase): pg\(id) needs \(needs) (\(configuration.rule)); has \(present), not "
+    return "\(phase): pg\(id) needs \(needs) (\(configuration.rule)); it has \(present) and is missing "
       + VolumeRecovery.list(missing.map(\.element.node))
-      + (lost.isEmpty ? "" : "; without a segment: \(VolumeRecovery.list(lost))")
+      + (lost.isEmpty ? "" : "; nodes without a segment: \(VolumeRecovery.list(lost))")
   }
 
   private static func list(_ nodes: [NodeID]) -> String {
-    nodes.isEmpty ? "nobody has" : nodes.map(\.description).joined(separator: ", ")
+    nodes.isEmpty ? "none" : nodes.map(\.description).joined(separator: ", ")
   }
 }

@@ -238,7 +238,7 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Why an opening at `epoch` gives up, for people.
   static func refusal(_ newer: VolumeEpoch, of epoch: VolumeEpoch) -> String {
     newer > epoch
-      ? "volume epoch \(newer) is newer than \(epoch)" : "volume epoch \(epoch) has been promised to another opening"
+      ? "volume epoch \(newer) is newer than \(epoch)" : "volume epoch \(epoch) was granted to another recovery attempt"
   }
 
   func send(

@@ -61,7 +61,8 @@ extension VolumeWriter {
   mutating func admit(_ mtr: borrowing MiniTransaction, gap wanted: UInt64) throws(VolumeError) -> Int {
     try checkUsable("commit")
     guard mtr.pageSize == configuration.pageSize, !mtr.isEmpty else {
-      throw VolumeError(.invalidArgument, operation: "commit", detail: "empty, or another page size")
+      throw VolumeError(
+        .invalidArgument, operation: "commit", detail: "the mini-transaction is empty or has a different page size")
     }
     let bound = try plan(mtr)
     do throws(VolumeError) {
@@ -83,12 +84,14 @@ extension VolumeWriter {
       guard entry.page.object != .catalog else {
         unplan()
         throw VolumeError(
-          .invalidArgument, operation: "commit", page: entry.page, detail: "object 0 is the volume's own")
+          .invalidArgument, operation: "commit", page: entry.page, detail: "object 0 is reserved for the volume catalog"
+        )
       }
       guard entry.page.index <= VolumeCatalog.lastPage else {
         unplan()
         throw VolumeError(
-          .invalidArgument, operation: "commit", page: entry.page, detail: "the last page is \(VolumeCatalog.lastPage)")
+          .invalidArgument, operation: "commit", page: entry.page,
+          detail: "the highest valid page is \(VolumeCatalog.lastPage)")
       }
       guard let number = catalog.entry(of: entry.page) else {
         if entry.isDiscard {
@@ -102,7 +105,7 @@ extension VolumeWriter {
             throw VolumeError(
               .unavailable, operation: "commit", isFull: true, detail: "the volume is full and cannot grow")
           }
-          throw block("commit", detail: "no protection group has room yet")
+          throw block("commit", detail: "no protection group has free space yet")
         }
         planned.append(Int32(number))
         newEntries.append(number)
@@ -145,18 +148,20 @@ extension VolumeWriter {
     guard let most = counts.max(), most > VolumeWriter.recordsMax else { return }
     throw VolumeError(
       .tooLarge, operation: "commit",
-      detail: "\(most) records in one protection group, at most \(VolumeWriter.recordsMax) in one mini-transaction")
+      detail: "\(most) records in one protection group exceed the limit of \(VolumeWriter.recordsMax) per "
+        + "mini-transaction")
   }
   /// I5, and the bound on what is in flight.
   mutating func checkRoom(records: Int, bytes: Int) throws(VolumeError) {
     guard UInt64(records) <= configuration.allocationLimit else {
       throw VolumeError(
-        .tooLarge, operation: "commit", detail: "\(records) records, LAL \(configuration.allocationLimit)")
+        .tooLarge, operation: "commit",
+        detail: "\(records) records exceed the LSN allocation limit of \(configuration.allocationLimit)")
     }
     guard bytes <= transactionBytesMax else {
       throw VolumeError(
         .tooLarge, operation: "commit",
-        detail: "\(bytes) bytes, at most \(configuration.transactionBytesMax) in one mini-transaction")
+        detail: "\(bytes) bytes exceed the limit of \(configuration.transactionBytesMax) per mini-transaction")
     }
     let last = nextLSN.advanced(by: UInt64(records)).value - 1
     if configuration.plantedBug != .ignoreAllocationLimit, last > allocationBound.value {
@@ -164,7 +169,9 @@ extension VolumeWriter {
     }
     // A great one comes on top of what is in flight; then nothing is accepted until it is durable.
     let ahead = bytes > configuration.bytesInFlightMax ? 0 : bytes
-    if bytesInFlight + ahead > configuration.bytesInFlightMax { throw block("commit", detail: "bytes in flight") }
+    if bytesInFlight + ahead > configuration.bytesInFlightMax {
+      throw block("commit", detail: "too many bytes are in flight")
+    }
   }
   /// The highest LSN that may be issued now.
   var allocationBound: LSN {

@@ -21,7 +21,7 @@ extension VolumeWriter {
     try checkUsable("discard")
     try checkIsNotMirroring("discard")
     guard object != .catalog else {
-      throw VolumeError(.invalidArgument, operation: "discard", detail: "object 0 is the volume's own")
+      throw VolumeError(.invalidArgument, operation: "discard", detail: "object 0 is reserved for the volume catalog")
     }
     var next = catalog.firstEntry(of: object)
     while let number = next {

@@ -47,7 +47,7 @@ extension VolumeWriter {
     else { return }
     let group = ProtectionGroupID(UInt32(groups.count))
     guard !configuration.topology.isEmpty else {
-      stall(group, reason: "no nodes to place it on", into: &e)
+      stall(group, reason: "no storage nodes are available for a new protection group", into: &e)
       return
     }
     do throws(ReplicationPolicyError) {
@@ -113,7 +113,7 @@ extension VolumeWriter {
     growth.isLateTold = true
     let silent = proposal.members.map(\.node).filter { !growth.answered.contains($0) }
     let names = silent.map(\.description).joined(separator: ", ")
-    e.events.append(.growthStalled(proposal.group, reason: "no answer from \(names)"))
+    e.events.append(.growthStalled(proposal.group, reason: "no response from \(names)"))
   }
   /// Nanoseconds after which people hear that too few nodes of a new group answer.
   private static var growthPatience: UInt64 { 10_000_000_000 }

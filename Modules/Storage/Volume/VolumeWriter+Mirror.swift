@@ -73,18 +73,21 @@ extension VolumeWriter {
   package mutating func commitInGap(
     _ mtr: borrowing MiniTransaction, recordsMax: Int, mapsOnly: Bool, now: Instant, into e: inout VolumeEffects
   ) throws(VolumeError) -> LSN {
-    guard outstanding.isEmpty else { throw block("commit", detail: "records in flight") }
+    guard outstanding.isEmpty else { throw block("commit", detail: "earlier records are still in flight") }
     let records = try admit(mtr, gap: 0)
     guard records <= recordsMax else {
       unplan()
-      throw VolumeError(.tooLarge, operation: "commit", detail: "\(records) records, at most \(recordsMax) in a gap")
+      throw VolumeError(
+        .tooLarge, operation: "commit",
+        detail: "\(records) records exceed the limit of \(recordsMax) for one gap in the replicated log")
     }
     if records > 0 { issue(mtr, mapsOnly: mapsOnly, isAwaited: true, timestamp: 0, now: now, into: &e) }
     return lastRecord
   }
   func checkIsNotMirroring(_ operation: StaticString) throws(VolumeError) {
     guard isMirroring else { return }
-    throw VolumeError(.invalidArgument, operation: operation, detail: "the volume mirrors the log of another Region")
+    throw VolumeError(
+      .invalidArgument, operation: operation, detail: "the volume replicates another Region and is read-only")
   }
 
   // MARK: The primary's side

@@ -60,7 +60,8 @@ extension VolumeWriter {
   }
   private func check(_ readPoint: LSN, page: PageID) throws(VolumeError) {
     if readPoint > vdl {
-      throw VolumeError(.invalidArgument, operation: "read", lsn: readPoint, page: page, detail: "above VDL \(vdl)")
+      throw VolumeError(
+        .invalidArgument, operation: "read", lsn: readPoint, page: page, detail: "the read point is above VDL \(vdl)")
     }
     if readPoint < minReadPoint { throw VolumeError(.readPointTooOld, operation: "read", lsn: readPoint, page: page) }
   }
@@ -95,7 +96,7 @@ extension VolumeWriter {
   mutating func tickReads(now: Instant, into e: inout VolumeEffects) {
     for read in pages.tick(groups: groups, now: now, into: &e) { complete(.page(read), now: now, into: &e) }
     while let run = pages.segments.takeExpiredRun(now: now) { complete(.run(run), now: now, into: &e) }
-    pages.failUnasked("its last change is not durable", now: now, into: &e)
+    pages.failUnasked("the latest change of the page is not durable", now: now, into: &e)
   }
 
   /// Takes the end of a request to storage, whose read point then holds nothing back any more.

@@ -120,7 +120,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     surviving: consuming SurvivingCache? = nil
   ) {
     precondition(configuration.pageSize >= 512 && configuration.pageSize <= 65536)
-    precondition(configuration.pageSize & (configuration.pageSize - 1) == 0, "a page size is a power of two")
+    precondition(configuration.pageSize & (configuration.pageSize - 1) == 0, "the page size must be a power of two")
     precondition(opened.lastRecord < opened.nextLSN && opened.vdl < opened.nextLSN)
     self.configuration = configuration
     self.instance = instance

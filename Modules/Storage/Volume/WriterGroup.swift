@@ -186,7 +186,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     var bytes = 0
     for i in covered..<max(covered, sentCount) { bytes += batches[i].bytes.count }
     if covered > sentCount || bytes != bytesUnderWay {
-      return ["\(configuration.group): \(bytes) bytes of batches under way, not \(bytesUnderWay)"]
+      return ["\(configuration.group): \(bytes) bytes of batches in flight, not \(bytesUnderWay)"]
     }
     return []
   }

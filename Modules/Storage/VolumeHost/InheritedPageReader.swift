@@ -26,8 +26,8 @@ package final class InheritedPageReader: Sendable {
     guard let inheritance = try Inheritance(header: page) else { return nil }
     guard let open = access.openInherited else {
       throw VolumeError(
-        .invalidArgument, operation: "open", detail: "the volume still has pages in the backup that it was made from",
-        advice: "start it as a cluster; by itself it can be opened once all pages have been copied")
+        .invalidArgument, operation: "open", detail: "the volume still depends on pages in its source backup",
+        advice: "start it as a cluster; it can be opened as a standalone volume after all pages have been copied")
     }
     return InheritedPageReader(inheritance, pages: try open(inheritance.origin), since: lsn)
   }

@@ -43,8 +43,8 @@ final class RecordsProbe: MessageReceiver {
       guard now < deadline else {
         let names = silent.map(\.description).joined(separator: ", ")
         throw MetadataStoreError(
-          .unavailable, "\(names) did not say in time whether they hold records of the volume",
-          advice: "see to these storage nodes, and try again")
+          .unavailable, "timed out asking \(names) for existing records of the volume",
+          advice: "check these storage nodes and try again")
       }
       if now >= nextQuestion {
         nextQuestion = now.advanced(byMilliseconds: 50)

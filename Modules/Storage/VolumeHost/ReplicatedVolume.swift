@@ -66,7 +66,7 @@ package final class ReplicatedVolume: RegionVolume {
       }
     reader = (host, SystemClock.now)
     guard host.waitUntilApplied(lsn) else {
-      throw VolumeError(.unavailable, operation: "read", lsn: lsn, detail: "the stream did not reach this LSN")
+      throw VolumeError(.unavailable, operation: "read", lsn: lsn, detail: "the log stream did not reach this LSN")
     }
     for page in span.pages {
       try host.read(page, into: buffer)

@@ -14,6 +14,6 @@ extension VolumeError {
       }
     self.init(
       code, operation: operation, detail: error.code == .corrupt ? error.detail : "\(error)",
-      advice: error.advice ?? (code == .unavailable ? "see to the volume's metadata, and try again" : nil))
+      advice: error.advice ?? (code == .unavailable ? "check the volume's metadata store and try again" : nil))
   }
 }

@@ -56,7 +56,7 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       if SystemClock.now >= deadline {
         var error = VolumeError(
           .unavailable, operation: "open",
-          detail: "not opened within \(timeoutMilliseconds) ms; waiting for \(progress)")
+          detail: "recovery timed out after \(timeoutMilliseconds) ms; last state: \(progress)")
         error.isLate = true
         throw error
       }

@@ -2,39 +2,41 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisVolume
 
-/// The shape of a new volume; fixed at creation, except the cache and repair.
+/// The options of a volume.
 ///
-/// The page size is the nodes': `StorageNodeConfiguration.pageSize`.
+/// All but the cache and repair options are fixed when the volume is created. The page size is set by
+/// `StorageNodeConfiguration.pageSize`.
 public struct VolumeOptions: Sendable {
-  /// Pages of an extent, the unit in which an object's pages are assigned to protection groups.
+  /// The number of pages in an extent, which is the unit in which pages are assigned to protection groups.
   public var extentPages = 1024
-  /// Pages of an object's first extent, so that a small file takes little of a group's room; 0, or `extentPages` and
-  /// more: all extents are equal.
+  /// The number of pages in an object's first extent, which limits the space that a small file takes in a group.
   ///
-  /// With the default an object's extents end at its pages 8, 128 and 1024, and then every 1024.
+  /// With 0, or with `extentPages` or more, all extents have the same size. With the default, an object's extents end
+  /// at pages 8, 128 and 1024, and then every 1024 pages.
   public var firstExtentPages = 8
-  /// Bytes of pages that one protection group holds.
+  /// The capacity of one protection group, which must hold at least one extent.
   ///
-  /// Source of the default: P18 §2.1, 10 GB.
+  /// The default follows the 10 GB of P18 §2.1.
   public var groupBytes = ByteCount.gibibytes(10)
-  /// Copies, placement and quorums.
+  /// The replication policy, which determines the number of copies, their placement and the quorums.
   public var policy: any ReplicationPolicy = AuroraPolicy()
-  /// LSN allocation limit (LAL) in records.
+  /// The LSN allocation limit (LAL): how many records the writer may issue beyond the volume durable LSN.
   ///
-  /// Source of the default: P17 §4.2.1.
+  /// The default follows P17 §4.2.1.
   public var allocationLimit: UInt64 = 10_000_000
-  /// Bytes of page cache of the writer.
+  /// The size of the writer's page cache.
   public var cacheBytes = ByteCount.mebibytes(64)
-  /// Whether the page cache is kept when the volume is closed, for `Volume.open(on:options:succeeding:)`: until then,
-  /// or until nobody has the closed volume any more.
-  public var cacheSurvives = false
-  /// When the volume replaces members, and gives up zones and takes them back, by itself; nil: only when told to.
+  /// Whether a closed volume keeps its page cache for a successor that passes it to `Volume.open` as `succeeding`.
   ///
-  /// `Volume.onEvent` tells of each decision. Decided by the writer, as long as it is open.
+  /// The cache is kept until then, or until the closed volume is deallocated.
+  public var cacheSurvives = false
+  /// The settings for automatically replacing members and for removing and restoring zones, or nil to disable this.
+  ///
+  /// The writer makes these decisions while it is open, and reports each one through `Volume.onEvent`.
   public var repair: RepairPlanner.Settings? = RepairPlanner.Settings()
   /// Given where the volume is opened by a Region of a global database; without it a secondary's is refused.
   package var gate: CommitGate?
 
-  /// The defaults: six copies in three zones, groups of 10 GiB.
+  /// Creates the default options: six copies in three zones, and protection groups of 10 GiB.
   public init() {}
 }

@@ -88,11 +88,11 @@ public final class VolumeReaderHost: MessageReceiver {
       // come.
       if hasWriterEnded {
         close()
-        throw VolumeError(.unavailable, operation: "attach", detail: "the writer has ended")
+        throw VolumeError(.unavailable, operation: "attach", detail: "the writer has stopped")
       }
       if SystemClock.now >= deadline {
         close()
-        throw VolumeError(.unavailable, operation: "attach", detail: "the writer did not answer in time")
+        throw VolumeError(.unavailable, operation: "attach", detail: "timed out waiting for the writer")
       }
       changed.wait(milliseconds: 5)
     }
@@ -244,7 +244,9 @@ public final class VolumeReaderHost: MessageReceiver {
       return try heir.pagesInUse(of: object, from: index, own: found)
     }
     throw told(
-      VolumeError(isFenced ? .fenced : .unavailable, operation: "pagesInUse", detail: "no stream to follow"))
+      VolumeError(
+        isFenced ? .fenced : .unavailable, operation: "pagesInUse", detail: "the reader is not attached to a log stream"
+      ))
   }
 
   /// Violated invariants; empty when all hold.

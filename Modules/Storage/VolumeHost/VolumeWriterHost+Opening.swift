@@ -10,19 +10,20 @@ import BorealisWire
 // Creating and opening.
 
 extension VolumeWriterHost {
-  /// Creates the volume on the nodes of `access` and opens it.
+  /// Creates a volume on the nodes of `access` and opens it.
   ///
-  /// A creation that was interrupted is taken up by the next one.
+  /// The call resumes an interrupted creation.
   ///
-  /// - Throws: `.conflict` where the volume exists, `.unavailable` where no write quorum answered in time,
-  ///   `.invalidArgument` for options outside their ranges.
+  /// - Throws: `.conflict` if the volume exists, `.unavailable` if no write quorum responds before the timeout, or
+  ///   `.invalidArgument` if an option is out of range.
   public static func create(
     on access: VolumeAccess, options: VolumeOptions = VolumeOptions(), timeoutMilliseconds: UInt64 = 30_000
   ) throws(VolumeError) -> Volume {
     let pageSize = access.limits.pageSize
     guard pageSize >= 512, pageSize <= 65536, pageSize.nonzeroBitCount == 1 else {
       throw VolumeError(
-        .invalidArgument, operation: "create", detail: "the nodes' pageSize must be a power of two in 512...65536")
+        .invalidArgument, operation: "create",
+        detail: "the pageSize of the storage nodes must be a power of two in 512...65536")
     }
     let groupPages = Int(clamping: options.groupBytes.value / UInt64(pageSize))
     guard options.extentPages > 0, groupPages >= options.extentPages else {
@@ -67,11 +68,13 @@ extension VolumeWriterHost {
   private static func checkIsNew(_ access: VolumeAccess, until deadline: Instant) throws(MetadataStoreError) {
     guard let node = try RecordsProbe.firstHolder(access, until: deadline) else { return }
     guard try access.metadataStore.load() == nil else {
-      throw MetadataStoreError(.conflict, "\(node) holds records of the volume; open it instead")
+      throw MetadataStoreError(
+        .conflict, "\(node) already holds records of the volume; open the volume instead of creating it")
     }
     throw MetadataStoreError(
       .corrupt,
-      "\(node) holds records of a volume whose metadata (volume.meta) is missing: restore that, or take another directory"
+      "\(node) holds records of a volume whose metadata (volume.meta) is missing; restore that file, or use "
+        + "another directory"
     )
   }
 
@@ -139,18 +142,22 @@ extension VolumeWriterHost {
     return try RecordsProbe.firstHolder(access, until: SystemClock.now.advanced(byMilliseconds: 30_000)) == nil
   }
 
-  /// Opens an existing volume and becomes its one writer: fences the old one, recovers (protocol §5.6), replays
-  /// nothing.
+  /// Opens an existing volume as its only writer.
+  ///
+  /// The call fences the previous writer and runs recovery, which replays no log.
   ///
   /// - Parameters:
-  ///   - options: only `policy`, `repair` and what is said of the cache are used; the shape is the volume's own.
-  ///   - former: the writer of this process before, open or closed: its cache is gone on with, as far as it still holds
-  ///     (`VolumeOptions.cacheSurvives`). It is fenced by the opening.
-  ///   - lost: nodes whose disks are gone for good and never come back. Needed only after the loss of a zone and one
-  ///     copy more, where no write quorum is left: with that word the volume goes on with the three copies that are.
-  ///     Said of a node that is not lost, it can lose what was committed there.
-  /// - Throws: `.notFound` where there is no volume, `.unavailable` where no read quorum answered in time (the error
-  ///   says which group waits for which nodes), `.fenced` where somebody else opened it meanwhile.
+  ///   - access: The storage nodes and the metadata store.
+  ///   - options: Only `policy`, `repair` and the cache options apply; the others were fixed at creation.
+  ///   - former: This process's previous writer, open or closed, which is fenced. The valid part of its cache is reused
+  ///     (see `VolumeOptions.cacheSurvives`).
+  ///   - lost: Nodes whose disks are permanently lost. This is needed only when a zone and one more copy are lost, so
+  ///     that no write quorum remains; the volume then continues with the remaining three copies. Listing a node that
+  ///     is not lost can lose committed data.
+  ///   - timeoutMilliseconds: The timeout for recovery.
+  /// - Returns: The open volume.
+  /// - Throws: `.notFound` if the volume does not exist; `.unavailable`, naming the group and the missing nodes, if no
+  ///   read quorum responds before the timeout; `.fenced` if another writer opens the volume during recovery.
   public static func open(
     on access: VolumeAccess, options: VolumeOptions = VolumeOptions(), succeeding former: Volume? = nil,
     lost: [NodeID] = [],
@@ -159,7 +166,8 @@ extension VolumeWriterHost {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     for node in lost where access.transport.isListening(.node(node)) {
       throw VolumeError(
-        .invalidArgument, operation: "open", detail: "\(node) is said to be lost for good, but it runs; stop it first")
+        .invalidArgument, operation: "open",
+        detail: "\(node) was declared permanently lost but is still running; stop it first")
     }
     // Only its pages say whether a Region's volume mirrors a log, so the first opening voids nothing.
     var (voided, former): (UInt64?, Volume?) = (options.gate?.voidsAll == false ? 0 : nil, former)
@@ -189,11 +197,11 @@ extension VolumeWriterHost {
     while true {
       do throws(MetadataStoreError) {
         guard let found = try access.metadataStore.load() else {
-          throw MetadataStoreError(.notFound, "no volume was created here")
+          throw MetadataStoreError(.notFound, "no volume exists in this storage location")
         }
         if found.isBeingCreated {
           guard try RecordsProbe.firstHolder(access, until: deadline) != nil else {
-            throw MetadataStoreError(.notFound, "its creation was interrupted; create it again")
+            throw MetadataStoreError(.notFound, "the creation of the volume was interrupted; create it again")
           }
           // Records are written after the end of the creation alone: this is a copy of the metadata from before.
           try access.metadataStore.finishCreation(at: found.epoch)
@@ -215,7 +223,8 @@ extension VolumeWriterHost {
     guard access.limits.pageSize == metadata.pageSize else {
       throw VolumeError(
         .invalidArgument, operation: "open",
-        detail: "the volume has pages of \(metadata.pageSize) bytes, the nodes \(access.limits.pageSize)")
+        detail: "the volume has a page size of \(metadata.pageSize) bytes, but the storage nodes use "
+          + "\(access.limits.pageSize)")
     }
     let limit = count ?? metadata.allocationLimit
     let opened = try run(on: access, from: epoch, until: deadline) { epoch, opening in

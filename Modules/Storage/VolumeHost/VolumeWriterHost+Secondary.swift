@@ -21,8 +21,8 @@ extension VolumeWriterHost {
     guard let state = try RegionState.load(ownPage), !state.isPrimary else { return }
     throw VolumeError(
       .invalidArgument, operation: "open",
-      detail: "the volume is that of '\(state.name)', a secondary Region of a global database",
-      advice: "start it as that Region; `borealis global detach` makes it a database of its own")
+      detail: "the volume belongs to '\(state.name)', a secondary Region of a global database",
+      advice: "start it as that Region, or run `borealis global detach` to make it a standalone database")
   }
 
   /// How many LSNs an opening has to void, by what this one has found; nil: LAL.
@@ -57,8 +57,9 @@ extension VolumeWriterHost {
       guard SystemClock.now < deadline else {
         throw VolumeError(
           .unavailable, operation: "commit", outcome: .unknown,
-          detail: "a secondary Region begins its backup when it has caught up with the primary, or has taken over",
-          advice: "`borealis global status` shows how it is")
+          detail:
+            "a secondary Region starts its backup only after it has caught up with the primary or has been promoted",
+          advice: "run `borealis global status` to see its state")
       }
       pause.wait(milliseconds: 5)
     }

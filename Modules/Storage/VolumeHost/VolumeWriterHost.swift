@@ -9,21 +9,21 @@ import BorealisVolume
 import BorealisWire
 import Synchronization
 
-/// A cluster volume, open for writing: what applications and engines call the host of its writer.
+/// A cluster volume that is open for writing.
 public typealias Volume = VolumeWriterHost
 
-/// Runs a `VolumeWriter` for threads and tasks: pages that are changed by mini-transactions, durable on a write quorum.
+/// A volume that is open for writing, whose pages are changed by mini-transactions and made durable on a write quorum.
 ///
-/// Opening makes this the one writer: an older one, even if it still runs, can get nothing acknowledged any more and
-/// fails with `.fenced`. All methods may be called from any thread. The blocking ones are for threads of an engine; a
-/// task uses the `async` ones.
+/// Opening a volume fences any previous writer: even if that writer is still running, no further commit of it is
+/// acknowledged, and it fails with `.fenced`. All methods are thread-safe. The blocking methods are for an engine's own
+/// threads; tasks use the `async` methods.
 ///
 ///     let lsn = try volume.write { $0.write(page, at: 0, bytes) }   // applied and on its way
 ///     try volume.waitUntilDurable(lsn)                              // survives the loss of a zone and one copy more
 public final class VolumeWriterHost: MessageReceiver {
-  /// The shape of the volume.
+  /// The properties of the volume that were fixed at its creation.
   public let metadata: VolumeMetadata
-  /// Bytes of a page, as the volume was created.
+  /// The page size, in bytes.
   public var pageSize: Int { metadata.pageSize }
   /// The volume epoch at which this writer opened it.
   public let epoch: VolumeEpoch
@@ -81,7 +81,7 @@ public final class VolumeWriterHost: MessageReceiver {
         close()
         throw VolumeError(
           fenced ? .fenced : .unavailable, operation: "open",
-          detail: fenced ? "another writer opened the volume meanwhile" : "the catalog could not be read in time")
+          detail: fenced ? "another writer opened the volume during recovery" : "timed out reading the volume catalog")
       }
       isOpen.wait(milliseconds: 2)
     }
@@ -94,26 +94,27 @@ public final class VolumeWriterHost: MessageReceiver {
 
   // MARK: Writing
 
-  /// Applies a mini-transaction: all of it becomes visible together, or none of it.
+  /// Applies a mini-transaction atomically and returns the LSN of its consistency point.
   ///
-  /// Returns at once with the LSN of its consistency point; it is durable when `waitUntilDurable` says so. Blocks the
-  /// thread while there is no room (LSN allocation limit, bytes in flight).
+  /// The call does not wait for durability; use `waitUntilDurable` for that. It blocks while the LSN allocation limit
+  /// or the limit on bytes in flight is reached.
   ///
-  /// - Throws: `.fenced` (this writer was replaced; nothing was applied), `.tooLarge`, `.invalidArgument`, `.closed`.
+  /// - Throws: `.fenced` if this writer was replaced, in which case nothing was applied; `.tooLarge`,
+  ///   `.invalidArgument` or `.closed`.
   public func write(_ body: (inout MiniTransaction) -> Void) throws(VolumeError) -> LSN {
     var transaction = MiniTransaction(pageSize: metadata.pageSize)
     body(&transaction)
     return try commit(transaction)
   }
 
-  /// `write` for a mini-transaction that the caller keeps and reuses.
+  /// Applies a mini-transaction that the caller can reuse, with the same behavior and errors as `write`.
   public func commit(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     try commit(transaction, isAwaited: true)
   }
-  /// `commit` for a mini-transaction that nobody waits for yet.
+  /// Applies a mini-transaction like `commit`, but defers sending it.
   ///
-  /// It is on its way to storage when somebody waits for it or for anything after it, and some milliseconds later
-  /// anyhow: what one caller does without waiting goes in few batches, and costs its own thread no wake-ups of others.
+  /// It is sent when a caller waits for its LSN or a later one, or otherwise after a few milliseconds. This groups
+  /// consecutive commits into fewer batches and avoids waking other threads.
   public func commitLater(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     try commit(transaction, isAwaited: false)
   }
@@ -126,9 +127,11 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
 
-  /// Blocks until `tryCommit` would take a mini-transaction; somebody else's may still come first.
+  /// Blocks until `tryCommit` would accept the mini-transaction.
   ///
-  /// - Throws: as `commit`.
+  /// Another caller may still use the capacity first.
+  ///
+  /// - Throws: The same errors as `commit`.
   public func waitForRoom(for transaction: borrowing MiniTransaction) throws(VolumeError) {
     while true {
       do throws(VolumeError) {
@@ -147,7 +150,7 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
 
-  /// `commit` that suspends instead of blocking.
+  /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
   public func commit(_ transaction: MiniTransaction) async throws(VolumeError) -> LSN {
     if heirs.active() != nil {
       return try await onThread(throwing: { [self] () throws(VolumeError) in try commit(transaction, isAwaited: true) })
@@ -163,12 +166,13 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
 
-  /// `commit` or, where nobody waits for it yet, `commitLater`, that never waits for room.
+  /// Applies a mini-transaction without waiting under back-pressure.
   ///
-  /// On a clone or a restored volume it waits for a page of the backup that it changes in part.
+  /// It behaves like `commit` if `isAwaited` is true, and like `commitLater` otherwise. On a clone or restored volume,
+  /// it waits to fetch a page from the backup if it changes only part of that page.
   ///
-  /// - Throws: as `commit`; `.wouldBlock` where there is no room now: nothing was applied, and `waitForRoom` tells when
-  ///   to try again.
+  /// - Throws: The same errors as `commit`, or `.wouldBlock`, in which case nothing was applied and `waitForRoom` waits
+  ///   until a retry can succeed.
   public func tryCommit(
     _ transaction: borrowing MiniTransaction, isAwaited: Bool = true
   ) throws(VolumeError) -> LSN {
@@ -187,12 +191,13 @@ public final class VolumeWriterHost: MessageReceiver {
     return lsn
   }
 
-  /// Gives back all pages of an object: they read as zeros, and their room is used again once no read point needs it.
+  /// Discards all pages of an object.
   ///
-  /// One mini-transaction for each extent, so a crash may leave some of them; blocks until all but the last
-  /// are durable.
-  /// - Returns: the LSN of the last consistency point; nil where the object has no pages.
-  /// - Throws: as `commit`.
+  /// The pages then read as zeros, and their space is reused once no read point needs them. Each extent is a separate
+  /// mini-transaction, so a crash may leave some extents in place. The call blocks until all but the last are durable.
+  ///
+  /// - Returns: The LSN of the last consistency point, or nil if the object has no pages.
+  /// - Throws: The same errors as `commit`.
   @discardableResult
   public func discard(_ object: ObjectID) throws(VolumeError) -> LSN? {
     if let heir = heirs.active() { return try discard(object, as: heir) }
@@ -229,9 +234,10 @@ public final class VolumeWriterHost: MessageReceiver {
     }
   }
 
-  /// Blocks until everything up to `lsn` is durable on a write quorum of every group.
+  /// Blocks until everything up to `lsn` is durable on a write quorum of every protection group.
   ///
-  /// - Throws: `.fenced` with outcome `.unknown`: the next writer's recovery decides whether it is kept.
+  /// - Throws: `.fenced` or `.closed` with the outcome `.unknown`. The next writer's recovery then determines whether
+  ///   the commit is kept.
   public func waitUntilDurable(_ lsn: LSN) throws(VolumeError) {
     try waitUntilStored(lsn)
     if gate != nil { try waiters.wait { passGate(lsn, $0) } }
@@ -270,12 +276,15 @@ public final class VolumeWriterHost: MessageReceiver {
     if gate != nil { try await waiters.value { .success(self.passGate(lsn, $0)) } }
   }
 
-  /// Has `body` called once: when everything up to `lsn` is durable, or with the reason why nobody will know.
+  /// Calls `body` exactly once: with nil when everything up to `lsn` is durable, or with an error if that is unknown.
   ///
-  /// On one of the volume's threads, which serves others too, or on this one: it must not block.
+  /// `body` runs on the calling thread or on one of the volume's shared threads, and must not block.
   ///
-  /// - Parameter mayFlush: this thread may block for as long as a flush of the logs takes. Where nobody is at work, it
-  ///   then flushes them itself, as in `waitUntilDurable`.
+  /// - Parameters:
+  ///   - lsn: The LSN to wait for.
+  ///   - mayFlush: Whether the calling thread may block to flush the logs itself when no flush is in progress, as
+  ///     `waitUntilDurable` does.
+  ///   - body: The completion handler.
   public func whenDurable(
     _ lsn: LSN, mayFlush: Bool = false, _ body: @escaping @Sendable (VolumeError?) -> Void
   ) {
@@ -296,9 +305,10 @@ public final class VolumeWriterHost: MessageReceiver {
 
   // MARK: Reading
 
-  /// Reads a page into `buffer` (whole page) and returns the LSN of its last change; a page never written is zeros.
+  /// Reads a whole page into `buffer` and returns the LSN of its last change.
   ///
-  /// At the head, or at a read point that is held open. Blocks the thread on a cache miss.
+  /// The call reads the latest version, or the version at an open read point. A page that was never written reads as
+  /// zeros. A cache miss blocks the thread.
   @discardableResult
   public func read(
     _ page: PageID, at readPoint: LSN? = nil, into buffer: UnsafeMutableRawBufferPointer
@@ -345,7 +355,7 @@ public final class VolumeWriterHost: MessageReceiver {
     return image.lsn
   }
 
-  /// Reads a page: suspends instead of blocking.
+  /// Reads a page like the blocking `read`, but suspends on a cache miss.
   public func read(_ page: PageID, at readPoint: LSN? = nil) async throws(VolumeError) -> PageImage {
     if let heir = heirs.active(at: readPoint) {
       return try await heir.image(page) { [self] page, buffer throws(VolumeError) in
@@ -359,21 +369,26 @@ public final class VolumeWriterHost: MessageReceiver {
     step { writer, effects in writer.read(page, at: readPoint, id: id, now: SystemClock.now, into: &effects) }
   }
 
-  /// Calls `body` with a read point (the VDL now) that stays readable until `body` has returned, or half of the nodes'
-  /// `logLimit` was written since: then reads there fail with `.readPointTooOld`.
+  /// Calls `body` with a read point at the current volume durable LSN.
+  ///
+  /// The read point is valid until `body` returns or until half of the nodes' `logLimit` has been written. After that,
+  /// reads fail with `.readPointTooOld`.
   public func withReadPoint<T, E: Error>(_ body: (LSN) throws(E) -> T) throws(E) -> T {
     let point = openReadPoint()
     defer { closeReadPoint(point) }
     return try body(point)
   }
-  /// Holds the VDL now open as a read point, until `closeReadPoint` is called once with it.
+  /// Opens a read point at the current volume durable LSN.
+  ///
+  /// Pass it to `closeReadPoint` exactly once.
   public func openReadPoint() -> LSN { writer.withLock { $0.openReadPoint() } }
   /// The oldest read point that somebody uses on any instance, also where it has expired; the VDL where there is none.
   package var oldestReadPoint: LSN { writer.withLock { $0.oldestReadPoint } }
-  /// Gives back a read point of `openReadPoint`.
+  /// Closes a read point that `openReadPoint` returned.
   public func closeReadPoint(_ point: LSN) { writer.withLock { $0.closeReadPoint(point) } }
 
-  /// The first pages of `object` from `index` on that may hold data, by whole extents; nil where there are none.
+  /// Returns the first range of whole extents of `object`, from page `index`, that may hold data, or nil if there is
+  /// none.
   public func pagesInUse(of object: ObjectID, from index: UInt64) throws(VolumeError) -> Range<UInt64>? {
     let own = rawPagesInUse(of: object, from: index)
     guard let heir = heirs.active(at: heirs.any.map { _ in writer.withLock { $0.minReadPoint } }) else { return own }
@@ -402,18 +417,18 @@ public final class VolumeWriterHost: MessageReceiver {
 
   // MARK: Operating
 
-  /// Volume durable LSN: everything at or below is durable and visible.
+  /// The volume durable LSN (VDL), at or below which everything is durable and visible.
   public var vdl: LSN { writer.withLock { $0.vdl } }
 
   /// The configurations of all protection groups.
   public var configurations: [GroupConfiguration] { writer.withLock { $0.configurations } }
 
-  /// Counters of the writer.
+  /// The writer's counters.
   public var statistics: VolumeWriterStatistics { writer.withLock { $0.statistics } }
 
-  /// Gives the page cache another size, and returns at once; reads and commits go on.
+  /// Resizes the page cache without interrupting reads or commits.
   ///
-  /// What is beyond a smaller size goes back to the system in the background, in slabs of up to 32 MiB.
+  /// The call returns immediately. Excess memory is released in the background, in slabs of up to 32 MiB.
   public func resizeCache(to size: ByteCount) {
     guard !hasEnded else { return }
     writer.withLock { $0.resizeCache(bytes: Int(clamping: size.value)) }
@@ -427,13 +442,14 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   package var cacheUse: CacheUse { writer.withLock { $0.cacheUse(now: SystemClock.now) } }
 
-  /// Violated invariants; empty when all hold.
+  /// Returns a description of each violated invariant, or an empty array if all hold.
   public func checkInvariants() -> [String] { writer.withLock { $0.checkInvariants() } }
 
   /// Whether another writer has taken over.
   public var isFenced: Bool { writer.withLock { $0.isFenced } }
-  /// Whether the nodes that run are a write quorum of each group; one that hangs or cannot be reached counts as
-  /// running.
+  /// Whether the running nodes form a write quorum of every group.
+  ///
+  /// A node that is unresponsive or unreachable counts as running.
   public var hasWriteQuorum: Bool {
     configurations.allSatisfy { group in
       var running = MemberSet(rawValue: 0)
@@ -447,7 +463,7 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Whether `close` was called.
   package var hasEnded: Bool { isClosed.load(ordering: .acquiring) }
 
-  /// Begins a membership change of a group: replacing a member, losing a zone, returning to full.
+  /// Starts a membership change of a protection group, such as replacing a member or removing or restoring a zone.
   public func change(_ group: ProtectionGroupID, to plan: MembershipPlan) throws(VolumeError) {
     var effects = VolumeEffects()
     let now = SystemClock.now
@@ -457,7 +473,7 @@ public final class VolumeWriterHost: MessageReceiver {
     perform(effects)
   }
 
-  /// Has `handler` called with what happens, on one of the volume's threads; it must not block.
+  /// Sets the event handler, which runs on one of the volume's threads and must not block.
   public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { eventHandler.withLock { $0 = handler } }
 
   /// Has `body` called when another writer has opened the volume, before those who wait for this one are told; it must
@@ -466,10 +482,10 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
   package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.withLock { $0 = body } }
 
-  /// Ends the use of the volume.
+  /// Closes the volume.
   ///
-  /// Commits that are not durable yet fail with `.closed`, outcome `.unknown`. The cache's memory is given back, unless
-  /// `VolumeOptions.cacheSurvives`.
+  /// Commits that are not yet durable fail with `.closed` and the outcome `.unknown`. The page cache is released unless
+  /// `VolumeOptions.cacheSurvives` is set.
   public func close() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     access.transport.unregister(instance)
@@ -493,7 +509,7 @@ public final class VolumeWriterHost: MessageReceiver {
 
   // MARK: The shell
 
-  /// Takes one message from storage or from a reader.
+  /// Handles one message from a storage node or a reader.
   public func receive(_ bytes: [UInt8]) {
     if !hasEnded { VolumeWriter.deliver(bytes, by: step) }
   }

@@ -1,10 +1,10 @@
 import BorealisBackupSink
 import BorealisSystem
 
-/// Backups in a directory: each object is a file, and each slash in its name a folder.
+/// A backup sink that stores each object as a file under a directory.
 ///
-/// Any number of sinks, in any number of processes, may use one directory. Only its owner can read it, since backups
-/// hold all data.
+/// Slashes in an object's name separate subdirectories. Any number of sinks and processes may share the directory. Only
+/// its owner can read it, because backups contain all of the data.
 public final class DirectoryBackupSink: BackupSink {
   /// Objects up to this size are taken in spite of `capacity` and `keepingFree`: who wants to make room has to write a
   /// small object before he may delete.
@@ -19,7 +19,9 @@ public final class DirectoryBackupSink: BackupSink {
     var tidied: ContinuousClock.Instant?
   }
 
-  /// Bytes of objects that it holds at most, apart from small ones.
+  /// The maximum total size of the objects in bytes, or nil for no limit.
+  ///
+  /// Writes of up to 64 KiB are exempt.
   public let capacity: UInt64?
   private let keepingFree: UInt64
   private let tree: ObjectTree
@@ -29,35 +31,35 @@ public final class DirectoryBackupSink: BackupSink {
   private let usage = Guarded(Usage())
   private let turnstile = ConcurrencyLimiter(admitting: 32)
 
-  /// Makes a sink and touches nothing: the directory is made at the first write.
+  /// Creates a sink without accessing the disk.
   ///
-  /// A write of more than 64 KiB is refused as `.full` where the objects would then have more than `capacity` bytes, or
-  /// the disk less than `keepingFree` bytes free.
+  /// The first write creates the directory. A write of more than 64 KiB fails with `.full` if the objects would exceed
+  /// `capacity` bytes, or if less than `keepingFree` bytes would remain free on the disk.
   public init(at path: String, capacity: UInt64? = nil, keepingFree: UInt64 = 0) {
     (self.tree, self.capacity, self.keepingFree) = (ObjectTree(root: path), capacity, keepingFree)
   }
 
-  /// The size of the file system that holds `path`, or its nearest parent that exists; nil where none can be asked.
+  /// Returns the size in bytes of the file system that holds `path` or its nearest existing parent, or nil if unknown.
   public static func bytesOfDisk(at path: String) -> UInt64? { ObjectTree(root: path).disk()?.total }
 
-  /// Writes a file under a temporary name, flushes it, gives it its name and flushes the folders.
+  /// Writes an object atomically and durably, by flushing a temporary file, naming it and flushing the directories.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     try BackupObject.check(name, size: bytes.count)
     try await blocking(name) { () throws(BackupSinkError) in try self.store(name, bytes) }
   }
 
-  /// Reads the range, and nothing else of the file.
+  /// Reads only the requested byte range, or the whole object if `range` is nil.
   public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
     try BackupObject.check(name)
     return try await blocking(name) { () throws(BackupSinkError) in try self.tree.read(name, range) }
   }
 
-  /// A page of names; files whose names no object can have are passed over.
+  /// Returns one page of objects, skipping files whose names are not valid object names.
   public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     try await blocking(prefix) { () throws(BackupSinkError) in try self.tree.list(prefix, after: after, limit: limit) }
   }
 
-  /// Removes the file, and the folders that are empty without it.
+  /// Removes an object and any directories that become empty.
   public func delete(_ name: String) async throws(BackupSinkError) {
     try BackupObject.check(name)
     try await blocking(name) { () throws(BackupSinkError) in
@@ -119,14 +121,15 @@ public final class DirectoryBackupSink: BackupSink {
       let stored = try tree.list("", after: nil, limit: .max).reduce(0) { $0 + UInt64($1.size) }
       usage.stored = stored
       guard stored + size <= capacity else {
-        let state = "\(tree.root) holds \(stored >> 20) MiB of backups and may hold \(capacity >> 20) MiB"
-        throw BackupSinkError(.full, name, "\(state): keep less, or choose a place with more room")
+        let state = "\(tree.root) holds \(stored >> 20) MiB of backups and is limited to \(capacity >> 20) MiB"
+        throw BackupSinkError(
+          .full, name, "\(state); shorten the retention period, or choose a larger backup destination")
       }
     }
     if keepingFree > 0, let free = tree.disk()?.free, free < size || free - size < keepingFree {
       let state = "the disk of \(tree.root) has \(free >> 20) MiB free"
-      let need = "\(size >> 10) KiB are to be written and \(keepingFree >> 20) MiB kept free"
-      throw BackupSinkError(.full, name, "\(state), \(need): make room there, or choose another place")
+      let need = "but the write needs \(size >> 10) KiB and \(keepingFree >> 20) MiB must remain free"
+      throw BackupSinkError(.full, name, "\(state), \(need); free up disk space, or choose another backup destination")
     }
   }
 }

@@ -30,7 +30,7 @@ extension ObjectTree {
     if number == 0, fsync(file.descriptor) != 0 { number = errno }
     guard number == 0 else {
       file.discard()
-      throw failure(number, name, "it cannot be written")
+      throw failure(number, name, "could not write the object")
     }
     return file
   }
@@ -43,7 +43,7 @@ extension ObjectTree {
       try make(directory: root, for: name)
       descriptor = open(path, flags, 0o600)
     }
-    guard descriptor >= 0 else { throw failure(errno, name, "no file can be made") }
+    guard descriptor >= 0 else { throw failure(errno, name, "could not create a file") }
     // Where the file system has no locks nobody else gets one either, and the file is left alone.
     while flock(descriptor, LOCK_EX) != 0, errno == EINTR {}
     return TemporaryFile(path: path, descriptor: descriptor)
@@ -55,7 +55,7 @@ extension ObjectTree {
     if parent != directory, !Files.exists(parent) { try make(directory: parent, for: name) }
     // What lies above the root may come to hold a server's files, too: others can pass it, and it shows them nothing.
     guard mkdir(directory, directory == root ? 0o700 : 0o711) == 0 || errno == EEXIST else {
-      throw failure(errno, name, "the directory \(directory) cannot be made for backups")
+      throw failure(errno, name, "could not create the backup directory \(directory)")
     }
     try? Files.syncDirectory(of: directory)
   }
@@ -73,20 +73,20 @@ extension ObjectTree {
         guard Files.exists(file.path) else { return false }
         for folder in folders(above: name).dropLast().reversed() {
           if mkdir(path(folder), 0o700) != 0, errno != EEXIST, errno != ENOENT {
-            throw failure(errno, name, "its folder cannot be made")
+            throw failure(errno, name, "could not create the object's directory")
           }
         }
       case EEXIST:
         if try size(of: name) != nil { return false }
         // A killed process may have left an empty folder of this name.
         if rmdir(path(name)) != 0, errno == ENOTEMPTY || errno == EEXIST {
-          throw BackupSinkError(.invalid, name, "it is the folder of other names")
+          throw BackupSinkError(.invalid, name, "the name is already a directory that contains other objects")
         }
-      case ENOTDIR: throw BackupSinkError(.invalid, name, "one of its folders is the name of an object")
-      default: throw failure(number, name, "it cannot be put in place")
+      case ENOTDIR: throw BackupSinkError(.invalid, name, "a parent directory in the name is already an object")
+      default: throw failure(number, name, "could not move the object to its final name")
       }
     }
-    throw failure(number, name, "it cannot be put in place")
+    throw failure(number, name, "could not move the object to its final name")
   }
 
   /// Gives 0, or the system's error.
@@ -111,10 +111,12 @@ extension ObjectTree {
     let descriptor = open(path(folder), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     // The folder has gone with its last object.
     if descriptor < 0, errno == ENOENT, !folder.isEmpty { return }
-    guard descriptor >= 0 else { throw failure(errno, name, "its folder cannot be opened") }
+    guard descriptor >= 0 else { throw failure(errno, name, "could not open the object's directory") }
     defer { close(descriptor) }
     // Some shares cannot flush a folder, and say so with EINVAL.
-    guard fsync(descriptor) == 0 || errno == EINVAL else { throw failure(errno, name, "its folder cannot be flushed") }
+    guard fsync(descriptor) == 0 || errno == EINVAL else {
+      throw failure(errno, name, "could not fsync the object's directory")
+    }
   }
 
   /// Removes the temporary files whose writers are dead, which is known by their locks being free.

@@ -47,19 +47,22 @@ struct ObjectTree: Sendable {
     let file = open(path(name), O_RDONLY | O_CLOEXEC | O_NONBLOCK)
     guard file >= 0 else {
       let number = errno
-      throw Self.meansAbsent(number) ? BackupSinkError(.notFound, name) : failure(number, name, "it cannot be opened")
+      throw Self.meansAbsent(number)
+        ? BackupSinkError(.notFound, name) : failure(number, name, "could not open the object")
     }
     defer { close(file) }
     var status = stat()
-    guard fstat(file, &status) == 0 else { throw failure(errno, name, "it cannot be read") }
+    guard fstat(file, &status) == 0 else { throw failure(errno, name, "could not read the object") }
     guard status.st_mode & S_IFMT == S_IFREG else { throw BackupSinkError(.notFound, name) }
     let size = Int(status.st_size)
     guard size <= BackupObject.sizeMax else {
-      throw BackupSinkError(.damaged, name, "the file in \(root) has \(size) bytes, more than any object")
+      throw BackupSinkError(
+        .damaged, name, "the file in \(root) has \(size) bytes, which exceeds the maximum object size")
     }
     let range = range ?? 0..<size
     guard range.lowerBound >= 0, range.upperBound <= size else {
-      throw BackupSinkError(.invalid, name, "it has \(size) bytes, and \(range) was asked for")
+      throw BackupSinkError(
+        .invalid, name, "the requested range \(range) is outside the object, which has \(size) bytes")
     }
     var number: Int32 = 0
     let bytes = [UInt8](unsafeUninitializedCapacity: range.count) { buffer, done in
@@ -71,8 +74,8 @@ struct ObjectTree: Sendable {
         done += count
       }
     }
-    guard number == 0 else { throw failure(number, name, "it cannot be read") }
-    guard bytes.count == range.count else { throw BackupSinkError(.damaged, name, "the file in \(root) was cut short") }
+    guard number == 0 else { throw failure(number, name, "could not read the object") }
+    guard bytes.count == range.count else { throw BackupSinkError(.damaged, name, "the file in \(root) is truncated") }
     return bytes
   }
 
@@ -84,7 +87,7 @@ struct ObjectTree: Sendable {
       return false
     }
     guard known.count == bytes.count, memcmp(known, bytes, bytes.count) == 0 else {
-      throw BackupSinkError(.exists, name, "\(root) has other bytes under this name")
+      throw BackupSinkError(.exists, name, "\(root) already has an object with this name and different contents")
     }
     return true
   }
@@ -96,7 +99,7 @@ struct ObjectTree: Sendable {
     var status = stat()
     if stat(path(name), &status) == 0 { return status }
     let number = errno
-    guard Self.meansAbsent(number) else { throw failure(number, name, "it cannot be looked at") }
+    guard Self.meansAbsent(number) else { throw failure(number, name, "could not stat the object") }
     return nil
   }
 
@@ -145,7 +148,7 @@ struct ObjectTree: Sendable {
     guard let stream = opendir(path(folder)) else {
       let number = errno
       if number == ENOENT || number == ENOTDIR && !folder.isEmpty { return [] }
-      throw failure(number, folder, "the folder cannot be listed")
+      throw failure(number, folder, "could not list the directory")
     }
     defer { closedir(stream) }
     var entries: [String] = []
@@ -162,7 +165,7 @@ struct ObjectTree: Sendable {
       entries.append(folder + part + (isFolder ? "/" : ""))
     }
     let number = errno
-    guard number == 0 || number == ENOENT else { throw failure(number, folder, "the folder cannot be listed") }
+    guard number == 0 || number == ENOENT else { throw failure(number, folder, "could not list the directory") }
     return entries
   }
 
@@ -173,7 +176,7 @@ struct ObjectTree: Sendable {
     guard let size = try size(of: name) else { return nil }
     if unlink(path(name)) == 0 { return UInt64(size) }
     let number = errno
-    guard Self.meansAbsent(number) else { throw failure(number, name, "it cannot be removed") }
+    guard Self.meansAbsent(number) else { throw failure(number, name, "could not remove the object") }
     return nil
   }
 

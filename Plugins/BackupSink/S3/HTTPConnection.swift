@@ -93,7 +93,7 @@
         }
         return transfer()
       }
-      guard let code else { return .failure(HTTPFailure(kind: .cancelled, detail: "the call was cancelled")) }
+      guard let code else { return .failure(HTTPFailure(kind: .cancelled, detail: "the request was cancelled")) }
       response.status = borealis_curl_status(easy)
       if code == CURLE_OK { return .success(response) }
       let kind: HTTPFailure.Kind =

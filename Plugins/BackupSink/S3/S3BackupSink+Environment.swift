@@ -4,16 +4,18 @@
   import Foundation
 
   extension S3BackupSink.Options {
-    /// The options for `s3://BUCKET/PREFIX`, from the variables and files that the tools of AWS read.
+    /// Creates options for `s3://BUCKET/PREFIX` from the standard AWS environment variables and configuration files.
     ///
-    /// A variable counts before `~/.aws/credentials`, and that before `~/.aws/config`. No service is asked for keys.
+    /// Variables take precedence over `~/.aws/credentials`, which takes precedence over `~/.aws/config`. Credentials
+    /// are never requested from a network service.
     ///
-    /// - Throws: `.invalid` for a malformed address or setting, `.denied` where there are no keys.
+    /// - Throws: `.invalid` for a malformed address or setting, or `.denied` if no credentials are found.
     public init(address: String, environment: [String: String]) throws(BackupSinkError) {
       let parts = address.dropFirst(5).split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
       // A secret key may have a slash in it, so that "KEY:SECRET@BUCKET" is not seen by its '@'.
       guard address.lowercased().hasPrefix("s3://"), !parts[0].isEmpty, !parts[0].contains(":") else {
-        throw BackupSinkError(.invalid, "", "an address is s3://BUCKET or s3://BUCKET/PREFIX, and has no keys in it")
+        throw BackupSinkError(
+          .invalid, "", "invalid S3 address; use s3://BUCKET or s3://BUCKET/PREFIX, without credentials")
       }
       let settings = AWSSettings(environment)
       self.init(
@@ -23,7 +25,7 @@
       certificateAuthorities = settings.variable("AWS_CA_BUNDLE") ?? settings.profile["ca_bundle"]
       let style = settings.variable("AWS_S3_ADDRESSING_STYLE") ?? settings.profile["s3.addressing_style"] ?? "auto"
       guard let addressing = S3BackupSink.Addressing(rawValue: style.lowercased()) else {
-        throw BackupSinkError(.invalid, "", "the addressing style is 'auto', 'path' or 'virtual'")
+        throw BackupSinkError(.invalid, "", "invalid S3 addressing style; use 'auto', 'path' or 'virtual'")
       }
       self.addressing = addressing
       // A cluster runs for longer than temporary keys last, and whoever renews them writes the files anew.
@@ -71,25 +73,26 @@
       let variables = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
       let (access, secret) = (variable("AWS_ACCESS_KEY_ID"), variable("AWS_SECRET_ACCESS_KEY"))
       // The profile may name another store than AWS, so one that is misspelt is an error even where keys are set.
-      if name != "default", sections.isEmpty { throw denied("the profile '\(name)' is not in \(places)") }
+      if name != "default", sections.isEmpty { throw denied("the AWS profile '\(name)' was not found in \(places)") }
       if let access, let secret {
         return .init(accessKey: access, secretKey: secret, sessionToken: variable("AWS_SESSION_TOKEN"))
       }
-      guard access == nil, secret == nil else { throw denied("only one of \(variables) is set") }
+      guard access == nil, secret == nil else { throw denied("only one of \(variables) is set; set both") }
       // The keys in such a profile, if it has any, are not those that its owner means to use.
       if let way = ["role_arn", "sso_session", "sso_start_url"].first(where: { profile[$0] != nil }) {
-        throw denied("the profile '\(name)' has \(way), which is not supported: set \(variables)")
+        throw denied("the AWS profile '\(name)' uses \(way), which is not supported; set \(variables)")
       }
       for section in sections {
         guard let access = section["aws_access_key_id"], let secret = section["aws_secret_access_key"] else { continue }
         return .init(accessKey: access, secretKey: secret, sessionToken: section["aws_session_token"])
       }
       let keys = "aws_access_key_id and aws_secret_access_key"
-      throw denied("there are no keys for S3: set \(variables), or \(keys) for the profile '\(name)' in \(places)")
+      throw denied(
+        "no S3 credentials were found; set \(variables), or set \(keys) for the profile '\(name)' in \(places)")
     }
 
     private var places: String {
-      let named = paths.map { Files.exists($0) && access($0, R_OK) != 0 ? "\($0) (which this user cannot read)" : $0 }
+      let named = paths.map { Files.exists($0) && access($0, R_OK) != 0 ? "\($0) (not readable by this user)" : $0 }
       return named.isEmpty ? "~/.aws/credentials (HOME is not set)" : named.joined(separator: " or ")
     }
 

@@ -3,19 +3,23 @@
   import Foundation
 
   extension S3BackupSink {
-    /// The keys that requests are signed with; printing or dumping them shows none.
+    /// The credentials that sign requests.
+    ///
+    /// Printing or dumping them does not reveal the keys.
     public struct Credentials: Hashable, Sendable, CustomStringConvertible, CustomReflectable {
       let accessKey: String
       let secretKey: String
       let sessionToken: String?
 
-      /// Makes credentials; temporary ones have a session token.
+      /// Creates credentials.
+      ///
+      /// Temporary credentials also need a session token.
       public init(accessKey: String, secretKey: String, sessionToken: String? = nil) {
         (self.accessKey, self.secretKey, self.sessionToken) = (accessKey, secretKey, sessionToken)
       }
-      /// A text without the keys.
+      /// A description that omits the keys.
       public var description: String { "S3 credentials" }
-      /// A mirror without the keys.
+      /// A mirror that omits the keys.
       public var customMirror: Mirror { Mirror(self, children: [:]) }
 
       /// Whether they can stand in a header.
@@ -29,48 +33,54 @@
       }
     }
 
-    /// Where the name of the bucket stands in a request.
+    /// The addressing style, which determines where a request names the bucket.
     public enum Addressing: String, Hashable, Sendable {
-      /// In the host at AWS, where the name allows it, and in the path everywhere else.
+      /// Virtual-hosted style on AWS if the bucket name allows it, and path style otherwise.
       case automatic = "auto"
-      /// In the path: `https://HOST/BUCKET/NAME`.
+      /// Path style: `https://HOST/BUCKET/NAME`.
       case path
-      /// In the host: `https://BUCKET.HOST/NAME`.
+      /// Virtual-hosted style: `https://BUCKET.HOST/NAME`.
       case virtualHost = "virtual"
     }
 
-    /// Where the objects are, who asks for them, and how patiently.
+    /// The bucket, credentials, timeouts and retry settings of an S3 sink.
     public struct Options: Sendable {
-      /// The bucket, which has to exist.
+      /// The name of the bucket, which must already exist.
       public var bucket: String
-      /// The folder in the bucket, or nothing.
+      /// The key prefix within the bucket, which may be empty.
       public var prefix: String
-      /// The keys.
+      /// The credentials that sign requests.
       public var credentials: Credentials
       /// The region that requests are signed for.
       public var region: String
-      /// The store, as `https://HOST[:PORT][/PATH]` or the same with `http`; nil for AWS.
+      /// The endpoint, as `https://HOST[:PORT][/PATH]` or the same with `http`, or nil for AWS.
       public var endpoint: String?
-      /// Where the name of the bucket stands.
+      /// The addressing style.
       public var addressing = Addressing.automatic
-      /// A file with the certificates that are trusted in place of the system's.
+      /// The path of a file of CA certificates to trust instead of the system's.
       public var certificateAuthorities: String?
-      /// Asked for newer keys when the store refuses those in use, on a thread that may block.
+      /// Returns new credentials when the store rejects the current ones.
+      ///
+      /// It is called on a thread that may block.
       public var renewCredentials: (@Sendable () -> Credentials?)?
-      /// How often a request is sent before its failure is thrown.
+      /// The number of times that a request is sent before its error is thrown.
       public var attempts = 5
-      /// The longest pause after the first attempt; it doubles with each further one, up to 20 s.
+      /// The maximum backoff after the first attempt.
+      ///
+      /// It doubles with each further attempt, up to 20 seconds.
       public var firstPause = Duration.milliseconds(200)
-      /// How long connecting may take, and how long a connection may carry nothing.
+      /// The timeout for connecting, and for a connection that transfers no data.
       public var silenceLimit = Duration.seconds(30)
-      /// How long one attempt may take in all.
+      /// The timeout for one whole attempt.
       public var requestLimit = Duration.seconds(900)
-      /// Connections at most; further calls wait for one.
+      /// The maximum number of connections.
+      ///
+      /// Further calls wait for a free one.
       public var connections = 32
       /// `ADDRESS:PORT` that is connected to whatever the host is called, so that tests need no name server.
       package var connectingTo: String?
 
-      /// Makes options.
+      /// Creates options with the default timeouts and retry settings.
       public init(
         bucket: String, prefix: String = "", credentials: Credentials, region: String = "us-east-1",
         endpoint: String? = nil
@@ -107,21 +117,32 @@
           && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || others.contains($0)) }
       }
       guard isWord(options.bucket, ".-_") else {
-        throw invalid("the name of a bucket has letters, digits, '.', '-' and '_'; keys do not belong into the address")
+        throw invalid(
+          "invalid bucket name; use only letters, digits, '.', '-' and '_', and do not put credentials in the "
+            + "address")
       }
-      guard isWord(options.region, "-_") else { throw invalid("the name of a region has letters, digits, '-' and '_'") }
+      guard isWord(options.region, "-_") else {
+        throw invalid("invalid region name; use only letters, digits, '-' and '_'")
+      }
       guard options.credentials.isWellFormed else {
-        throw invalid("a key is empty, or the access key or the session token has a blank or a special character")
+        throw invalid(
+          "invalid credentials: a key is empty, or the access key or session token contains whitespace or a "
+            + "special character")
       }
       let folders = options.prefix.split(separator: "/")
-      guard !folders.contains("."), !folders.contains("..") else { throw invalid("no part of a prefix is '.' or '..'") }
+      guard !folders.contains("."), !folders.contains("..") else {
+        throw invalid("invalid prefix: a path component must not be '.' or '..'")
+      }
       folder = folders.map { $0 + "/" }.joined()
 
       let amazon = "https://s3.\(options.region).amazonaws.com" + (options.region.hasPrefix("cn-") ? ".cn" : "")
       guard let parts = URLComponents(string: options.endpoint ?? amazon), let scheme = parts.scheme?.lowercased(),
         scheme == "http" || scheme == "https", let name = parts.encodedHost?.lowercased(), !name.isEmpty,
         parts.user == nil, parts.query == nil, parts.fragment == nil, (1...65535).contains(parts.port ?? 1)
-      else { throw invalid("an endpoint is https://HOST[:PORT][/PATH] or the same with http, and has no keys in it") }
+      else {
+        throw invalid(
+          "invalid endpoint; use https://HOST[:PORT][/PATH] or http://HOST[:PORT][/PATH], without credentials")
+      }
       // The certificates of AWS do not cover a bucket with dots.
       let fitsHost = isWord(options.bucket, "-") && options.bucket == options.bucket.lowercased()
       let isVirtual =

@@ -2,38 +2,38 @@
   public import BorealisBackupSink
   public import Foundation
 
-  /// Backups in a bucket of Amazon S3, or of any store that speaks its protocol.
+  /// A backup sink for Amazon S3 and compatible object stores.
   ///
-  /// It uses only what all such stores offer: PUT of a whole object, GET with a range, ListObjectsV2 and DELETE. It
-  /// sends no conditions, so a write of other bytes under a name replaces the object.
+  /// It uses only whole-object PUT, ranged GET, ListObjectsV2 and DELETE. It sends no conditional requests, so writing
+  /// different contents under an existing name replaces the object.
   public final class S3BackupSink: BackupSink {
     private let client: S3Client
 
-    /// Makes a sink and sends nothing.
+    /// Creates a sink without sending a request.
     ///
-    /// - Throws: `.invalid` where the options cannot be those of any store.
+    /// - Throws: `.invalid` if the options are malformed.
     public init(_ options: Options) throws(BackupSinkError) { client = try S3Client(options) }
 
-    /// Makes a sink for `s3://BUCKET/PREFIX`, with keys, region and endpoint from the usual variables and files.
+    /// Creates a sink for `s3://BUCKET/PREFIX`, configured by the standard AWS environment variables and files.
     ///
-    /// - Throws: `.invalid` for a malformed address or setting, `.denied` where there are no keys.
+    /// - Throws: `.invalid` for a malformed address or setting, or `.denied` if no credentials are found.
     public convenience init(
       address: String, environment: [String: String] = ProcessInfo.processInfo.environment
     ) throws(BackupSinkError) {
       try self.init(Options(address: address, environment: environment))
     }
 
-    /// Sends the object in one request, with two checksums for the store to compare.
+    /// Uploads an object in one request, with two checksums for the store to verify.
     public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
       try BackupObject.check(name, size: bytes.count)
       try await client.send(.init("PUT", key: client.address.folder + name, body: bytes), for: name) { _ in }
     }
 
-    /// Fetches the range, and checks that the answer is that range.
+    /// Downloads a byte range and verifies that the response covers that range.
     public func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
       try BackupObject.check(name)
       if let range, range.lowerBound < 0 || range.upperBound > BackupObject.sizeMax {
-        throw BackupSinkError(.invalid, name, "no object has the bytes \(range)")
+        throw BackupSinkError(.invalid, name, "the byte range \(range) is not valid for any object")
       }
       var request = S3Client.Request("GET", key: client.address.folder + name)
       // HTTP has no empty range. The byte before it, or the first one, shows whether it lies within the object.
@@ -46,12 +46,13 @@
     private static func bytes(
       _ range: Range<Int>?, askedAs asked: Range<Int>?, in response: HTTPResponse, _ name: String
     ) throws(BackupSinkError) -> [UInt8] {
-      let strange = BackupSinkError(.unavailable, name, "the store answers with other bytes than were asked for")
+      let strange = BackupSinkError(
+        .unavailable, name, "the object store returned a different byte range from the one requested")
       guard let range, let asked else {
         guard response.status == 200 else { throw strange }
         return response.body
       }
-      let outside = BackupSinkError(.invalid, name, "\(range) does not lie within it")
+      let outside = BackupSinkError(.invalid, name, "the requested range \(range) is outside the object")
       switch response.status {
       case 416:
         guard range == 0..<0 else { throw outside }
@@ -72,7 +73,7 @@
       }
     }
 
-    /// A page of names, from as many of the store's pages as that takes; keys that are no names are passed over.
+    /// Returns one page of objects, using as many requests as necessary and skipping keys that are not valid names.
     public func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
       // Stores refuse some prefixes that no name has, such as "../".
       guard (try? BackupObject.check(prefix + "0")) != nil || (try? BackupObject.check(prefix)) != nil else {
@@ -97,7 +98,7 @@
         found += page.objects.prefix(limit - found.count)
         guard let next = page.next else { break }
         guard request.query.updateValue(next, forKey: "continuation-token") != next else {
-          throw BackupSinkError(.unavailable, prefix, "the store gives the same page of the list again")
+          throw BackupSinkError(.unavailable, prefix, "the object store returned the same page of the listing twice")
         }
       }
       return found
@@ -108,30 +109,30 @@
       in response: HTTPResponse, _ prefix: String, after: String
     ) throws(BackupSinkError) -> (objects: [BackupObject], next: String?) {
       func strange(_ what: String) -> BackupSinkError {
-        BackupSinkError(.unavailable, prefix, "\(client.address.url) answers with \(what)")
+        BackupSinkError(.unavailable, prefix, "\(client.address.url) returned \(what)")
       }
       guard let list = XMLText(response.body[...]).all("ListBucketResult").first else {
-        throw strange("something that is no list of objects: is it an S3 endpoint?")
+        throw strange("a response that is not an object listing; check that it is an S3 endpoint")
       }
       let folder = client.address.folder.utf8
       var objects: [BackupObject] = []
       for entry in list.all("Contents") {
         guard let key = entry["Key"], let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
           key.utf8.starts(with: Array(folder) + prefix.utf8)
-        else { throw strange("a list that has other entries than were asked for") }
+        else { throw strange("a listing with entries outside the requested prefix") }
         let name = String(decoding: key.utf8.dropFirst(folder.count), as: UTF8.self)
         guard (try? BackupObject.check(name)) != nil else { continue }
-        guard name > objects.last?.name ?? after else { throw strange("a list that is not in ascending order") }
+        guard name > objects.last?.name ?? after else { throw strange("a listing that is not in ascending order") }
         objects.append(BackupObject(name: name, size: size))
       }
       guard list["IsTruncated"]?.lowercased() == "true" else { return (objects, nil) }
       guard let next = list["NextContinuationToken"], !next.isEmpty else {
-        throw strange("a list that cannot be continued: does it have ListObjectsV2?")
+        throw strange("a truncated listing without a continuation token; check that it supports ListObjectsV2")
       }
       return (objects, next)
     }
 
-    /// Deletes one key.
+    /// Deletes one object.
     public func delete(_ name: String) async throws(BackupSinkError) {
       try BackupObject.check(name)
       do { try await client.send(.init("DELETE", key: client.address.folder + name), for: name) { _ in } } catch {
@@ -140,7 +141,7 @@
     }
   }
 #else
-  /// Is there with the trait `S3`.
+  /// A placeholder for the type that the package trait `S3` enables.
   @available(*, unavailable, message: "add traits: [\"S3\"] to the .package line of borealis")
   public enum S3BackupSink {}
 #endif

@@ -77,7 +77,7 @@
       try await turnstile.pass(for: name) { () throws(BackupSinkError) in
         guard !Task.isCancelled else { throw .cancelled(name) }
         guard let connection = idle.withLock({ $0.popLast() }) ?? HTTPConnection(bodyBytesMax: BackupObject.sizeMax)
-        else { throw BackupSinkError(.unavailable, name, "libcurl cannot be started") }
+        else { throw BackupSinkError(.unavailable, name, "could not initialize libcurl") }
         let result = await withTaskCancellationHandler {
           // Signing hashes the whole body, which is work for that thread, too.
           await onThread { connection.perform(self.signed(request, keys), self.options) }
@@ -90,8 +90,10 @@
           return switch failure.kind {
           case .cancelled: BackupSinkError.cancelled(name)
           case .broken: BackupSinkError(.unavailable, name, detail)
-          case .untrusted: BackupSinkError(.denied, name, detail + "; AWS_CA_BUNDLE names a file of trusted ones")
-          case .tooLarge: BackupSinkError(.damaged, name, "\(address.url) answers with more bytes than any object has")
+          case .untrusted:
+            BackupSinkError(.denied, name, detail + "; set AWS_CA_BUNDLE to a file of trusted CA certificates")
+          case .tooLarge:
+            BackupSinkError(.damaged, name, "\(address.url) returned a response that exceeds the maximum object size")
           }
         }.get()
       }
@@ -126,13 +128,13 @@
       let word = error?["Code"] ?? ""
       // The rest of the answer repeats the request, with its session token.
       let said = keys.hidden(in: [word, error?["Message"] ?? ""].filter { !$0.isEmpty }.joined(separator: ": "))
-      var detail = "\(address.url) answers \(response.status)" + (said.isEmpty ? "" : " \(said.prefix(300))")
+      var detail = "\(address.url) returned HTTP \(response.status)" + (said.isEmpty ? "" : " \(said.prefix(300))")
       if let region = response.headers["x-amz-bucket-region"] ?? error?["Region"], region != options.region {
-        detail += "; the bucket is in the region \(keys.hidden(in: region).prefix(40)): set AWS_REGION"
+        detail += "; the bucket is in region \(keys.hidden(in: region).prefix(40)), so set AWS_REGION to that region"
       } else if word == "NoSuchBucket" {
-        detail += "; make the bucket '\(options.bucket)' first"
+        detail += "; create the bucket '\(options.bucket)' first"
       } else if word == "SignatureDoesNotMatch" || word == "InvalidAccessKeyId" {
-        detail += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile's keys"
+        detail += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the credentials of the profile"
       }
       let line = String(detail.map { $0.isNewline || $0 < " " ? " " : $0 })
       return BackupSinkError(Self.code(status: response.status, word), name, line)

@@ -12,7 +12,7 @@ extension DatabaseHandle {
       return fail(
         VolumeError(
           .closed, operation: "lock", outcome: .unknown,
-          detail: "a commit of several files failed in between: open the connection anew"), .lock)
+          detail: "a commit across several database files failed partway; reopen the connection"), .lock)
     }
     if level >= wanted { return SQLITE_OK }
     do {

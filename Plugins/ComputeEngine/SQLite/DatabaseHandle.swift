@@ -220,7 +220,7 @@ final class DatabaseHandle: @unchecked Sendable {
 
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws {
     guard holdsWriteLock else {
-      throw VolumeError(.invalidArgument, operation: "write", detail: "SQLite wrote without its RESERVED lock")
+      throw VolumeError(.invalidArgument, operation: "write", detail: "SQLite wrote without holding a RESERVED lock")
     }
     var done = 0
     while done < bytes.count {
@@ -254,7 +254,8 @@ final class DatabaseHandle: @unchecked Sendable {
     guard staging.count < vfs.options.transactionBytesMax / pageSize || staging.contains(page) else {
       throw VolumeError(
         .tooLarge, operation: "write", isFull: true,
-        detail: "a transaction may change \(vfs.options.transactionBytesMax >> 20) MiB of pages at most: split it")
+        detail: "a transaction may change at most \(vfs.options.transactionBytesMax >> 20) MiB of pages; split the "
+          + "transaction")
     }
     if staging.isAtEndOfSlab {
       // A large transaction goes on with one slab: to take and free many, over and over, would scatter the heap.
@@ -272,12 +273,13 @@ final class DatabaseHandle: @unchecked Sendable {
     throw VolumeError(
       .tooLarge, operation: "write", isFull: true,
       detail:
-        "VACUUM writes all \(bytes >> 20) MiB of the database anew in one transaction, which may change \(most >> 20) MiB "
-        + "at most; what is free in the file is used again without it")
+        "VACUUM rewrites all \(bytes >> 20) MiB of the database in one transaction, which exceeds the limit "
+        + "of \(most >> 20) MiB; free pages are reused without VACUUM")
   }
   func truncate(to size: UInt64) throws {
     guard holdsWriteLock else {
-      throw VolumeError(.invalidArgument, operation: "truncate", detail: "SQLite cut without its RESERVED lock")
+      throw VolumeError(
+        .invalidArgument, operation: "truncate", detail: "SQLite truncated the file without holding a RESERVED lock")
     }
     guard size < self.size else {
       staging.size = size

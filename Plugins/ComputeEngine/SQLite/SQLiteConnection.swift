@@ -4,19 +4,22 @@ import BorealisSystem
 import CBorealisSQLite
 import Synchronization
 
-/// A connection to a database on a volume, for tasks: calls suspend, and run one after the other on a thread of its
-/// own.
+/// An asynchronous connection to a database on a volume.
+///
+/// Calls suspend the task and run serially on a dedicated thread.
 ///
 ///     let db = try await SQLiteConnection(vfs, "/orders.db")
 ///     try await db.execute("INSERT INTO orders (what) VALUES (?)", "tea")     // durable on a write quorum
 ///     for try await row in db.query("SELECT id, what FROM orders") { print(row["what"] ?? .null) }
 ///
-/// Who has a thread to block uses `SQLiteSession` instead, or the methods named `blocking`.
+/// Code that may block its thread can use `SQLiteSession` or `blockingPerform` instead.
 public final class SQLiteConnection: Sendable {
   private let queue = SessionQueue<SQLiteSession>()
   private let running = RunningStatement()
 
-  /// Opens a database; the writer makes it where there is none.
+  /// Opens a database.
+  ///
+  /// On the writer, this creates the database if it does not exist.
   public convenience init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64 = 5000
   ) async throws(SQLiteError) {
@@ -41,16 +44,19 @@ public final class SQLiteConnection: Sendable {
   }
   deinit { queue.close() }
 
-  /// Closes the connection after what was asked before; later calls fail with `SQLITE_MISUSE`.
+  /// Closes the connection after pending calls finish.
+  ///
+  /// Later calls fail with `SQLITE_MISUSE`.
   public func close() { queue.close() }
-  /// Has the statement that is running end with `SQLITE_INTERRUPT`; one that writes is rolled back with its
-  /// transaction.
+  /// Interrupts the running statement with `SQLITE_INTERRUPT`.
+  ///
+  /// If the statement writes, its transaction is rolled back.
   public func interrupt() { running.interrupt() }
 
-  /// Runs `body` with the connection's session, on its thread.
+  /// Runs `body` with the connection's session, on the connection's thread.
   ///
-  /// When the task is cancelled, the statement that runs ends with `SQLITE_INTERRUPT`, and what has not been committed
-  /// is rolled back.
+  /// If the task is cancelled, the running statement fails with `SQLITE_INTERRUPT`, and uncommitted changes are rolled
+  /// back.
   public func perform<T: Sendable>(_ body: @escaping @Sendable (SQLiteSession) throws -> T) async throws -> T {
     try await queue.perform(
       closed: SQLiteConnection.closed, cancelled: SQLiteConnection.cancelled, interruption(), body)
@@ -60,7 +66,7 @@ public final class SQLiteConnection: Sendable {
     Interruption(intervalMilliseconds: 5) { [running] in running.interrupt() }
   }
   private static var cancelled: SQLiteError { SQLiteError(code: SQLITE_INTERRUPT, message: "the task was cancelled") }
-  /// Runs `body` with the connection's session, and blocks the calling thread meanwhile.
+  /// Runs `body` with the connection's session, blocking the calling thread until it returns.
   public func blockingPerform<T: Sendable>(_ body: @escaping @Sendable (SQLiteSession) throws -> T) throws -> T {
     let done = ThreadSignal()
     let result = Mutex<Result<T, any Error>?>(nil)
@@ -78,30 +84,31 @@ public final class SQLiteConnection: Sendable {
   }
   private static var closed: SQLiteError { SQLiteError(code: SQLITE_MISUSE, message: "the connection is closed") }
 
-  /// Runs statements and throws rows away; returns when they are durable.
+  /// Runs statements, discards their rows, and returns when they are durable.
   ///
-  /// - Returns: rows changed by the last one. - Throws: `SQLiteError`.
+  /// - Returns: The number of rows that the last statement changed.
   @discardableResult
   public func execute(_ sql: String, _ parameters: any SQLiteConvertible...) async throws(SQLiteError) -> Int {
     let values = parameters.map(\.sqlValue)
     return try await typed { session throws(SQLiteError) in try session.execute(sql, parameters: values) }
   }
-  /// Runs a statement when its rows are asked for.
+  /// Returns a sequence that runs the statement when it is iterated.
   ///
-  /// Rows of a statement that only reads come as they are found, all of one moment; those of a statement that writes,
-  /// when it is durable. Where another call of this connection is made within the loop, the rest of the rows is taken
-  /// into memory first.
+  /// A read-only statement streams its rows from one snapshot. A statement that writes returns its rows once it is
+  /// durable. If the connection is used for another call during the iteration, the remaining rows are first loaded into
+  /// memory.
   public func query(_ sql: String, _ parameters: any SQLiteConvertible...) -> SQLiteRows {
     SQLiteRows(connection: self, sql: sql, parameters: parameters.map(\.sqlValue))
   }
-  /// Runs a statement and gives all its rows.
+  /// Runs a statement and returns all of its rows.
   public func rows(_ sql: String, _ parameters: any SQLiteConvertible...) async throws(SQLiteError) -> [SQLiteRow] {
     let values = parameters.map(\.sqlValue)
     return try await typed { session throws(SQLiteError) in try session.query(sql, parameters: values) }
   }
-  /// Runs `body` as one transaction on the connection's thread: all of it is committed, or, where it throws, nothing.
+  /// Runs `body` in one transaction on the connection's thread, and returns when the commit is durable.
   ///
-  /// `body` uses the session that it is given, and does not wait for tasks. The result comes when it is durable.
+  /// If `body` throws, the transaction is rolled back. `body` must use the session that it receives, and must not wait
+  /// for tasks.
   public func transaction<T: Sendable>(
     _ kind: SQLiteSession.TransactionKind = .write, _ body: @escaping @Sendable (SQLiteSession) throws -> T
   ) async throws -> T {

@@ -3,23 +3,22 @@ import BorealisFileSystem
 public import BorealisVolume
 import CBorealisSQLite
 
-/// Why SQLite refused a statement.
+/// An error from SQLite.
 public struct SQLiteError: Error, Sendable, CustomStringConvertible {
   /// SQLite's primary result code: `SQLITE_BUSY` is 5.
   public let code: Int32
   /// SQLite's extended result code: `SQLITE_BUSY_SNAPSHOT` is 517.
   public let extendedCode: Int32
-  /// What SQLite says.
+  /// The error message.
   public let message: String
-  /// The statement.
+  /// The statement that failed, if any.
   public let sql: String?
-  /// Whether the transaction may have been committed all the same: it was submitted, and nobody knows what became of
-  /// it.
+  /// Whether the transaction may have been committed despite the error, because it was submitted but not confirmed.
   public let isOutcomeUnknown: Bool
-  /// What the volume said, where it was the cause.
+  /// The volume's error, if that was the cause.
   public let volumeError: VolumeError?
 
-  /// Makes an error.
+  /// Creates an error from a primary or extended result code.
   public init(
     code: Int32, message: String, sql: String? = nil, isOutcomeUnknown: Bool = false, volumeError: VolumeError? = nil
   ) {
@@ -30,11 +29,13 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
     self.isOutcomeUnknown = isOutcomeUnknown
     self.volumeError = volumeError
   }
-  /// Whether the same transaction may succeed when it is tried again from its beginning.
+  /// Whether the transaction may succeed if it is retried from the beginning.
+  ///
+  /// This is true for `SQLITE_BUSY` and `SQLITE_LOCKED`, unless the outcome is unknown.
   public var isRetryable: Bool { !isOutcomeUnknown && (code == SQLITE_BUSY || code == SQLITE_LOCKED) }
-  /// Whether another writer has taken the volume: this instance can write no more.
+  /// Whether another writer has taken over the volume, so that this instance can no longer write.
   public var isFenced: Bool { volumeError?.code == .fenced }
-  /// One line for people.
+  /// A one-line message with the result code, the cause and the start of the statement.
   public var description: String {
     var text = "SQLite error \(extendedCode): \(message)"
     if let cause { text += " (\(cause))" }
@@ -54,7 +55,7 @@ public struct SQLiteError: Error, Sendable, CustomStringConvertible {
   func after(_ hasCommitted: Bool) -> SQLiteError {
     guard hasCommitted, !isOutcomeUnknown else { return self }
     return SQLiteError(
-      code: extendedCode, message: message + "; statements before it have been committed", sql: sql,
+      code: extendedCode, message: message + "; the preceding statements were committed", sql: sql,
       isOutcomeUnknown: true, volumeError: volumeError)
   }
   /// The volume's error in what the VFS met with.

@@ -117,7 +117,8 @@ public final class SQLiteSession {
     _ sql: String, parameters: [SQLiteValue] = [], _ body: (SQLiteRow) -> Bool
   ) throws(SQLiteError) {
     guard try isReadOnly(sql) else {
-      throw SQLiteError(code: SQLITE_MISUSE, message: "rows of a statement that writes come all at once", sql: sql)
+      throw SQLiteError(
+        code: SQLITE_MISUSE, message: "the rows of a statement that writes cannot be fetched incrementally", sql: sql)
     }
     try run(sql, parameters, isStreaming: true) { body($0()) }
   }
@@ -137,7 +138,9 @@ public final class SQLiteSession {
     if isAutocommit { scope?.intent = .read }
     let (code, prepared, _) = SQLiteStatement.prepare(handle, sql[...])
     guard code == SQLITE_OK else { throw error(code, sql) }
-    guard let prepared else { throw SQLiteError(code: SQLITE_MISUSE, message: "there is no statement", sql: sql) }
+    guard let prepared else {
+      throw SQLiteError(code: SQLITE_MISUSE, message: "the SQL text contains no statement", sql: sql)
+    }
     return prepared
   }
   /// - Parameter isStreaming: `body` gives rows out as they come.
@@ -190,7 +193,7 @@ public final class SQLiteSession {
     guard parameters.count == statement.parameterCount else {
       throw SQLiteError(
         code: SQLITE_RANGE,
-        message: "\(parameters.count) parameters for a statement that has \(statement.parameterCount)",
+        message: "wrong number of parameters: \(parameters.count) given, \(statement.parameterCount) expected",
         sql: statement.sql)
     }
     declare(statement)
@@ -252,8 +255,8 @@ public final class SQLiteSession {
       throw SQLiteError(
         code: SQLITE_IOERR | 4 << 8,
         message: isCommitted
-          ? "the transaction was submitted and did not become durable"
-          : "what was read did not become durable, and is not given out; nothing was committed",
+          ? "the transaction was submitted, but its durability could not be confirmed"
+          : "the result was withheld because the data that it read did not become durable; nothing was committed",
         sql: sql, isOutcomeUnknown: isCommitted, volumeError: error)
     }
   }
@@ -316,7 +319,8 @@ public final class SQLiteSession {
   private func rolledBack(_ sql: String) -> SQLiteError {
     SQLiteError(
       code: SQLITE_ABORT | 2 << 8,
-      message: "the transaction was rolled back after an error in it: nothing of it is committed; begin again", sql: sql
+      message: "the transaction was rolled back after an error, and nothing was committed; retry the transaction",
+      sql: sql
     )
   }
   private func savepoint<T>(_ body: () throws -> T) throws -> T {

@@ -2,9 +2,9 @@ import CBorealisSQLite
 
 // For programs that name the VFS in a URI, since they have no other way.
 extension SQLiteVFS {
-  /// The name under which any program opens a database here: `file:/orders.db?vfs=borealis-1`.
+  /// Returns the URI that opens a database through this VFS, such as `file:/orders.db?vfs=borealis-1`.
   ///
-  /// The program must ask for URIs (`SQLITE_OPEN_URI`), or the library take them from all (`readsURIs`).
+  /// The caller must pass `SQLITE_OPEN_URI` unless `readsURIs` is true.
   public func uri(_ path: String) -> String {
     var text = "file:" + (path.hasPrefix("/") ? "" : "/")
     for byte in path.utf8 {
@@ -20,9 +20,9 @@ extension SQLiteVFS {
     return text + "?vfs=" + name
   }
 
-  /// Whether the SQLite library of this process takes URIs from programs that do not ask for it.
+  /// Whether this process's SQLite library accepts URIs without `SQLITE_OPEN_URI`.
   ///
-  /// Debian's does. Others do when a `SQLiteVFS` is made before anything else uses SQLite.
+  /// Debian's library does. Others do if a `SQLiteVFS` is created before anything else uses SQLite.
   public static let readsURIs: Bool = {
     var handle: OpaquePointer?
     // Without URIs this names a local file, which is not there and is not made.

@@ -6,30 +6,32 @@ import BorealisVolumeHost
 import CBorealisSQLite
 import Synchronization
 
-/// Limits of SQLite on a volume.
+/// The limits of a `SQLiteVFS`.
 public struct SQLiteVFSOptions: Sendable {
-  /// Bytes of pages that one transaction may change in one database; beyond it SQLite says `SQLITE_FULL`.
+  /// The maximum number of page bytes that one transaction may change in one database.
   ///
-  /// By default the disks are the only limit.
+  /// A larger transaction fails with `SQLITE_FULL`. By default, only disk space limits a transaction.
   public var transactionBytesMax = Int.max
-  /// Bytes of changed pages that a connection keeps in memory, 1 MiB to 256 MiB.
+  /// The number of bytes of changed pages that a connection keeps in memory, from 1 MiB to 256 MiB.
   ///
-  /// A transaction up to this size is one mini-transaction, and takes three times as much memory while it commits. A
-  /// larger one waits in a temporary file and is committed in slices.
+  /// A transaction up to this size is one mini-transaction, and uses three times its size in memory while it commits. A
+  /// larger one is staged in a temporary file and committed in slices.
   public var memoryBytesMax = 16 << 20 {
     didSet { memoryBytesMax = min(max(memoryBytesMax, 1 << 20), 256 << 20) }
   }
-  /// Bytes by which a database's free pages may grow before they are given back to the volume; `.max` keeps them all.
+  /// The number of bytes by which a database's free pages may grow before they are released to the volume.
+  ///
+  /// With `.max`, they are never released.
   public var freeBytesKept = 16 << 20
-  /// The defaults.
+  /// Creates the default limits.
   public init() {}
 }
 
-/// SQLite's files on a volume: one VFS for each instance, the writer or a reader.
+/// A SQLite VFS that stores databases on a volume, for one writer or reader instance.
 ///
-/// Registered with the SQLite library under `name` for as long as this object lives; any program that opens a database
-/// with it (`sqlite3_open_v2`, `?vfs=` in a URI, GRDB) works on the volume. A transaction is whole or not there; the
-/// volume never holds a journal; readers have snapshots and never wait. How: Documentation/SQLite.md.
+/// The VFS is registered under `name` for the lifetime of this object, and any code that opens a database with it
+/// (through `sqlite3_open_v2`, `?vfs=` in a URI, or GRDB) works on the volume. Transactions are atomic, the volume
+/// never contains a journal, and readers use snapshots and never wait for a lock.
 ///
 ///     let vfs = try SQLiteVFS(writer: try VolumeFileSystem.format(on: volume))
 ///     let session = try SQLiteSession(vfs, "/orders.db")
@@ -41,11 +43,11 @@ public final class SQLiteVFS: Sendable {
   }
   private static let numbers = Atomic<UInt64>(1)
 
-  /// The name that the SQLite library knows it by.
+  /// The name under which the VFS is registered with SQLite.
   public let name: String
-  /// Whether databases can only be read: the instance is no writer.
+  /// Whether databases are read-only, because the instance is not the writer.
   public var isReadOnly: Bool { fileSystem == nil }
-  /// The limits.
+  /// The limits of the VFS.
   public let options: SQLiteVFSOptions
   let origin: PageOrigin
   let pageSize: Int
@@ -61,16 +63,18 @@ public final class SQLiteVFS: Sendable {
   private let commitTime = Atomic<UInt64>(0)
   private let submitHook = Mutex<(@Sendable () -> Void)?>(nil)
 
-  /// Databases in a file system that the volume's one writer has mounted.
+  /// Creates a VFS for a file system that the volume's writer has mounted.
   ///
-  /// While databases are open, nobody else may change their files.
-  /// - Throws: `.invalidArgument` where the file system is not mounted for writing on a volume.
+  /// While a database is open, only this VFS may change its files.
+  ///
+  /// - Throws: `.invalidArgument` if the file system is not mounted read-write on a volume.
   public init(
     writer fileSystem: VolumeFileSystem, options: SQLiteVFSOptions = SQLiteVFSOptions()
   ) throws(FileSystemError) {
     guard let volume = fileSystem.space as? Volume, !fileSystem.isReadOnly else {
       throw FileSystemError(
-        .invalidArgument, operation: "open", detail: "SQLite needs a file system mounted for writing on a volume")
+        .invalidArgument, operation: "open",
+        detail: "SQLite requires a file system that is mounted read-write on a volume")
     }
     name = "borealis-\(SQLiteVFS.numbers.wrappingAdd(1, ordering: .relaxed).newValue)"
     origin = .writer(volume)
@@ -80,11 +84,11 @@ public final class SQLiteVFS: Sendable {
     shared = nil
     register()
   }
-  /// Databases of a reader instance: each transaction sees the volume as the reader shows it when it begins.
+  /// Creates a read-only VFS in which each transaction sees the reader's state at the start of that transaction.
   public convenience init(reader: VolumeReaderHost, options: SQLiteVFSOptions = SQLiteVFSOptions()) {
     self.init(.reader(reader), options)
   }
-  /// Databases on pages that stand still, such as a read point.
+  /// Creates a read-only VFS for pages that do not change, such as those of a read point.
   public convenience init(still space: any PageSpace, options: SQLiteVFSOptions = SQLiteVFSOptions()) {
     self.init(.still(space), options)
   }
@@ -137,7 +141,8 @@ public final class SQLiteVFS: Sendable {
       let snapshot = shared?.current(origin) ?? Snapshot(origin)
       guard try snapshot.file(at: path) != nil else {
         throw FileSystemError(
-          .notFound, operation: "open", path: path, detail: "no such database here; a reader cannot make one")
+          .notFound, operation: "open", path: path, detail: "the database does not exist, and a reader cannot create it"
+        )
       }
       return DatabaseHandle(self, path: path, file: nil)
     }

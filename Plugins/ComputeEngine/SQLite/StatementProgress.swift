@@ -16,7 +16,7 @@ struct StatementProgress {
   mutating func count(isWrite: Bool, bytes: Int, of fileSize: UInt64) {
     if isWrite { written += UInt64(bytes) } else { read += UInt64(bytes) }
     guard (read + written) % Self.lookBytes < UInt64(bytes), isDue() else { return }
-    report?("\(ByteCount(read)) read, \(ByteCount(written)) written; the database has \(ByteCount(fileSize))")
+    report?("\(ByteCount(read)) read, \(ByteCount(written)) written; database size \(ByteCount(fileSize))")
   }
   mutating func committing(_ done: UInt64, of total: UInt64) {
     guard isDue() else { return }

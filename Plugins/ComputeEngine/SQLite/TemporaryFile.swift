@@ -47,7 +47,8 @@ final class TemporaryFile {
   private static func error(_ code: Int32) -> VolumeError {
     VolumeError(
       code == SQLITE_FULL ? .tooLarge : .unavailable, operation: "write", isFull: code == SQLITE_FULL,
-      detail: "a large transaction waits for its commit in a temporary file of the instance, and that has failed "
-        + "(\(String(cString: sqlite3_errstr(code)))): make room in /var/tmp, or set SQLITE_TMPDIR to another folder")
+      detail: "could not stage a large transaction in a temporary file on the instance "
+        + "(\(String(cString: sqlite3_errstr(code)))); free up space in /var/tmp, or set SQLITE_TMPDIR to "
+        + "another directory")
   }
 }

@@ -18,7 +18,7 @@ final class VFSRegistration: @unchecked Sendable {
     _ = borealis_sqlite_enable_uris()
     sqlite3_initialize()
     _ = VFSRegistration.setsUpConnections
-    guard let base = sqlite3_vfs_find(nil) else { preconditionFailure("SQLite has no VFS of its own") }
+    guard let base = sqlite3_vfs_find(nil) else { preconditionFailure("SQLite has no default VFS") }
     vfs.pointee.iVersion = 2
     vfs.pointee.szOsFile = max(Int32(MemoryLayout<borealis_sqlite_file>.size), base.pointee.szOsFile)
     vfs.pointee.mxPathname = VFSRegistration.pathMax

@@ -75,7 +75,7 @@ final class FUSEMount: MountedFileSystem {
     state.withLock { $0.workers.append(watcher) }
     hasBegun.wait()
     guard isMounted else {
-      throw MountError(.system, path, "the kernel ended the connection at once: \(FUSELog.shared.take())")
+      throw MountError(.system, path, "the kernel closed the FUSE connection immediately: \(FUSELog.shared.take())")
     }
   }
   /// The kernel's first request has been answered.
@@ -108,7 +108,9 @@ final class FUSEMount: MountedFileSystem {
         throw MountError(.system, path, String(cString: strerror(code)))
       }
       guard SystemClock.now < deadline else {
-        throw MountError(.busy, path, "files in it are open, or processes work in it: `fuser -vm \(path)` shows which")
+        throw MountError(
+          .busy, path,
+          "processes have open files or their working directory in the mount; run `fuser -vm \(path)` to list them")
       }
       usleep(UInt32(FUSEMount.retryMilliseconds) * 1000)
     }
@@ -116,7 +118,8 @@ final class FUSEMount: MountedFileSystem {
     let end = max(deadline, SystemClock.now.advanced(byMilliseconds: 1000))
     while !state.withLock({ $0.isOver || $0.isAborted }) {
       guard SystemClock.now < end else {
-        throw MountError(.busy, path, "it is mounted elsewhere, too (see `findmnt`), or a call waits for storage")
+        throw MountError(
+          .busy, path, "the file system is also mounted elsewhere (see `findmnt`), or a request is waiting for storage")
       }
       usleep(1000)
     }

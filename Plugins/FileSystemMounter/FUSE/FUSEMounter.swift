@@ -1,23 +1,23 @@
 public import BorealisFileSystem
 
-/// Mounts file systems through the kernel's FUSE and libfuse3: as root, or as an ordinary user by `fusermount3`.
+/// A mounter that uses FUSE and libfuse3, either as root or through `fusermount3` as an unprivileged user.
 ///
 ///     let mount = try FUSEMounter().mount(files, at: "/srv/orders", options: MountOptions())
 ///     // an unmodified engine works in /srv/orders; every fsync waits for the write quorum
 ///     try mount.unmount(timeoutMilliseconds: 5000)
 ///
-/// Its threads are its own. What is durable when, and what the kernel keeps: Documentation/Mount.md.
+/// Each mount is served by dedicated threads. `FileSystemMounter` states the durability guarantees.
 public struct FUSEMounter: FileSystemMounter {
   private let device: String
 
-  /// A mounter; nothing happens yet.
+  /// Creates a mounter without accessing the system.
   public init() { device = MountPrerequisites.device }
   /// One that looks for the kernel's device elsewhere, so that a test can take it away.
   package init(device: String) { self.device = device }
 
-  /// Takes away the mounts at or below a directory whose processes have died; one that is served stays.
+  /// Removes the stale mounts at or below a directory, and leaves active mounts in place.
   ///
-  /// - Returns: the paths that are directories like others again, and what could not be taken away.
+  /// - Returns: The paths that were unmounted, and an error for each mount that could not be removed.
   public static func removeDeadMounts(below directory: String) -> (removed: [String], failures: [MountError]) {
     var (removed, failures): ([String], [MountError]) = ([], [])
     for point in MountPoint.all(below: directory) {
@@ -29,12 +29,12 @@ public struct FUSEMounter: FileSystemMounter {
     return (removed, failures)
   }
 
-  /// Mounts `files` at `path`, which must be an empty directory, or one that a process of this user left mounted when
-  /// it died.
+  /// Mounts `files` at `path`, and returns when the directory is usable.
   ///
-  /// Returns when the directory can be used.
-  /// - Throws: `.notPossible` where this machine or user cannot (the detail says what to do), `.unusableDirectory`,
-  ///   `.system`.
+  /// The path must be an empty directory or a stale mount of this user.
+  ///
+  /// - Throws: `.notPossible` if this machine or user cannot mount, `.unusableDirectory` if the path is unsuitable, or
+  ///   `.system` if a system call fails.
   public func mount(
     _ files: VolumeFileSystem, at path: String, options: MountOptions
   ) throws(MountError) -> any MountedFileSystem {

@@ -37,7 +37,7 @@ final class FUSESession: Sendable {
     defer { fuse_opt_free_args(&arguments) }
     let words = ["borealis", "-o", FUSESession.words(options, isReadOnly: isReadOnly)]
     for word in words where fuse_opt_add_arg(&arguments, word) != 0 {
-      throw MountError(.system, point.path, "no memory")
+      throw MountError(.system, point.path, "out of memory")
     }
     let reference = Unmanaged.passRetained(mount).toOpaque()
     owner.store(UInt(bitPattern: reference), ordering: .releasing)
@@ -64,8 +64,9 @@ final class FUSESession: Sendable {
     guard code == EPERM || code == EACCES || geteuid() != 0 else { return MountError(.system, path, said) }
     return MountError(
       .notPossible, path,
-      "\(said). As root it needs CAP_SYS_ADMIN (a container: `--cap-add SYS_ADMIN --security-opt apparmor=unconfined`); "
-        + "an ordinary user needs to own the directory, and \(MountPrerequisites.helper) to be setuid root")
+      "\(said). Mounting as root requires CAP_SYS_ADMIN (for a container, use `--cap-add SYS_ADMIN "
+        + "--security-opt apparmor=unconfined`); an unprivileged user must own the directory, and "
+        + "\(MountPrerequisites.helper) must be setuid root")
   }
 
   /// Takes requests and has them served, until the connection ends.

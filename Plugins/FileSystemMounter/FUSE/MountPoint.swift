@@ -25,7 +25,7 @@ struct MountPoint: Sendable {
       return
     }
     guard let folder = MountPoint.real(parent), name != ".", name != "..", !name.isEmpty else {
-      throw MountError(.unusableDirectory, path, "there is no such directory")
+      throw MountError(.unusableDirectory, path, "the directory does not exist")
     }
     self.path = folder == "/" ? "/" + name : folder + "/" + name
   }
@@ -106,23 +106,24 @@ struct MountPoint: Sendable {
     // One mount may lie over another; each dead one of ours goes.
     while let entry {
       guard entry.type == MountPoint.type else {
-        throw MountError(.unusableDirectory, path, "something is mounted there already (\(entry.type))")
+        throw MountError(.unusableDirectory, path, "a file system is already mounted there (\(entry.type))")
       }
       let answer = answer
       guard answer != EACCES else {
         throw MountError(
           .unusableDirectory, path,
-          "another user's mount is there, and the kernel tells that user alone whether a process serves it: "
-            + "end that process, or, where there is none, `umount -l \(path)` as root")
+          "another user has a mount there, and only that user can check whether it is active; stop the "
+            + "process that serves it or, if there is none, run `umount -l \(path)` as root")
       }
       guard answer == ENOTCONN || answer == ECONNABORTED else {
-        throw MountError(.unusableDirectory, path, "a process serves a mount there: unmount it, or end that process")
+        throw MountError(
+          .unusableDirectory, path, "another process serves a mount there; unmount it, or stop that process")
       }
       let code = detach()
       guard code == 0 else {
         throw MountError(
           .system, path,
-          "a dead mount is there and cannot be taken away (\(String(cString: strerror(code)))): "
+          "could not remove a stale mount (\(String(cString: strerror(code)))); run "
             + "`\(MountPrerequisites.helper) -u -z \(path)` as its owner, or `umount -l \(path)` as root")
       }
     }

@@ -9,7 +9,7 @@ enum MountPrerequisites {
 
   static func check(_ path: String, _ options: MountOptions, device: String) throws(MountError) {
     guard (1...options.threadsMax).contains(options.threads), options.threadsMax <= 1024 else {
-      throw MountError(.system, path, "threads must be 1...threadsMax, and threadsMax at most 1024")
+      throw MountError(.system, path, "threads must be in 1...threadsMax, and threadsMax must be at most 1024")
     }
     let descriptor = open(device, O_RDWR | O_CLOEXEC)
     guard descriptor >= 0 else { throw MountError(.notPossible, path, advice(errno, device)) }
@@ -17,22 +17,24 @@ enum MountPrerequisites {
     guard geteuid() != 0 else { return }
     guard helperPath != nil else {
       throw MountError(
-        .notPossible, path, "\(helper) is not there, which mounts for ordinary users: apt-get install fuse3")
+        .notPossible, path,
+        "\(helper) was not found, and unprivileged users need it to mount; run `apt-get install fuse3`")
     }
     if options.allowsOtherUsers, !allowsUsersToAllowOthers {
       throw MountError(
         .notPossible, path,
-        "an ordinary user may let others in only where \(configuration) has a line `user_allow_other`")
+        "an unprivileged user can allow access by other users only if \(configuration) contains the line "
+          + "`user_allow_other`")
     }
   }
   private static func advice(_ code: Int32, _ device: String) -> String {
     switch code {
     case ENOENT, ENODEV, ENXIO:
-      "\(device) is not there: `modprobe fuse` on the host; for a container, "
-        + "`--device \(device) --cap-add SYS_ADMIN --security-opt apparmor=unconfined`"
+      "\(device) does not exist; run `modprobe fuse` on the machine, and start a container with `--device "
+        + "\(device) --cap-add SYS_ADMIN --security-opt apparmor=unconfined`"
     case EACCES, EPERM:
-      "\(device) may not be opened by user \(geteuid()): `chmod 666 \(device)` as root, "
-        + "and in a container `--device \(device)`"
+      "user \(geteuid()) is not permitted to open \(device); run `chmod 666 \(device)` as root, and start a "
+        + "container with `--device \(device)`"
     default: "\(device): \(String(cString: strerror(code)))"
     }
   }

@@ -33,7 +33,7 @@ final class ScratchSpace: Sendable {
     guard descriptor >= 0 else {
       throw MountError(
         .system, options.directory,
-        "files that stay on this machine have no place there: \(String(cString: strerror(errno)))")
+        "could not create local temporary files in this directory: \(String(cString: strerror(errno)))")
     }
     unlink(path)
     var numbers = borealis_statvfs()
@@ -52,12 +52,14 @@ final class ScratchSpace: Sendable {
   func allocate(_ size: UInt64) throws(FileSystemError) -> UInt64 {
     // Small files may always grow: whoever makes room needs some.
     if size == Self.extentMax, refusesGrowth?() == true {
-      throw FileSystemError(.noSpace, operation: "write", detail: "the disk has no more room for temporary files")
+      throw FileSystemError(
+        .noSpace, operation: "write", detail: "the local disk has no free space for temporary files")
     }
     return try state.withLock { state throws(FileSystemError) in
       guard state.used + size <= limit else {
         throw FileSystemError(
-          .noSpace, operation: "write", detail: "temporary files may take \(ByteCount(limit)) of this machine's disk")
+          .noSpace, operation: "write",
+          detail: "temporary files have reached their limit of \(ByteCount(limit)) on the local disk")
       }
       state.used += size
       if let old = state.free[size]?.popLast() { return old }
@@ -113,6 +115,6 @@ final class ScratchSpace: Sendable {
     let isFull = code == ENOSPC || code == EDQUOT
     return FileSystemError(
       isFull ? .noSpace : .corrupt, operation: operation,
-      detail: "temporary files on this machine's disk: \(String(cString: strerror(code)))")
+      detail: "could not access a temporary file on the local disk: \(String(cString: strerror(code)))")
   }
 }

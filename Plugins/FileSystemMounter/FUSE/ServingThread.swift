@@ -42,7 +42,7 @@ final class ServingContext {
   private static let key: pthread_key_t = {
     var key = pthread_key_t()
     let code = pthread_key_create(&key, nil)
-    precondition(code == 0, "no key for a thread's own things: \(code)")
+    precondition(code == 0, "could not create a thread-specific data key: \(code)")
     return key
   }()
   /// Runs `body` with this as the current one of the thread.

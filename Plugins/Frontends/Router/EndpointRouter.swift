@@ -8,15 +8,16 @@
   import NIOPosix
   import Synchronization
 
-  /// A cluster's endpoints as addresses that any client can connect to.
+  /// A TCP router that exposes a cluster's endpoints as addresses for any client.
   ///
-  ///     let router = try await EndpointRouter.start(cluster, [Route(cluster.writer, port: 5432), Route(cluster.reader,
-  ///     port: 5433)]) print(router.routes[0].address)    // psql -h 127.0.0.1 -p 5432
+  ///     let router = try await EndpointRouter.start(
+  ///       cluster, [Route(cluster.writer, port: 5432), Route(cluster.reader, port: 5433)])
+  ///     print(router.routes[0].address)    // psql -h 127.0.0.1 -p 5432
   ///
-  /// Each connection is balanced by itself and stays with its instance. While there is none that it may go to, as
-  /// during a failover, it waits. When the cluster takes its instance for failed, or for no longer what it was, it is
-  /// cut, also where that instance still runs: nobody goes on talking to a writer that was replaced, nor writes to a
-  /// reader by mistake. What was under way is then unknown to the client, as with any lost connection.
+  /// Each connection is routed independently and stays with its instance. While no instance is eligible, as during a
+  /// failover, a new connection waits. When an instance fails or changes its role, its connections are closed even if
+  /// it is still running, so that no client keeps using a replaced writer or writes to a reader. As with any lost
+  /// connection, the client does not learn the outcome of work in progress.
   public final class EndpointRouter: Sendable {
     private let table: RouteTable
     private let group: MultiThreadedEventLoopGroup
@@ -76,22 +77,23 @@
       }
     }
 
-    /// The event loops of a router that is told no number: half of the cores.
+    /// The default number of event loops: half of the CPU cores, and at least one.
     ///
-    /// More loops than that take cores from those who talk, and hand on fewer messages with each wake-up.
+    /// More loops take CPU time from clients and servers, and forward fewer messages per wake-up.
     public static var defaultThreads: Int { max(1, System.coreCount / 2) }
 
-    /// Opens the routes; returns when clients can connect.
+    /// Opens the routes and returns when clients can connect.
     ///
     /// - Parameters:
-    ///   - threads: event loops that bytes go through; default: half of the cores, the others are for clients and
-    ///     servers.
-    ///   - forwarding: what leads clients to instances; default: the kernel where it can, else the relay. Where the
-    ///     kernel does, the relay takes those for whom there is none at the moment.
-    ///   - onTrouble: told, once a second at most for a route, why clients cannot be served: this machine has no open
-    ///     files left; and why the kernel, which could, leads some no more: the relay does then.
-    /// - Throws: `.cannotListen` with the address, `.cannotForward` where the kernel was asked for; nothing is left
-    ///   open then.
+    ///   - cluster: The cluster whose endpoints are exposed.
+    ///   - routes: The endpoints and their listening addresses.
+    ///   - threads: The number of event loops of the relay.
+    ///   - forwarding: How connections are forwarded. With kernel forwarding, the relay still handles clients for which
+    ///     no instance is currently available.
+    ///   - onTrouble: Called at most once per second and route when file descriptors run out, or when kernel forwarding
+    ///     fails and the relay takes over.
+    /// - Throws: `.cannotListen` with the address, or `.cannotForward` if kernel forwarding was requested but is
+    ///   unavailable. No route remains open after an error.
     public static func start(
       _ cluster: Cluster, _ routes: [Route], threads: Int = defaultThreads, forwarding: Forwarding = .automatic,
       onTrouble: @escaping @Sendable (RouterError) -> Void = { _ in }
@@ -123,17 +125,19 @@
       return router
     }
 
-    /// The routes that are open, in the order in which they were opened, with the ports that they were given.
+    /// The open routes in the order in which they were opened, with their assigned ports.
     public var routes: [Route] { table.open.map(\.relay.route) }
-    /// Clients of a route whom the kernel has led to an instance by itself; `statistics` has the others.
+    /// Returns the number of a route's connections that the kernel forwarded.
+    ///
+    /// `statistics` counts the others.
     public func forwarded(_ route: Route) async -> UInt64 {
       await onThread { [kernel] in kernel?.count(of: route.address) ?? 0 }
     }
-    /// What the relay did for each route so far, in the order of `routes`.
+    /// The relay's counters for each route, in the order of `routes`.
     public var statistics: [RouteStatistics] { table.open.map(\.relay.statistics) }
-    /// The connections of each route, whatever has led them: `accepted` since it was opened, and `open` now.
+    /// Returns the accepted and currently open connections of each route, for both kinds of forwarding.
     ///
-    /// `open` is nil where the kernel leads clients: it does not tell.
+    /// `open` is nil with kernel forwarding, because the kernel does not report it.
     public func connections() async -> [(route: Route, accepted: UInt64, open: Int?)] {
       var all: [(route: Route, accepted: UInt64, open: Int?)] = []
       for relay in table.open.map(\.relay) {
@@ -144,9 +148,9 @@
       return all
     }
 
-    /// Opens a route more; returns it as it was opened, when clients can connect.
+    /// Opens an additional route, and returns it with its assigned port when clients can connect.
     ///
-    /// - Throws: `.cannotListen`, `.stopped`.
+    /// - Throws: `.cannotListen` if the address is unavailable, or `.stopped` if the router has stopped.
     @discardableResult
     public func open(_ route: Route) async throws(RouterError) -> Route {
       let relay = RouteRelay(route, limits, onTrouble: onTrouble)
@@ -182,14 +186,18 @@
         throw error as? RouterError ?? RouterError(.cannotListen, "\(route.host):\(route.port)", "\(error)")
       }
     }
-    /// Has the route of that endpoint's name lead where `endpoint` now says; connections that are open stay.
+    /// Updates the route that has the name of `endpoint` to its new definition.
+    ///
+    /// Open connections are not affected.
     public func change(_ endpoint: ClusterEndpoint) async {
       for entry in table.open where "\(entry.relay.route.endpoint.endpoint)" == "\(endpoint.endpoint)" {
         entry.relay.lead(to: endpoint)
       }
       await table.lead(with: kernel, onTrouble)
     }
-    /// Closes the route to an endpoint of that name; connections that are open stay, and are cut as before.
+    /// Closes the route of the named endpoint.
+    ///
+    /// Open connections remain until their instance fails or changes its role.
     public func close(_ name: String) async {
       for entry in table.open where "\(entry.relay.route.endpoint.endpoint)" == name {
         table.close(entry.relay)
@@ -198,7 +206,7 @@
       await table.lead(with: kernel, onTrouble)
     }
 
-    /// Closes the routes and cuts their connections.
+    /// Closes all routes and their connections.
     public func stop() async {
       watch.cancel()
       let (listeners, relays) = table.end()
@@ -314,7 +322,7 @@
     }
   }
 #else
-  /// Is there with the trait `Router`.
+  /// A placeholder for the type that the package trait `Router` enables.
   @available(*, unavailable, message: "add traits: [\"Router\"] to the .package line of borealis")
   public enum EndpointRouter {}
 #endif

@@ -83,7 +83,7 @@
     static func kill(_ filter: String) throws(RouterError) {
       let places = ["/usr/bin/ss", "/bin/ss", "/usr/sbin/ss", "/sbin/ss"]
       guard let path = places.first(where: { FileManager.default.isExecutableFile(atPath: $0) }) else {
-        throw SocketLookup.cannot("ss is missing: apt-get install iproute2")
+        throw SocketLookup.cannot("the program ss was not found (run `apt-get install iproute2`)")
       }
       let (process, told) = (Process(), Pipe())
       process.executableURL = URL(fileURLWithPath: path)
@@ -94,7 +94,7 @@
       let errors = String(decoding: told.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
       process.waitUntilExit()
       guard process.terminationStatus == 0 else {
-        throw SocketLookup.cannot("ss: \(errors.split(separator: "\n").first.map(String.init) ?? "it has failed")")
+        throw SocketLookup.cannot("ss: \(errors.split(separator: "\n").first.map(String.init) ?? "the command failed")")
       }
     }
     /// Cuts a connection of its own: a kernel that cannot says nothing of it, and clients would stay with a writer that
@@ -107,7 +107,7 @@
       defer { for end in ends { close(end) } }
       try cut([Connections(address: place, mark: mark)])
       guard borealis_is_connected(ends[1]) == 0 else {
-        throw SocketLookup.cannot("this kernel cannot cut connections (CONFIG_INET_DIAG_DESTROY)")
+        throw SocketLookup.cannot("this kernel cannot terminate connections (it lacks CONFIG_INET_DIAG_DESTROY)")
       }
     }
   }

@@ -120,7 +120,7 @@
       if let i = leads.firstIndex(where: { $0.address == address }) { return i }
       let taken = Set(leads.map(\.counter))
       guard let counter = SocketLookup.numbers.first(where: { !taken.contains($0) }) else {
-        throw SocketLookup.cannot("there are more than \(SocketLookup.numbers.count) addresses")
+        throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) addresses is exceeded")
       }
       lookup.reset(counter)
       leads.append(Lead(address: address, counter: counter, endpoint: endpoint))
@@ -144,7 +144,7 @@
       // become free.
       let (all, taken) = (SocketLookup.numbers, Set(servers.values.map(\.number)))
       guard let number = [lastNumber + 1..<all.upperBound, all].joined().first(where: { !taken.contains($0) }) else {
-        throw SocketLookup.cannot("there are more than \(SocketLookup.numbers.count) servers")
+        throw SocketLookup.cannot("the limit of \(SocketLookup.numbers.count) servers is exceeded")
       }
       guard let descriptor = try take(socket) else { return nil }
       defer { close(descriptor) }

@@ -15,7 +15,7 @@
     /// All of this network namespace (proc(5), `/proc/net/tcp`).
     static func all() throws(RouterError) -> [IPv4Address: ListeningSocket] {
       guard let lines = try? String(contentsOfFile: "/proc/net/tcp", encoding: .utf8) else {
-        throw SocketLookup.cannot("/proc/net/tcp cannot be read")
+        throw SocketLookup.cannot("could not read /proc/net/tcp")
       }
       return parse(lines)
     }
@@ -50,7 +50,8 @@
           if taken >= 0 { return taken }
           if errno == ESRCH || errno == EBADF { continue }
           throw SocketLookup.cannot(
-            "process \(process) does not share its socket (\(SocketLookup.reason)); that takes the right to trace it")
+            "could not obtain the listening socket of process \(process) (\(SocketLookup.reason)), which "
+              + "requires ptrace permission")
         }
       }
       return nil

@@ -6,19 +6,20 @@
   import NIOPosix
   import Synchronization
 
-  /// Answers the names of a cluster's endpoints with the addresses of its instances (RFC 1035), over UDP and TCP.
+  /// A DNS server (RFC 1035, over UDP and TCP) that resolves a cluster's endpoints to the addresses of its instances.
   ///
   ///     demo.cluster.local             the writer
   ///     demo-ro.cluster.local          the readers, in turn; the writer where there is none
   ///     analytics.demo.cluster.local   a custom endpoint
   ///     demo-1.cluster.local           an instance
   ///
-  /// Answers may be kept for `ttlSeconds`: that long at most a client that asks anew is led to the old writer. While an
-  /// endpoint leads nowhere, as in a failover, its last address is told: "no address" is what some clients, Java's
-  /// among them, remember for ten seconds. For names to be enough, instances listen on addresses of their own
-  /// (127.0.0.0/8) and one port. A question wakes a paused cluster, and is answered when its writer is there.
+  /// Responses may be cached for `ttlSeconds`, which bounds how long a new lookup can return a former writer. While an
+  /// endpoint has no instance, as during a failover, the server returns its last address, because some clients,
+  /// including Java, cache a negative response for ten seconds. For a name alone to be sufficient, the instances must
+  /// listen on separate addresses (127.0.0.0/8) and the same port. A query resumes a paused cluster and is answered
+  /// when the writer is available.
   public final class NameServer: Sendable {
-    /// Where it listens, UDP and TCP.
+    /// The listening address, for both UDP and TCP.
     public let address: EngineAddress
     private let group: MultiThreadedEventLoopGroup
     private let channels: [any Channel]
@@ -29,13 +30,16 @@
       self.channels = channels
     }
 
-    /// Starts to answer for `cluster` under `domain`.
+    /// Starts serving the names of `cluster` under `domain`.
     ///
     /// - Parameters:
-    ///   - host: an address of this machine, not `0.0.0.0`: an answer would leave from another address than was asked,
-    ///     and be dropped.
-    ///   - port: 0: any that is free for both protocols.
-    /// - Throws: `.cannotListen`.
+    ///   - cluster: The cluster whose names are served.
+    ///   - domain: The DNS domain of the names.
+    ///   - host: A specific local address. With `0.0.0.0`, a response could come from a different address and be
+    ///     dropped.
+    ///   - port: The port, or 0 for any port that is free for both protocols.
+    ///   - ttlSeconds: The time in seconds for which clients may cache a response.
+    /// - Throws: `.cannotListen` if the address is unavailable.
     public static func start(
       _ cluster: Cluster, domain: String = "cluster.local", host: String = "127.0.0.1", port: UInt16 = 0,
       ttlSeconds: UInt32 = 1
@@ -92,7 +96,7 @@
         throw error
       }
     }
-    /// Ends.
+    /// Stops the server.
     public func stop() async {
       for channel in channels { try? await channel.close() }
       try? await group.shutdownGracefully()
@@ -223,7 +227,7 @@
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
   }
 #else
-  /// Is there with the trait `Router`.
+  /// A placeholder for the type that the package trait `Router` enables.
   @available(*, unavailable, message: "add traits: [\"Router\"] to the .package line of borealis")
   public enum NameServer {}
 #endif

@@ -18,7 +18,9 @@
     /// Whether one client more can be accepted, and led on with those who wait.
     static var sufficeToAccept: Bool { areLeft(2 + waiting.load(ordering: .relaxed)) }
     /// What the system would say without a reserve.
-    static var none: IOError { IOError(errnoCode: EMFILE, reason: "the last ones are left to the cluster") }
+    static var none: IOError {
+      IOError(errnoCode: EMFILE, reason: "the remaining file descriptors are reserved for the cluster")
+    }
 
     private static func areLeft(_ count: Int) -> Bool {
       let limit = sysconf(Int32(_SC_OPEN_MAX))

@@ -2,19 +2,20 @@
   public import BorealisCluster
   public import BorealisComputeEngine
 
-  /// An endpoint, and where clients find it.
+  /// An endpoint and the address on which the router exposes it.
   public struct Route: Sendable {
-    /// Where connections go.
+    /// The endpoint that connections are routed to.
     public let endpoint: ClusterEndpoint
     /// The address to listen on.
     public let host: String
-    /// The port to listen on; 0: any that is free.
+    /// The port to listen on, or 0 for any free port.
     public let port: UInt16
-    /// How long a client waits for an instance before it is turned away; besides the time that a paused cluster
-    /// takes to wake.
+    /// The time in milliseconds that a client waits for an instance before it is refused.
+    ///
+    /// The time that a paused cluster takes to resume does not count.
     public let waitMilliseconds: UInt64
 
-    /// Describes a route.
+    /// Creates a route, which by default listens on a free port of the loopback address.
     public init(
       _ endpoint: ClusterEndpoint, host: String = "127.0.0.1", port: UInt16 = 0, waitMilliseconds: UInt64 = 10_000
     ) {
@@ -23,7 +24,7 @@
       self.port = port
       self.waitMilliseconds = waitMilliseconds
     }
-    /// Where clients connect.
+    /// The address that clients connect to.
     public var address: EngineAddress { EngineAddress(host: host, port: port) }
     func opened(at port: Int) -> Route {
       Route(endpoint, host: host, port: UInt16(clamping: port), waitMilliseconds: waitMilliseconds)
@@ -33,80 +34,83 @@
     }
   }
 
-  /// How clients' bytes get from an endpoint's address to an instance.
+  /// The method by which connections are forwarded to instances.
   public enum Forwarding: String, Hashable, Sendable, CaseIterable {
-    /// Through this process: anywhere.
+    /// This process relays the data, which works on every platform.
     case relay
-    /// Through the kernel alone: it hands each new connection to the instance itself, which costs nothing after that.
-    /// Linux 5.12 or later, as root, for servers on this machine.
+    /// The kernel hands each new connection directly to the instance, with no further overhead.
+    ///
+    /// This requires Linux 5.12 or later, root privileges, and servers on this machine.
     case kernel
-    /// By the kernel where it can, else by the relay.
+    /// The kernel forwards connections if it can, and the relay does otherwise.
     case automatic
   }
 
-  /// What went through a route.
+  /// The relay's counters for one route.
   public struct RouteStatistics: Hashable, Sendable {
-    /// Clients that connected.
+    /// The number of connections accepted.
     public var accepted: UInt64 = 0
-    /// Connections open now.
+    /// The number of connections that are currently open.
     public var open = 0
-    /// Clients that wait for an instance now.
+    /// The number of clients that are currently waiting for an instance.
     public var waiting = 0
-    /// Clients turned away: no instance in time.
+    /// The number of clients that timed out waiting for an instance.
     public var refused: UInt64 = 0
-    /// Connections cut because their instance was no longer what it was.
+    /// The number of connections closed because their instance failed or changed its role.
     public var cut: UInt64 = 0
-    /// Times that a client could not be taken, or led on, for want of something of this machine, as of open files.
+    /// The number of times that accepting or forwarding failed for lack of a local resource, such as file descriptors.
     public var failed: UInt64 = 0
-    /// Bytes from clients to servers.
+    /// The number of bytes relayed from clients to servers.
     public var bytesToServers: UInt64 = 0
-    /// Bytes from servers to clients.
+    /// The number of bytes relayed from servers to clients.
     public var bytesToClients: UInt64 = 0
-    /// All zero.
+    /// Creates statistics with all counters at zero.
     public init() {}
   }
 
-  /// Why endpoints cannot be offered, or clients cannot be served.
+  /// An error from exposing an endpoint or serving a client.
   public struct RouterError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kinds of failure.
     public enum Code: String, Hashable, Sendable {
-      /// The address is in use, or not this machine's.
+      /// The address is in use or is not local.
       case cannotListen
-      /// A client that has connected cannot be taken; it waits, and so do others.
+      /// A connection cannot be accepted, so clients wait.
       case cannotAccept
-      /// No connection to a server can be made, for want of something of this machine.
+      /// A connection to a server failed for lack of a local resource.
       case cannotConnect
-      /// The kernel cannot lead clients to instances.
+      /// Kernel forwarding is not available.
       case cannotForward
       /// The router was stopped.
       case stopped
     }
     /// The kind of failure.
     public let code: Code
-    /// The address: the endpoint's, and with `cannotConnect` the server's.
+    /// The endpoint's address or, for `cannotConnect`, the server's address.
     public let address: String
-    /// What the system said.
+    /// The underlying system error.
     public let detail: String
     init(_ code: Code, _ address: String, _ detail: String) {
       self.code = code
       self.address = address
       self.detail = detail
     }
-    /// One line for people.
+    /// A one-line message with the cause and the recommended action.
     public var description: String {
       switch code {
       case .cannotListen: "router: cannot listen on \(address): \(detail); choose another port"
       case .cannotAccept:
-        "router: clients of \(address) have to wait: \(detail); a connection takes two open files, `ulimit -n` limits them"
+        "router: cannot accept connections on \(address), so clients must wait: \(detail); each connection "
+          + "uses two file descriptors, so raise `ulimit -n`"
       case .cannotConnect:
-        "router: cannot connect to \(address): \(detail); a connection takes two open files, `ulimit -n` limits them"
-      case .cannotForward: "router: the kernel cannot lead clients to instances: \(detail); use the relay instead"
-      case .stopped: "router: \(address) cannot be opened: the router was stopped"
+        "router: cannot connect to \(address): \(detail); each connection uses two file descriptors, so "
+          + "raise `ulimit -n`"
+      case .cannotForward: "router: kernel forwarding is not available: \(detail); use the relay instead"
+      case .stopped: "router: cannot open \(address) because the router has stopped"
       }
     }
   }
 #else
-  /// Is there with the trait `Router`.
+  /// A placeholder for the type that the package trait `Router` enables.
   @available(*, unavailable, message: "add traits: [\"Router\"] to the .package line of borealis")
   public enum Route {}
 #endif

@@ -17,7 +17,8 @@
     init() throws(RouterError) {
       guard borealis_lookup_open(&lookup) == 0 else {
         throw Self.cannot(
-          "a program for it is refused (\(Self.reason)); that takes Linux 5.12 or later and the rights of root")
+          "could not load the BPF socket lookup program (\(Self.reason)), which requires Linux 5.12 or later "
+            + "and root privileges")
       }
     }
     deinit {
@@ -32,14 +33,14 @@
       let result = servers.withUnsafeBufferPointer {
         borealis_lookup_lead(&lookup, address.host, address.port, counter, $0.baseAddress, count)
       }
-      guard result == 0 else { throw Self.cannot("an address is refused (\(Self.reason))") }
+      guard result == 0 else { throw Self.cannot("could not register an address (\(Self.reason))") }
     }
     /// Has `number` stand for a listening socket until that is closed; then clients go to whoever listens at their
     /// address.
     func add(_ number: UInt32, _ socket: Int32) throws(RouterError) {
       var lookup = lookup
       guard borealis_lookup_add(&lookup, number, socket) == 0 else {
-        throw Self.cannot("a server's socket is refused (\(Self.reason))")
+        throw Self.cannot("could not register a server's socket (\(Self.reason))")
       }
     }
     /// Clients led on so far, by the number of their address's counter.
@@ -54,7 +55,7 @@
     }
 
     static func cannotMark() -> RouterError {
-      cannot("connections cannot be marked (\(reason)); that takes the rights of root")
+      cannot("could not mark connections (\(reason)), which requires root privileges")
     }
     static var reason: String { String(cString: strerror(errno)) }
     static func cannot(_ detail: String) -> RouterError { RouterError(.cannotForward, "socket lookup", detail) }

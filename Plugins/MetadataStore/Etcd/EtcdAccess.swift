@@ -17,12 +17,12 @@
     let credentials: Credentials?
 
     init(endpoints: [String], bundle: String?) throws(MetadataStoreError) {
-      guard !endpoints.isEmpty else { throw MetadataStoreError(.unavailable, "no address of etcd is given") }
+      guard !endpoints.isEmpty else { throw MetadataStoreError(.unavailable, "no etcd endpoint was specified") }
       addresses = try endpoints.map { endpoint throws(MetadataStoreError) in
         guard let address = Self.address(endpoint, scheme: bundle == nil ? "http" : "https") else {
           throw MetadataStoreError(
-            .unavailable, "'\(endpoint)' is no address of etcd",
-            advice: "write host:port, http://host:port or https://host:port")
+            .unavailable, "'\(endpoint)' is not a valid etcd endpoint",
+            advice: "use host:port, http://host:port or https://host:port")
         }
         return address
       }
@@ -43,7 +43,7 @@
     /// Takes the bundle apart, since libcurl would trust the client's own certificate along with the authority's.
     private static func credentials(at path: String) throws(MetadataStoreError) -> Credentials {
       guard let text = Files.text(of: path) else {
-        throw MetadataStoreError(.unavailable, "the bundle \(path) for etcd cannot be read")
+        throw MetadataStoreError(.unavailable, "could not read the etcd certificate bundle \(path)")
       }
       let blocks = text.components(separatedBy: "-----BEGIN ").dropFirst().map { "-----BEGIN " + $0 }
       let certificates = blocks.filter { $0.hasPrefix("-----BEGIN CERTIFICATE-----") }
@@ -51,8 +51,8 @@
         certificates.count >= 2
       else {
         throw MetadataStoreError(
-          .unavailable, "\(path) is no bundle for etcd",
-          advice: "put the client's key without a password, its certificate and the authority's into it, as PEM")
+          .unavailable, "\(path) is not a valid etcd certificate bundle",
+          advice: "provide a PEM file with the unencrypted client key, the client certificate and the CA certificate")
       }
       return Credentials(key: key, certificate: certificates[0], authority: certificates.dropFirst().joined())
     }

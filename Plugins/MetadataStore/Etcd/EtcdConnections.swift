@@ -132,7 +132,7 @@
     func result(_ code: CURLcode) -> Result<EtcdAnswer, EtcdFailure> {
       if code == CURLE_OK { return EtcdAnswer.of(status: borealis_etcd_status(easy), body: body) }
       if code == CURLE_WRITE_ERROR {
-        return .failure(EtcdFailure(reason: "its answer is larger than \(Self.answerBytesMax >> 20) MiB"))
+        return .failure(EtcdFailure(reason: "the response is larger than \(Self.answerBytesMax >> 20) MiB"))
       }
       return .failure(
         EtcdFailure(reason: String(cString: message[0] == 0 ? curl_easy_strerror(code) : UnsafePointer(message))))

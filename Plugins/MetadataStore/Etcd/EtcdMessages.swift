@@ -55,7 +55,8 @@
       let said = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
       let line = String(String.UnicodeScalarView(said.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
       // The code 3 of gRPC is for an invalid argument.
-      return .failure(EtcdFailure(reason: "it answers with status \(status), '\(line)'", isFinal: refusal?.code == 3))
+      return .failure(
+        EtcdFailure(reason: "unexpected response with HTTP status \(status): '\(line)'", isFinal: refusal?.code == 3))
     }
   }
 

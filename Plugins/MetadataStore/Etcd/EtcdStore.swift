@@ -3,12 +3,12 @@
   import Foundation
   import Synchronization
 
-  /// What the hosts of a cluster agree on, in etcd, which is reached through the JSON gateway of its version 3.
+  /// A store for the state that a cluster's hosts share, which uses the JSON gateway of etcd version 3.
   ///
-  /// A call goes to the member that has answered last, which has 0.3 s to connect and 0.7 s to answer. Where it fails,
-  /// the store asks all members at once for a read, and repeats the call at the first that serves one; the same member
-  /// then has all the time that is left. After 4 s the call is `.unavailable`, and the next one asks all members at
-  /// once, with its whole time for each. Calls block, and any number of threads may make them.
+  /// A call first goes to the member that responded last, with timeouts of 0.3 s to connect and 0.7 s to respond. If
+  /// that fails, the store sends a read to all members concurrently and repeats the call on the first that responds; if
+  /// that is the same member, it gets all the remaining time. After 4 s the call fails with `.unavailable`, and the
+  /// next call starts by asking all members, with the full timeout for each. Calls block and are thread-safe.
   public final class EtcdStore: ClusterStore {
     private static let callLimit = Duration.seconds(4)
     /// How long a member that has failed is left alone, so that one which refuses at once is not flooded.
@@ -21,43 +21,43 @@
     private let hasFailed = Atomic(false)
     private let idle = Mutex<[EtcdConnections]>([])
 
-    /// Makes a store and connects to nothing.
+    /// Creates a store without connecting.
     ///
     /// - Parameters:
-    ///   - endpoints: the members, each as `http://host:port`, `https://host:port` or `host:port`, which means https
-    ///     where there is a bundle and http otherwise.
-    ///   - bundle: the path of a PEM file with the client's key, its certificate and the authority's certificate, in
-    ///     that order. It is read once, here. No other authority is trusted then, and a member's certificate has to
-    ///     name the host of its endpoint.
-    /// - Throws: `.unavailable` where there is no endpoint, or an endpoint or the bundle is malformed.
+    ///   - endpoints: The members, each as `http://host:port`, `https://host:port` or `host:port`. The last form uses
+    ///     HTTPS if there is a bundle, and HTTP otherwise.
+    ///   - bundle: The path of a PEM file with the client key, the client certificate and the CA certificate, in that
+    ///     order. The file is read once, by this initializer. Only that CA is trusted, and each member's certificate
+    ///     must include the name in its endpoint.
+    /// - Throws: `.unavailable` if `endpoints` is empty, or if an endpoint or the bundle is malformed.
     public init(endpoints: [String], bundle: String? = nil) throws(MetadataStoreError) {
       access = try EtcdAccess(endpoints: endpoints, bundle: bundle)
       _ = EtcdConnections.isReady
     }
 
-    /// The text under a key; nil where there is none.
+    /// Returns the value of a key, or nil if the key does not exist.
     ///
-    /// - Throws: `.unavailable`; `.corrupt` where somebody else has put bytes there that are no UTF-8.
+    /// - Throws: `.unavailable` if etcd cannot serve the request, or `.corrupt` if the value is not valid UTF-8.
     public func value(of key: String) throws(MetadataStoreError) -> String? {
       guard let entry = try call(.read(key), about: key).kvs?.first else { return nil }
       // A mended text would never compare equal, and a caller would try to swap it for ever.
       guard let text = String(validating: entry.value ?? Data(), as: UTF8.self) else {
-        throw MetadataStoreError(.corrupt, "the value of the key \(key) in etcd is no text")
+        throw MetadataStoreError(.corrupt, "the value of the etcd key \(key) is not valid UTF-8")
       }
       return text
     }
 
-    /// Puts a text under a key, if that has `old`; whether it had.
+    /// Atomically sets a key to `new` if its value is `old`, and returns whether it did.
     ///
-    /// Where an answer is lost, the swap is repeated, and says false if the lost one has happened. The store does not
-    /// take the new text for proof of its own success, because another caller may have written the same.
+    /// If a response is lost, the store repeats the request, and returns false if the first attempt had succeeded.
+    /// Finding `new` is not treated as success, because another caller may have written the same value.
     public func replace(_ key: String, expecting old: String?, with new: String) throws(MetadataStoreError) -> Bool {
       try call(.swap(key, from: old, to: new), about: key).succeeded ?? false
     }
 
     private func call(_ request: EtcdRequest, about key: String) throws(MetadataStoreError) -> EtcdAnswer {
       guard let connections = idle.withLock({ $0.popLast() }) ?? EtcdConnections(access) else {
-        throw MetadataStoreError(.unavailable, "the system's libcurl cannot be set up for etcd")
+        throw MetadataStoreError(.unavailable, "could not initialize libcurl for etcd")
       }
       defer {
         connections.abandon()
@@ -65,7 +65,7 @@
       }
       connections.isPatient = hasFailed.load(ordering: .relaxed)
       let end = ContinuousClock.now + Self.callLimit
-      var reasons = access.addresses.map { _ in "no answer" }
+      var reasons = access.addresses.map { _ in "no response" }
       var next: Int? = lastMember.load(ordering: .relaxed)
       if connections.isPatient, let failed = next {
         next = firstToServe(.probe(key), on: connections, after: failed, before: end, &reasons)
@@ -79,7 +79,7 @@
           return answer
         case .failure(let failure) where failure.isFinal:
           throw MetadataStoreError(
-            .unavailable, "etcd at \(access.addresses[member]) refuses the call: \(failure.reason)")
+            .unavailable, "etcd at \(access.addresses[member]) rejected the request: \(failure.reason)")
         case .failure(let failure):
           reasons[member] = failure.reason
           next = firstToServe(.probe(key), on: connections, after: member, before: end, &reasons)
@@ -91,8 +91,8 @@
       hasFailed.store(true, ordering: .relaxed)
       let tried = zip(access.addresses, reasons).map { "\($0): \($1)" }.joined(separator: "; ")
       throw MetadataStoreError(
-        .unavailable, "no member of etcd has served the call in \(Self.callLimit.components.seconds) s (\(tried))",
-        advice: "see that most members of etcd run, and that this host reaches them")
+        .unavailable, "no etcd member completed the request within \(Self.callLimit.components.seconds) s (\(tried))",
+        advice: "check that a majority of the etcd members are running and reachable from this machine")
     }
 
     /// Asks all members again and again until one serves the probe; nil where `end` comes first.
@@ -123,7 +123,7 @@
     }
   }
 #else
-  /// Is there with the trait `Etcd`.
+  /// A placeholder for the type that the package trait `Etcd` enables.
   @available(*, unavailable, message: "add traits: [\"Etcd\"] to the .package line of borealis")
   public enum EtcdStore {}
 #endif

@@ -3,20 +3,22 @@ import BorealisMetadataStore
 import Synchronization
 import BorealisSystem
 
-/// Metadata in one file of a directory, replaced whole (write, fsync, rename, fsync of the directory) under a lock
-/// file.
+/// A metadata store that keeps a volume's metadata in one file.
 ///
-/// Format: lines of `name value`, the last one `crc32c` in hexadecimal over all bytes before that line.
+/// The file is replaced atomically and durably under a lock file. It consists of `name value` lines; the last line is
+/// `crc32c`, with the hexadecimal checksum of all preceding bytes.
 public final class FileMetadataStore: MetadataStore {
   private let directory: String
   private var path: String { directory + "/volume.meta" }
   /// What was read or written last: to write it anew where somebody has deleted it.
   private let known = Mutex<VolumeMetadata?>(nil)
 
-  /// Uses `directory`, which must exist.
+  /// Creates a store in `directory`, which must already exist.
   public init(directory: String) { self.directory = directory }
 
-  /// The metadata of the volume; nil where there is none, `.corrupt` where it fails its checksum.
+  /// Returns the volume's metadata, or nil if there is none.
+  ///
+  /// - Throws: `.corrupt` if the checksum does not match, or `.unavailable` if the file cannot be read.
   public func load() throws(MetadataStoreError) -> VolumeMetadata? {
     guard let bytes = try readFile() else { return nil }
     let metadata = try VolumeMetadata(CheckedRecord(bytes, at: path))
@@ -24,18 +26,18 @@ public final class FileMetadataStore: MetadataStore {
     return metadata
   }
 
-  /// Records a new volume; durable on return.
+  /// Durably records a new volume.
   public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
-  /// Ends the creation; durable on return.
+  /// Durably marks the creation of the volume as complete.
   public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
-  /// Compare-and-swap of the epoch under the lock file; durable on return.
+  /// Durably advances the epoch with a compare-and-swap under the lock file.
   public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try advanceEpoch(from: from, atLeast: .zero)
   }
 
-  /// The same in one step, to an epoch that is not below `atLeast`.
+  /// Durably advances the epoch to at least `atLeast`, in a single compare-and-swap.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
@@ -54,16 +56,17 @@ public final class FileMetadataStore: MetadataStore {
   private func locked<T>(_ body: () throws(MetadataStoreError) -> T) throws(MetadataStoreError) -> T {
     // Whoever can read it can lock it, and keep every opener out.
     let descriptor = open(directory + "/volume.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw unavailable("open \(directory)/volume.lock") }
+    guard descriptor >= 0 else { throw unavailable("could not open \(directory)/volume.lock") }
     defer { close(descriptor) }
     _ = fchmod(descriptor, 0o600)
     let deadline = ContinuousClock.now + FileMetadataStore.lockWait
     while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
       if errno == EINTR { continue }
-      guard errno == EWOULDBLOCK else { throw unavailable("lock volume.lock") }
+      guard errno == EWOULDBLOCK else { throw unavailable("could not lock volume.lock") }
       guard ContinuousClock.now < deadline else {
         throw MetadataStoreError(
-          .unavailable, "another process has held the lock of \(directory)/volume.lock for 30 s: find it with `fuser`")
+          .unavailable,
+          "another process has held the lock on \(directory)/volume.lock for 30 s; use `fuser` to identify it")
       }
       usleep(2000)
     }
@@ -92,11 +95,11 @@ public final class FileMetadataStore: MetadataStore {
   private func readFile() throws(MetadataStoreError) -> [UInt8]? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     if descriptor < 0, errno == ENOENT { return nil }
-    guard descriptor >= 0 else { throw unavailable("open \(path)") }
+    guard descriptor >= 0 else { throw unavailable("could not open \(path)") }
     defer { close(descriptor) }
     var bytes = [UInt8](repeating: 0, count: 4096)
     let count = bytes.withUnsafeMutableBytes { read(descriptor, $0.baseAddress, $0.count) }
-    guard count >= 0 else { throw unavailable("read \(path)") }
+    guard count >= 0 else { throw unavailable("could not read \(path)") }
     return Array(bytes.prefix(count))
   }
 

@@ -242,12 +242,13 @@ final class DataFile: Sendable {
     let reason = flushFailure.withLock { $0 } ?? ""
     throw StorageBackendError(
       .inputOutput, operation: operation, file: file,
-      detail: "a flush failed earlier (\(reason)), unsynced writes are lost: open the directory again")
+      detail: "an earlier flush failed (\(reason)) and unsynced writes were lost; reopen the directory")
   }
   private func end(of offset: UInt64, _ length: UInt64, _ operation: String) throws(StorageBackendError) -> UInt64 {
     let (end, overflow) = offset.addingReportingOverflow(length)
     if overflow || end > UInt64(Int64.max) {
-      throw StorageBackendError(.noSpace, operation: operation, file: file, detail: "beyond the largest file")
+      throw StorageBackendError(
+        .noSpace, operation: operation, file: file, detail: "the offset exceeds the maximum file size")
     }
     return end
   }

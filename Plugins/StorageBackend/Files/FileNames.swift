@@ -27,7 +27,7 @@ struct FileNames: Sendable {
     for file in files {
       let path = "\(directory)/\(file.file)"
       var found = FileNames.change(of: path, from: file.descriptor)
-      if found == nil, file.findCut() { found = "was cut off" }
+      if found == nil, file.findCut() { found = "was truncated" }
       if let found {
         return StorageBackendError(.lost, operation: "look", file: file.file, detail: "\(path) \(found)")
       }
@@ -42,9 +42,9 @@ struct FileNames: Sendable {
     guard fstat(open.number, &file) == 0 else { return nil }
     if file.st_nlink == 0 { return "was deleted" }
     guard stat(path, &named) == 0 else {
-      return errno == ENOENT || errno == ENOTDIR ? "is not there any more" : nil
+      return errno == ENOENT || errno == ENOTDIR ? "no longer exists" : nil
     }
-    return named.st_ino == file.st_ino && named.st_dev == file.st_dev ? nil : "is another file now"
+    return named.st_ino == file.st_ino && named.st_dev == file.st_dev ? nil : "was replaced by another file"
   }
 
   /// Makes the lock file anew, and takes it under the old descriptor; tried again at the next look where that fails.

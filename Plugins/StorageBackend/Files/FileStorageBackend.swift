@@ -2,18 +2,17 @@ public import BorealisCore
 public import BorealisStorageBackend
 import BorealisSystem
 
-/// A storage backend in a directory of the file system: `log`, `pages`, `journal-a`, `journal-b`, and `lock`.
+/// A storage backend that uses the files `log`, `pages`, `journal-a`, `journal-b` and `lock` in a directory.
 ///
-/// Writes go through the page cache, so they survive kill -9 at once and loss of power after `sync` (fdatasync). Only
-/// small writes of whole sectors into the log's reserved space, as a commit makes, go around it where the system can,
-/// and are durable when they return; `begin` takes those, for one thread of the process
-/// (`FileStorageOptions.LogWrites`). Space of the log is allocated and written with zeros when it is reserved; that of
-/// the other files is allocated. Released ranges become holes. An exclusive flock on `lock` keeps others out and ends
-/// with the process.
+/// Writes go through the page cache, so they survive a process crash immediately, and a power loss after `sync`
+/// (fdatasync). Where the system allows it, small sector-aligned writes to the log's reserved space, which is what
+/// commits produce, bypass the cache and are durable on return; `begin` queues them for a shared thread (see
+/// `FileStorageOptions.LogWrites`). Reserved space is allocated, and for the log also zero-filled. Released ranges
+/// become holes. An exclusive `flock` on `lock` excludes other users until the process exits.
 ///
-/// Calls may come from any threads. `close` waits for the calls under way.
+/// All methods are thread-safe. `close` waits for calls in progress.
 public final class FileStorageBackend: StorageBackend {
-  /// The directory, as given.
+  /// The path of the directory, as it was passed to the initializer.
   public let directory: String
   private let files: [DataFile]
   private let lock: Descriptor
@@ -23,9 +22,9 @@ public final class FileStorageBackend: StorageBackend {
   private let queue: FlushQueue?
   private let flight: LogFlight?
 
-  /// Opens `directory` for this object alone, making it and its files where they are missing.
+  /// Opens `directory` exclusively, and creates the directory and its files if they are missing.
   ///
-  /// - Throws: `.locked` when another object or process has it open, `.cannotOpen` for everything else.
+  /// - Throws: `.locked` if another object or process has it open, or `.cannotOpen` for any other failure.
   public init(
     directory: String, options: FileStorageOptions = FileStorageOptions()
   ) throws(StorageBackendError) {
@@ -90,20 +89,22 @@ public final class FileStorageBackend: StorageBackend {
           failure.code == .noSpace ? .noSpace : .cannotOpen, operation: "open", file: nil,
           detail: "\(path): \(failure.detail)",
           advice: isGone
-            ? "mount the disk that was there; if it is lost, have a spare take its place" : systemAdvice(failure.number)
+            ? "mount the original disk or, if it is lost, replace the node with a spare" : systemAdvice(failure.number)
         )
       }
     }
   }
   deinit { close() }
 
-  /// The file's length.
+  /// Returns the size of a file.
   public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
     try begin("size", file)
     defer { use.leave() }
     return ByteCount(try files[Int(file.rawValue)].size())
   }
-  /// Reads through the page cache; zeros beyond the end.
+  /// Reads through the page cache.
+  ///
+  /// Bytes beyond the end of the file read as zeros.
   public func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
   ) throws(StorageBackendError) {
@@ -111,7 +112,7 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     try files[Int(file.rawValue)].read(at: offset, into: buffer)
   }
-  /// Reads what the page cache holds, where the system has reads that do not wait (Linux: `RWF_NOWAIT`).
+  /// Reads only from the page cache, on systems with non-blocking reads (`RWF_NOWAIT` on Linux).
   public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool {
     guard use.enter() else { return false }
     defer { use.leave() }
@@ -125,25 +126,29 @@ public final class FileStorageBackend: StorageBackend {
     defer { use.leave() }
     try files[Int(file.rawValue)].write(at: offset, bytes)
   }
-  /// Flushes with fdatasync; when that fails, the file refuses all changes until the directory is opened again.
+  /// Flushes a file with fdatasync.
+  ///
+  /// After a failure, the file rejects all changes until the directory is reopened.
   public func sync(_ file: StorageFile) throws(StorageBackendError) {
     try begin("sync", file)
     defer { use.leave() }
     try files[Int(file.rawValue)].sync()
   }
-  /// Allocates space from the end of the file on; that of the log is written with zeros and flushed.
+  /// Allocates space from the end of the file up to `size`.
+  ///
+  /// Log space is also zero-filled and flushed.
   public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
     try begin("reserve", file)
     defer { use.leave() }
     try files[Int(file.rawValue)].reserve(upTo: size.value)
   }
-  /// Punches a hole.
+  /// Deallocates a range by punching a hole.
   public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
     try begin("release", file)
     defer { use.leave() }
     try files[Int(file.rawValue)].release(from: offset, length: length.value)
   }
-  /// Cuts or extends the file.
+  /// Truncates or extends a file.
   public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
     try begin("truncate", file)
     defer { use.leave() }
@@ -151,9 +156,9 @@ public final class FileStorageBackend: StorageBackend {
   }
   /// Whether the process has a queue for writes to logs.
   public var queuesLogJobs: Bool { queue != nil }
-  /// Of the device's queue.
+  /// The flush leadership of the device's queue, if there is one.
   public var leadership: (any FlushLeadership)? { queue }
-  /// Takes small writes of whole sectors into the log's reserved space, as a commit makes, with the flush behind them.
+  /// Queues a small sector-aligned write to the log's reserved space, followed by its flush.
   public func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
     guard let queue, let flight, job.operations.count == 2, case .sync(.log) = job.operations[1],
       case .write(.log, let offset, let bytes) = job.operations[0], use.enter()
@@ -168,7 +173,7 @@ public final class FileStorageBackend: StorageBackend {
     queue.put(flight)
     return true
   }
-  /// Of the disk with the least room, where the files are on several.
+  /// The free space of the disk, or the minimum if the files are on several disks.
   public var freeBytes: ByteCount? {
     guard use.enter() else { return nil }
     defer { use.leave() }
@@ -176,17 +181,17 @@ public final class FileStorageBackend: StorageBackend {
       ByteCount($0)
     }
   }
-  /// Looks whether the files' names still lead to them, and whether somebody has cut them off.
+  /// Checks whether any file was deleted, moved, replaced or truncated.
   ///
-  /// `lock`, which people take for a leftover, is made anew. And now and then the file through which the log's device
-  /// is flushed is renewed.
+  /// The call also recreates a deleted `lock` file, and periodically renews the file through which the log's device is
+  /// flushed.
   public func findLoss() -> StorageBackendError? {
     guard use.enter() else { return nil }
     defer { use.leave() }
     renewDeviceFile(now: SystemClock.now)
     return names.findLoss(files, lock)
   }
-  /// Waits for the calls and queued jobs under way, closes the files and gives the lock back.
+  /// Waits for calls and queued jobs in progress, closes the files and releases the lock.
   public func close() {
     use.end {
       for file in files { file.close() }

@@ -1,36 +1,40 @@
-/// How a `FileStorageBackend` opens and flushes.
+/// The options of a `FileStorageBackend`.
 public struct FileStorageOptions: Sendable, Hashable {
   /// What to do when the directory does not exist.
   public enum Creation: Sendable, Hashable {
-    /// Make it, with the directories above it.
+    /// Creates the directory and its parents.
     case createIfMissing
-    /// Throw `.cannotOpen`: guards against an unmounted disk being taken for a new node.
+    /// Throws `.cannotOpen`, which prevents an unmounted disk from being mistaken for a new node.
     case mustExist
   }
-  /// What `sync` does.
+  /// The behavior of `sync`.
   public enum Flush: Sendable, Hashable {
-    /// Flushes to the device: what `sync` promises.
+    /// Flushes to the device, which makes writes durable.
     case device
-    /// Does nothing: survives kill -9 but not loss of power. For tests and throw-away volumes.
+    /// Does not flush, so writes survive a process crash but not a power loss.
+    ///
+    /// Use this only for disposable volumes.
     case unsafeNever
   }
 
-  /// On which thread commits are written to the log.
+  /// The thread that writes commits to the log.
   public enum LogWrites: Sendable, Hashable {
-    /// On one for all nodes of the process, with io_uring, where the system has it and allows it; else as `blocking`.
+    /// One thread writes for all nodes of the process, using io_uring.
+    ///
+    /// Without io_uring, this behaves like `blocking`.
     case queued
-    /// On the node's own.
+    /// Each node writes on its own thread.
     case blocking
   }
 
   /// What to do when the directory does not exist.
   public var creation: Creation
-  /// What `sync` does.
+  /// The behavior of `sync`.
   public var flush: Flush
-  /// On which thread commits are written to the log.
+  /// The thread that writes commits to the log.
   public var logWrites: LogWrites
 
-  /// Makes options.
+  /// Creates options, which by default create the directory, flush to the device and queue log writes.
   public init(creation: Creation = .createIfMissing, flush: Flush = .device, logWrites: LogWrites = .queued) {
     self.creation = creation
     self.flush = flush

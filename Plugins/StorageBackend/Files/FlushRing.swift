@@ -99,7 +99,7 @@ final class FlushRing: @unchecked Sendable {
   /// Whose request has ended.
   private func flight(_ tag: UInt64) -> LogFlight {
     guard let pointer = UnsafeMutableRawPointer(bitPattern: UInt(tag)) else {
-      preconditionFailure("a request of nobody has ended")
+      preconditionFailure("an io_uring completion has no owner")
     }
     return Unmanaged<LogFlight>.fromOpaque(pointer).takeRetainedValue()
   }

@@ -74,7 +74,7 @@ final class LogFlight: @unchecked Sendable {
 
   /// The request has ended, with a count or minus an errno value.
   func landed(_ result: Int32) -> Landing {
-    guard var trip else { preconditionFailure("a request of nobody has ended") }
+    guard var trip else { preconditionFailure("an io_uring completion has no owner") }
     if case .flush = request {
       if result < 0 { return end(trip, trip.file.flushFailed(SystemFailure(number: -result))) }
       trip.file.flushed(trip.change)
@@ -99,13 +99,15 @@ final class LogFlight: @unchecked Sendable {
 
   /// Flushes the device: of this flight and of all others whose writes are done.
   func flushDevice() -> SystemFailure? {
-    guard let device = trip?.direct.device else { preconditionFailure("a flight over no known device flushes it") }
+    guard let device = trip?.direct.device else {
+      preconditionFailure("a device flush was requested, but the device is unknown")
+    }
     do throws(SystemFailure) { try device.flushData() } catch { return error }
     return nil
   }
   /// The device was flushed after the write had ended.
   func flushed(_ failure: SystemFailure?) -> Landing {
-    guard let trip else { preconditionFailure("a device was flushed for a flight that is over") }
+    guard let trip else { preconditionFailure("a device flush completed for a write that has already finished") }
     return end(trip, failure.map { trip.file.flushFailed($0) })
   }
 

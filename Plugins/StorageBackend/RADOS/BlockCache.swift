@@ -33,7 +33,9 @@
 
       init(_ key: Key) {
         let mapped = mmap(nil, Int(blockBytes), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
-        guard let mapped, mapped != MAP_FAILED else { fatalError("there is no memory for the cache of a storage node") }
+        guard let mapped, mapped != MAP_FAILED else {
+          fatalError("could not allocate memory for the cache of a storage node")
+        }
         (self.key, bytes) = (key, mapped)
       }
       deinit { munmap(bytes, Int(blockBytes)) }

@@ -28,7 +28,7 @@
           guard try opening({ () throws(RADOSFailure) in try objects.size(of: first) }) != nil else { continue }
           throw .refusal(
             "\(objects.place(of: name)) was removed, and the node's other objects cannot be read without it",
-            "let a spare take the node's place, or restore the volume from its backup")
+            "replace the node with a spare, or restore the volume from its backup")
         }
         try opening { [found] () throws(RADOSFailure) in try Self.write(found, to: name, in: objects) }
       } else {

@@ -31,7 +31,7 @@
       try options.validate()
       var made: rados_t?
       guard rados_create2(&made, "ceph", options.clientName, 0) == 0, let made else {
-        throw .refusal("'\(options.clientName)' is no user of Ceph", "give a name such as client.borealis")
+        throw .refusal("'\(options.clientName)' is not a valid Ceph user name", "use a name such as client.borealis")
       }
       do throws(StorageBackendError) { try Self.connect(made, options) } catch {
         rados_shutdown(made)
@@ -49,18 +49,20 @@
       // Without a file `CEPH_ARGS` may say all that is needed.
       guard read == 0 || named == nil && read == -ENOENT else {
         throw .refusal(
-          "Ceph's configuration \(named ?? "/etc/ceph/ceph.conf") cannot be read: \(String(cString: strerror(-read)))",
-          "copy ceph.conf from the Ceph cluster, and have CEPH_CONF name it")
+          "could not read the Ceph configuration \(named ?? "/etc/ceph/ceph.conf"): "
+            + "\(String(cString: strerror(-read)))",
+          "copy ceph.conf from the Ceph cluster, and set CEPH_CONF to its path")
       }
       guard rados_conf_parse_env(cluster, nil) == 0 else {
-        throw .refusal("CEPH_ARGS is not understood", "write options as for the tool `ceph`")
+        throw .refusal("could not parse CEPH_ARGS", "use the option syntax of the `ceph` command")
       }
       var monitors = [CChar](repeating: 0, count: 16 << 10)
       rados_conf_get(cluster, "mon_host", &monitors, monitors.count)
       guard monitors[0] != 0 else {
         throw .refusal(
-          "\(options.address): no monitors of Ceph are known (mon_host)",
-          "copy ceph.conf and a keyring from the Ceph cluster to /etc/ceph, or have CEPH_CONF name the file")
+          "\(options.address): no Ceph monitors are configured (mon_host)",
+          "copy ceph.conf and a keyring from the Ceph cluster to /etc/ceph, or set CEPH_CONF to the path of "
+            + "the file")
       }
       rados_conf_set(cluster, "client_mount_timeout", "\(monitorSeconds)")
       rados_conf_set(cluster, "rados_mon_op_timeout", "\(options.answerLimit.components.seconds)")
@@ -68,13 +70,14 @@
       rados_conf_set(cluster, "rados_osd_op_timeout", "0")
       let result = rados_connect(cluster)
       guard result < 0 else { return }
-      let who = "the monitors of Ceph at \(text(of: monitors))"
+      let who = "the Ceph monitors at \(text(of: monitors))"
       if result == -ETIMEDOUT {
-        throw .refusal("\(who) have not answered within \(monitorSeconds) s", "see whether `ceph status` works here")
+        throw .refusal(
+          "\(who) did not respond within \(monitorSeconds) s", "check that `ceph status` works on this machine")
       }
       throw .refusal(
-        "\(who) do not let \(options.clientName) in: \(String(cString: strerror(-result)))",
-        "check the keyring, and the user (--id in CEPH_ARGS), with `ceph status`")
+        "\(who) rejected the user \(options.clientName): \(String(cString: strerror(-result)))",
+        "check the keyring and the user (--id in CEPH_ARGS) with `ceph status`")
     }
 
     /// Gives back what a call of librados has returned, unless that is an error.
@@ -118,7 +121,7 @@
     }
     func hasExpelled(_ address: String) -> Bool { expelled.withLock { $0.contains(address) } }
     func learnNewestMap() throws(RADOSFailure) {
-      try check(rados_wait_for_latest_osdmap(cluster), "the map of the OSDs")
+      try check(rados_wait_for_latest_osdmap(cluster), "the OSD map")
     }
 
     /// Whether Ceph has said that somebody has shut this connection out.

@@ -20,16 +20,21 @@
     private var explanation: (detail: String, advice: String) {
       switch number {
       case Self.shutOut:
-        ("\(subject): another process has taken the volume over", "this one writes nothing any more: end it")
-      case ENOSPC: ("\(subject): the pool is full", "give Ceph room (`ceph df`); the node heals by itself")
-      case EDQUOT: ("\(subject): the pool's quota is used up", "raise it (`ceph osd pool set-quota`)")
-      case ETIMEDOUT: ("\(subject): Ceph has not answered in time", "see what `ceph status` says, and try again")
+        (
+          "\(subject): another process has taken over the volume",
+          "this process is fenced and can no longer write; stop it"
+        )
+      case ENOSPC:
+        ("\(subject): the pool is full", "free up space in Ceph (see `ceph df`); the node then recovers automatically")
+      case EDQUOT: ("\(subject): the pool's quota is exhausted", "raise the quota with `ceph osd pool set-quota`")
+      case ETIMEDOUT: ("\(subject): the Ceph request timed out", "check `ceph status` and try again")
       case EPERM, EACCES:
         (
-          "\(subject): Ceph does not allow it",
-          "check the user's key, and give it the capabilities mon 'profile rbd' and osd 'allow rwx pool=POOL'"
+          "\(subject): Ceph denied permission",
+          "check the user's key, and grant the user the capabilities mon 'profile rbd' and osd 'allow rwx "
+            + "pool=POOL'"
         )
-      default: ("\(subject): \(String(cString: strerror(number)))", "see what `ceph health detail` says")
+      default: ("\(subject): \(String(cString: strerror(number)))", "check `ceph health detail`")
       }
     }
 
@@ -54,7 +59,7 @@
     }
     /// A record that a place cannot be opened without, and that cannot be read.
     static func unreadable(_ error: MetadataStoreError) -> StorageBackendError {
-      refusal(error.detail, "use the program that has written it, or restore the volume from its backup")
+      refusal(error.detail, "use the version of Borealis that wrote it, or restore the volume from its backup")
     }
   }
 

@@ -43,8 +43,8 @@
       (self.objects, self.object) = (objects, object)
       func refusal(_ holder: String) -> StorageBackendError {
         StorageBackendError(
-          .locked, operation: "open", file: nil, detail: "\(holder) has \(place)",
-          advice: "stop that process first; one that is dead or silent is taken over from")
+          .locked, operation: "open", file: nil, detail: "\(place) is locked by \(holder)",
+          advice: "stop that process first; the lock of a dead or unresponsive process is taken over automatically")
       }
       let key = objects.place(of: object)
       guard objects.connection.locks.withLock({ $0.insert(key).inserted }) else { throw refusal("this process") }
@@ -94,7 +94,7 @@
         let broken = rados_break_lock(objects.context, object, Self.name, holder.client, holder.cookie)
         if broken != -ENOENT { try check(broken) }
       }
-      return "one process after the other"
+      return "a series of competing processes"
     }
 
     private func findHolder() throws(RADOSFailure) -> Holder? {

@@ -4,19 +4,20 @@
   import BorealisStorageBackend
   import BorealisSystem
 
-  /// A volume's metadata in one object of a pool, which is only replaced where it still holds what was read.
+  /// A metadata store that keeps a volume's metadata in one Ceph object and updates it by compare-and-swap.
   ///
-  /// Every call blocks, for `RADOSOptions.answerLimit` at most; what it returned is durable. After `.unavailable` a
-  /// change may or may not have been made.
+  /// Every call blocks for at most `RADOSOptions.answerLimit`, and a successful change is durable. After
+  /// `.unavailable`, a change may or may not have been applied.
   public final class RADOSMetadataStore: MetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"
     /// How often a change is tried that others keep overtaking.
     private static let attemptsMax = 32
 
-    /// Uses the object of the volume that `options` describes, on a connection of its own; blocks.
+    /// Opens the store of the volume that `options` describes on a dedicated connection, blocking until it is
+    /// connected.
     ///
-    /// - Throws: `.cannotOpen` where Ceph cannot be reached, does not let the user in, or has no such pool.
+    /// - Throws: `.cannotOpen` if Ceph is unreachable, rejects the user, or does not have the pool.
     public convenience init(_ options: RADOSOptions) throws(StorageBackendError) {
       self.init(try RADOSObjects(RADOSConnection(options), pool: options.pool))
     }
@@ -24,21 +25,23 @@
 
     private var place: String { objects.place(of: Self.object) }
 
-    /// The metadata of the volume; nil where there is none, `.corrupt` where it fails its checksum.
+    /// Returns the volume's metadata, or nil if there is none.
+    ///
+    /// - Throws: `.corrupt` if the checksum does not match, or `.unavailable` if Ceph does not respond.
     public func load() throws(MetadataStoreError) -> VolumeMetadata? { try read().metadata }
 
-    /// Records a new volume, or one whose creation was not finished.
+    /// Records a new volume, or one whose creation was interrupted.
     public func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) { _ = try change(.create(metadata)) }
 
-    /// Ends the creation.
+    /// Marks the creation of the volume as complete.
     public func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError) { _ = try change(.finish(epoch)) }
 
-    /// Compare-and-swap of the epoch.
+    /// Advances the epoch with a compare-and-swap.
     public func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
       try advanceEpoch(from: from, atLeast: .zero)
     }
 
-    /// The same in one step, to an epoch that is not below `atLeast`.
+    /// Advances the epoch to at least `atLeast`, in a single compare-and-swap.
     public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
       try change(.advance(from: from, atLeast: atLeast)).epoch
     }
@@ -70,7 +73,7 @@
           }
         }
       }
-      throw MetadataStoreError(.conflict, "\(place) was changed by others again and again")
+      throw MetadataStoreError(.conflict, "could not update \(place) because other processes kept changing it")
     }
   }
 #endif

@@ -29,15 +29,17 @@
       let result = rados_ioctx_create(connection.cluster, pool, &made)
       guard result == 0, let made else {
         guard result == -ENOENT else { throw RADOSFailure(number: -result, subject: "the pool '\(pool)'").of("open") }
-        throw .refusal("Ceph has no pool '\(pool)'", "see `ceph osd pool ls`, or make it: ceph osd pool create \(pool)")
+        throw .refusal(
+          "the Ceph pool '\(pool)' does not exist",
+          "list the pools with `ceph osd pool ls`, or create it with `ceph osd pool create \(pool)`")
       }
       var needsAlignment: Int32 = 0
       rados_ioctx_pool_requires_alignment2(made, &needsAlignment)
       guard needsAlignment == 0 else {
         rados_ioctx_destroy(made)
         throw .refusal(
-          "the erasure-coded pool '\(pool)' lets no object be changed in place",
-          "allow that: ceph osd pool set \(pool) allow_ec_overwrites true")
+          "the erasure-coded pool '\(pool)' does not allow overwrites",
+          "enable them with `ceph osd pool set \(pool) allow_ec_overwrites true`")
       }
       rados_ioctx_set_namespace(made, connection.options.name)
       // Otherwise a call would wait until a full pool has room.

@@ -4,13 +4,13 @@
   import BorealisSystem
   import Synchronization
 
-  /// A storage node's files as objects in a pool of Ceph, replicated or erasure-coded.
+  /// A storage backend that stores a node's files as objects in a replicated or erasure-coded Ceph pool.
   ///
-  /// What is synced is as durable as the pool makes it. Calls wait while the disks that they need are away, however
-  /// long that takes. A backend whose process was silent for so long that another one has opened the place fails every
-  /// call with `.inputOutput`, and none of its changes reaches the pool.
+  /// Synced data is as durable as the pool makes it. Calls wait indefinitely while the disks that they need are
+  /// unavailable. If this process is unresponsive for so long that another one takes over, every later call fails with
+  /// `.inputOutput`, and none of its changes reaches the pool.
   ///
-  /// `StorageLocation.rados(pool:name:zonePools:)` puts a whole volume together from this.
+  /// Use `StorageLocation.rados(pool:name:zonePools:)` to store a whole volume in Ceph.
   public final class RADOSStorageBackend: StorageBackend {
     private let objects: RADOSObjects
     private let lock: RADOSLock
@@ -23,12 +23,14 @@
     private let calls = Atomic(0)
     private let isClosed = Atomic(false)
 
-    /// Opens the files of `node` in `options.pool` on a connection of their own, empty the first time; blocks.
+    /// Opens or creates the files of `node` in `options.pool` on a dedicated connection.
     ///
-    /// Where a process that is dead or silent has them, this takes `options.patience`. The backend has to be closed.
-    /// - Throws: `.locked` where a process that answers has them; `.cannotOpen` where Ceph cannot be reached, does not
-    ///   let the user in, or has no such pool; `.inputOutput` where the pool does not answer within
-    ///   `options.answerLimit`; `.noSpace` for a new node in a full pool.
+    /// The call blocks. Taking over from a dead or unresponsive process takes `options.patience`. The caller must close
+    /// the backend.
+    ///
+    /// - Throws: `.locked` if a responsive process has the files open; `.cannotOpen` if Ceph is unreachable, rejects
+    ///   the user, or does not have the pool; `.inputOutput` if the pool does not respond within `options.answerLimit`;
+    ///   `.noSpace` for a new node in a full pool.
     public static func open(_ node: NodeID, in options: RADOSOptions) throws(StorageBackendError) -> RADOSStorageBackend
     {
       let connection = try RADOSConnection(options)
@@ -80,49 +82,51 @@
       } catch { throw error.of(operation, file) }
     }
 
-    /// The file's size; Ceph is not asked.
+    /// Returns the size of a file without contacting Ceph.
     public func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount {
       try call("size", file) { ByteCount($0.size) }
     }
-    /// Reads from the cache, and from Ceph what that lacks.
+    /// Reads from the cache, and fetches missing data from Ceph.
     public func read(
       _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer
     ) throws(StorageBackendError) {
       try call("read", file) { row throws(RADOSFailure) in try row.read(at: offset, into: buffer) }
     }
-    /// Reads from the cache alone.
+    /// Reads only from the cache.
     public func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
     {
       (try? call("read", file) { $0.readIfReady(at: offset, into: buffer) }) ?? false
     }
-    /// Writes at once where an object grows, and else with the next sync.
+    /// Writes immediately if an object grows, and with the next `sync` otherwise.
     public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer)
       throws(StorageBackendError)
     {
       try call("write", file) { row throws(RADOSFailure) in try row.write(at: offset, bytes) }
     }
-    /// Returns when Ceph has acknowledged every change of the file, which it does once they are on its disks.
+    /// Returns when Ceph has acknowledged every change of the file as durable.
     public func sync(_ file: StorageFile) throws(StorageBackendError) {
       try call("sync", file) { row throws(RADOSFailure) in try row.sync() }
     }
-    /// Makes the objects so long: a full pool goes on to take writes within them, from the room that Ceph keeps back.
+    /// Extends the objects to `size`, so that writes within them succeed even when the pool is full.
     public func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError) {
       try call("reserve", file) { row throws(RADOSFailure) in try row.reserve(upTo: size.value) }
     }
-    /// Removes whole objects and frees parts of others, also in a full pool.
+    /// Removes whole objects and deallocates parts of others, even in a full pool.
     public func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError) {
       try call("release", file) { row throws(RADOSFailure) in try row.release(from: offset, length: length.value) }
     }
-    /// Cuts the file, also in a full pool, or extends it.
+    /// Truncates a file, even in a full pool, or extends it.
     public func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError) {
       try call("truncate", file) { row throws(RADOSFailure) in try row.truncate(to: size.value) }
     }
-    /// Says so where the node's header was removed, or its pool.
+    /// Returns an error if the node's header object or its pool was removed.
     public func findLoss() -> StorageBackendError? { (try? call("look", .log) { _ in header.findLoss() }) ?? nil }
-    /// What the pool could still take some seconds ago, without waiting; nil where no manager of Ceph tells.
+    /// The pool's free space as of a few seconds ago, or nil if no Ceph manager reports it.
+    ///
+    /// Reading it does not block.
     public var freeBytes: ByteCount? { room.last(of: objects.pool)?.free }
 
-    /// Waits for calls under way, sends what was written, and lets others open the place.
+    /// Waits for calls in progress, sends pending writes and releases the lock.
     public func close() {
       guard !isClosed.exchange(true, ordering: .sequentiallyConsistent) else { return }
       while calls.load(ordering: .sequentiallyConsistent) > 0 { usleep(1000) }

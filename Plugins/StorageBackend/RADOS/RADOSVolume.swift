@@ -49,12 +49,13 @@
       // Nodes that another policy has more would be made, and be left behind.
       if let known, known.policy != policy.name {
         throw .refusal(
-          "\(options.address) was created with the policy '\(known.policy)', not '\(policy.name)'", "give that one")
+          "\(options.address) was created with the policy '\(known.policy)', not '\(policy.name)'",
+          "specify the policy that the volume was created with")
       }
       if let layout, !options.zonePools.isEmpty, options.zonePools != layout.zonePools {
         throw .refusal(
-          "the nodes of \(options.address) are in \(pools(layout).joined(separator: ", ")), not in "
-            + options.zonePools.joined(separator: ", "), "leave the zones' pools out: the volume knows them")
+          "the storage nodes of \(options.address) are in \(pools(layout).joined(separator: ", ")), not in "
+            + options.zonePools.joined(separator: ", "), "omit the zone pools; the volume has recorded them")
       }
       guard known == nil else { return }
       try VolumeLayout.check(policy, zonePools: layout?.zonePools ?? options.zonePools, on: objects.connection)

@@ -6,22 +6,28 @@
   import BorealisStorageNode
 
   extension StorageLocation {
-    /// In a pool of Ceph; the same call on any host opens what is there.
+    /// A storage location in a Ceph pool, which the same call opens from any machine.
     ///
     ///     Storage(.rados(pool: "borealis"), replication: .single)
     ///
-    /// Ceph is reached as its own tools reach it. Backups go to memory unless the cluster has a `Backup(to:)`.
+    /// The connection uses the same configuration as Ceph's own tools. Backups are kept in memory unless the cluster
+    /// has a `Backup(to:)`.
+    ///
     /// - Parameters:
-    ///   - pool: a replicated or erasure-coded pool.
-    ///   - name: tells the volumes of one pool apart.
-    ///   - zonePools: for a policy of several copies, a pool of one copy for each zone; `pool` then has only metadata.
+    ///   - pool: A replicated or erasure-coded pool.
+    ///   - name: The name that distinguishes the volume from others in the pool.
+    ///   - zonePools: For a policy with several copies, one pool of size 1 for each zone. `pool` then holds only
+    ///     metadata.
+    /// - Returns: The storage location.
     public static func rados(
       pool: String, name: String = RADOSOptions.defaultName, zonePools: [String] = []
     ) -> StorageLocation {
       rados(RADOSOptions(pool: pool, name: name, zonePools: zonePools))
     }
 
-    /// In Ceph, as `options` says; `StorageFleet.rados` tells what a start throws.
+    /// A storage location in Ceph with the given options.
+    ///
+    /// `StorageFleet.rados` lists the errors of starting it.
     public static func rados(_ options: RADOSOptions) -> StorageLocation {
       StorageLocation(options.address) { storage throws(StorageBackendError) in
         try StorageFleet.rados(
@@ -31,16 +37,15 @@
   }
 
   extension StorageFleet {
-    /// Nodes in Ceph, with the volume's metadata beside them; the same call on any host opens what is there.
+    /// Opens or creates storage nodes and the volume's metadata in Ceph, from any machine.
     ///
-    /// It blocks. This process has the volume until `stop()`. One that had it and is dead or silent is shut out, which
-    /// takes `options.patience`; should it go on, its writer and its readers are fenced, and it writes nothing any
-    /// more.
+    /// The call blocks, and this process owns the volume until `stop()`. A previous owner that is dead or unresponsive
+    /// is fenced, which takes `options.patience`; if it resumes, its writer and readers fail, and it can no longer
+    /// write.
     ///
-    /// - Throws: `.locked` where a process that answers has the volume. `.cannotOpen` where Ceph cannot be reached or
-    ///   has no such pool, and for a new volume of several copies unless each zone has a pool of one copy.
-    ///   `.inputOutput` where the pool does not answer within `options.answerLimit`. `.noSpace` for a new volume in a
-    ///   full pool.
+    /// - Throws: `.locked` if a responsive process owns the volume; `.cannotOpen` if Ceph is unreachable, if the pool
+    ///   does not exist, or if a new volume with several copies lacks a pool of size 1 for each zone; `.inputOutput` if
+    ///   the pool does not respond within `options.answerLimit`; `.noSpace` for a new volume in a full pool.
     public static func rados(
       _ options: RADOSOptions, policy: any ReplicationPolicy = SingleCopyPolicy(), spares: Int = 0,
       configuration: StorageNodeConfiguration = StorageNodeConfiguration()
@@ -51,9 +56,11 @@
   }
 
   extension RADOSOptions {
-    /// Removes the volume that is described, with all of its data, for good; blocks.
+    /// Permanently deletes the volume and all of its data.
     ///
-    /// - Throws: `.locked` where a process that answers has the volume; what connecting throws.
+    /// The call blocks.
+    ///
+    /// - Throws: `.locked` if a responsive process owns the volume, or the error from connecting to Ceph.
     public func removeVolume() throws(StorageBackendError) { try RADOSVolume(self).remove() }
   }
 #endif

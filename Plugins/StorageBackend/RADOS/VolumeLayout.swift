@@ -43,8 +43,8 @@
     ) throws(StorageBackendError) {
       let (options, copies) = (connection.options, policy.copies)
       let ways =
-        "take the policy 'single', and leave the copies to Ceph; or give each of the \(policy.zones) zones a pool of one "
-        + "copy, on disks of its own (zonePools, --zone-pools)"
+        "use the policy 'single' and let Ceph replicate the data, or give each of the \(policy.zones) zones "
+        + "a pool of size 1 on separate disks (zonePools, --zone-pools)"
       for pool in zonePools.isEmpty ? [options.pool] : zonePools {
         // It says which pool is missing, or cannot be used.
         _ = try RADOSObjects(connection, pool: pool)
@@ -55,21 +55,21 @@
         guard let size = (facts["size"] as? NSNumber)?.intValue, size > 1 else { continue }
         let cost =
           facts["erasure_code_profile"] == nil
-          ? "keeps \(size) of each, which makes \(copies * size) copies"
-          : "codes each into \(size) parts, which makes \(copies * size) parts"
+          ? "replicates each \(size) times, which results in \(copies * size) copies"
+          : "erasure-codes each into \(size) chunks, which results in \(copies * size) chunks"
         throw .refusal(
           "the policy '\(policy.name)' keeps \(copies) copies, and the pool '\(pool)' \(cost) of every write", ways)
       }
       if zonePools.isEmpty {
         guard copies > 1 else { return }
         throw .refusal(
-          "the policy '\(policy.name)' keeps \(copies) copies, and the pool '\(options.pool)' would spread each of them "
-            + "over the same disks: the loss of one disk would damage all", ways)
+          "the policy '\(policy.name)' keeps \(copies) copies, but the pool '\(options.pool)' would spread "
+            + "all of them over the same disks, so the loss of one disk would damage every copy", ways)
       }
       guard zonePools.count != policy.zones || Set(zonePools).count != policy.zones else { return }
       throw .refusal(
-        "the policy '\(policy.name)' has \(policy.zones) zones, and their pools are said to be "
-          + zonePools.joined(separator: ", "), "name a pool of its own for each zone")
+        "the policy '\(policy.name)' has \(policy.zones) zones, but the specified zone pools are "
+          + zonePools.joined(separator: ", "), "specify a separate pool for each zone")
     }
   }
 #endif

@@ -35,7 +35,7 @@ struct PQOpening {
         PQconnectStartParams(names.baseAddress, values.baseAddress, 0)
       }
     }
-    guard let begun else { throw SQLError(.engine, "no memory for a connection", instance: instance) }
+    guard let begun else { throw SQLError(.engine, "out of memory while creating a connection", instance: instance) }
     // Else libpq keeps the server's words and drops its code.
     PQsetErrorVerbosity(begun, PQERRORS_VERBOSE)
     guard finish(begun) else {
@@ -71,7 +71,7 @@ struct PQOpening {
       return SQLError(
         refusal.code, refusal.message, engineCode: SQLState.engineCode(refusal.state), instance: instance)
     }
-    let message = text.isEmpty ? "\(target.host):\(target.port) did not answer in time" : text
+    let message = text.isEmpty ? "the connection to \(target.host):\(target.port) timed out" : text
     // Of libpq itself: the server has answered, and this end is not content. Before that it names the socket, whose
     // path may have any words in it.
     let reason = text.firstRange(of: " failed: ").map { text[$0.upperBound...] } ?? text[...]

@@ -142,13 +142,14 @@ final class PQSession: SQLSession {
     _ sql: String, _ parameters: [SQLValue], oneByOne: Bool = false, _ body: (OpaquePointer) -> Bool
   ) throws(SQLError) {
     guard !isLost else {
-      throw SQLError(.connectionLost, "the connection is lost; connect again", sql: sql, instance: instance)
+      throw SQLError(.connectionLost, "the connection was lost; reconnect and try again", sql: sql, instance: instance)
     }
     guard !sql.utf8.contains(0) else {
-      throw SQLError(.invalidArgument, "a statement cannot hold a zero byte", sql: sql, instance: instance)
+      throw SQLError(.invalidArgument, "a statement cannot contain a zero byte", sql: sql, instance: instance)
     }
     for case .text(let text) in parameters where text.utf8.contains(0) {
-      throw SQLError(.invalidArgument, "a text cannot hold a zero byte; use a blob", sql: sql, instance: instance)
+      throw SQLError(
+        .invalidArgument, "a text value cannot contain a zero byte; use a blob", sql: sql, instance: instance)
     }
     let isWithinTransaction = isInTransaction
     let mayCommit = !isReadOnly && StatementKind(sql).mayCommit(isInTransaction: isWithinTransaction)
@@ -188,15 +189,20 @@ final class PQSession: SQLSession {
           if !isWithinTransaction { cancel() }
         }
       case PGRES_COPY_IN:
-        PQputCopyEnd(connection, "COPY FROM STDIN is not possible here; use psql")
+        PQputCopyEnd(connection, "COPY FROM STDIN is not supported on this connection; use psql")
       case PGRES_COPY_OUT:
         failure =
-          failure ?? SQLError(.statement, "COPY TO STDOUT is not possible here; use psql", sql: sql, instance: instance)
+          failure
+          ?? SQLError(
+            .statement, "COPY TO STDOUT is not supported on this connection; use psql", sql: sql, instance: instance)
         drainCopy()
       case PGRES_COPY_BOTH:
         // A replication command: nothing but the end of the connection ends it.
         cutter.cut()
-        failure = failure ?? SQLError(.statement, "replication is not possible here", sql: sql, instance: instance)
+        failure =
+          failure
+          ?? SQLError(
+            .statement, "the replication protocol is not supported on this connection", sql: sql, instance: instance)
       default: failure = failure ?? PQSession.error(result, sql, instance)
       }
     }
@@ -215,7 +221,8 @@ final class PQSession: SQLSession {
     if let failure { throw failure }
     if isRolledBack, StatementKind(sql) == .commit {
       throw SQLError(
-        .statement, "the transaction was rolled back and not committed: a statement in it had failed", sql: sql,
+        .statement, "the transaction was rolled back instead of committed because one of its statements failed",
+        sql: sql,
         instance: instance)
     }
   }
@@ -262,7 +269,8 @@ final class PQSession: SQLSession {
   /// Runs `body` as one transaction: it is committed, or, where `body` throws, rolled back.
   func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
     guard !isInTransaction else {
-      throw SQLError(.invalidArgument, "a transaction is open already: end it first", instance: instance)
+      throw SQLError(
+        .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
     }
     _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])
     // The end of what only reads has no outcome that could be unknown.

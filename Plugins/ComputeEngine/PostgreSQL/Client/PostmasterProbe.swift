@@ -54,12 +54,13 @@ final class PostmasterProbe: Sendable {
       while state.withLock({ begin >= $0.nextAt }) {
         let now = SystemClock.now
         guard now < deadline else {
-          return now < since.advanced(byMilliseconds: Self.patienceMilliseconds) ? nil : "it takes no new connections"
+          return now < since.advanced(byMilliseconds: Self.patienceMilliseconds)
+            ? nil : "the server is not accepting new connections"
         }
         try? await Task.sleep(for: .milliseconds(2))
       }
     }
-    return state.withLock { $0.isClosing } ? "it is being shut down, and takes no new connections" : nil
+    return state.withLock { $0.isClosing } ? "the server is shutting down and is not accepting new connections" : nil
   }
   /// Blocks until the server has started a process for everybody who has connected before now; false where it does not
   /// answer.

@@ -188,7 +188,7 @@ final class EngineDirectories: Sendable {
       let new = own
         ?? ListeningAddress.freePort(on: options.host).map({ EngineAddress(host: options.host, port: $0) })
     else {
-      throw PostgreSQLError(.notStarted, "instance \(instance)", "no port is free on \(options.host)")
+      throw PostgreSQLError(.notStarted, "instance \(instance)", "no free port is available on \(options.host)")
     }
     // Who has the place of before only for now does not keep the instance from it for ever.
     if before == nil {

@@ -72,8 +72,8 @@ final class GrowthLimit: Sendable {
       onChange(
         wasShort
           ? nil
-          : "room for tables to grow: the disks have \(capacity.free), rows that were taken still need "
-            + "\(ByteCount(owed)), and \(ByteCount(kept)) are kept for the log")
+          : "free space for table growth: \(capacity.free) is free, accepted rows still need "
+            + "\(ByteCount(owed)), and \(ByteCount(kept)) is reserved for the WAL")
       return finding.isShort
     }
   }

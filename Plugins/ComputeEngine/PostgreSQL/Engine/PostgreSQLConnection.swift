@@ -55,14 +55,14 @@ final class PostgreSQLConnection: InstanceConnection {
       let value = try result.get()
       // After `terminate` nothing is acknowledged, whatever the server had answered.
       guard isEnded, owner.role == .writer else { return value }
-      throw lost("the instance has ended", sql, isOutcomeUnknown: true)
+      throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
     } catch let error as SQLError { throw told(error, isEnded) }
   }
   /// An error as the caller is to see it: that the instance has ended is the reason for all others.
   func told(_ error: SQLError, _ isEnded: Bool) -> SQLError {
     guard isEnded, error.code != .connectionLost else { return error }
     return SQLError(
-      .connectionLost, "the instance has ended: \(error.message)", engineCode: error.engineCode, sql: error.sql,
+      .connectionLost, "the instance has stopped: \(error.message)", engineCode: error.engineCode, sql: error.sql,
       instance: instance.name, isOutcomeUnknown: error.isOutcomeUnknown)
   }
 

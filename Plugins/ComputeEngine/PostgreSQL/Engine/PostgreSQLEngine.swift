@@ -2,49 +2,52 @@ public import BorealisComputeEngine
 public import BorealisFileSystem
 import BorealisClusterModel
 
-/// PostgreSQL as a cluster's engine: the server that is installed, unchanged, on mounts of the volume.
+/// A compute engine that runs the installed, unmodified PostgreSQL server on mounts of the volume.
 ///
 ///     let engine = try PostgreSQLEngine(at: "/var/lib/borealis", mounter: FUSEMounter())
 ///
-/// Versions 13 to 18 are found where Debian, PostgreSQL's own packages and Homebrew put them. What is shared and what
-/// each instance writes: Documentation/PostgreSQL.md.
+/// Versions 13 to 18 are found in the locations that Debian, the PostgreSQL project's packages and Homebrew use.
 public struct PostgreSQLEngine: ComputeEngine {
-  /// Where each cluster has a directory with its secrets and those of its instances.
+  /// The directory in which each cluster has a subdirectory for its secrets and its instances.
   public let directory: String
-  /// How it runs.
+  /// The options of the engine.
   public let options: PostgreSQLOptions
   let mounter: any FileSystemMounter
   let directories: EngineDirectories
 
-  /// Makes the engine; touches nothing yet.
+  /// Creates the engine without accessing the disk.
   ///
   /// - Parameters:
-  ///   - directory: a directory of this machine, made where it is not there; holds nothing that a database would lose,
-  ///     but the superuser's password and the certificates' authority.
-  ///   - mounter: shows the volume's files to servers.
-  ///   - options: how it runs.
-  /// - Throws: `.refusedParameter` for a parameter that cannot be set, naming it and why.
+  ///   - directory: An absolute local path, which is created if necessary. It holds the superuser's password and the
+  ///     certificate authority, but no database contents.
+  ///   - mounter: Exposes the volume's files to the servers.
+  ///   - options: The options of the engine.
+  /// - Throws: `.refusedParameter`, with the name and the reason, for a parameter that cannot be set; `.file` if
+  ///   `directory` is not absolute.
   public init(
     at directory: String, mounter: any FileSystemMounter, options: PostgreSQLOptions = PostgreSQLOptions()
   ) throws(PostgreSQLError) {
     for (name, value) in options.parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
     guard options.superuser != ClusterRole.name else {
       throw PostgreSQLError(
-        .refusedParameter, "superuser", "'\(ClusterRole.name)' is the cluster's own role: choose another name")
+        .refusedParameter, "superuser",
+        "the role name '\(ClusterRole.name)' is reserved for the cluster; choose another name")
     }
     guard directory.hasPrefix("/") else {
       throw PostgreSQLError(
-        .file, directory, "give a path that begins with '/': servers have another working directory")
+        .file, directory, "the path must be absolute, because the servers run in a different working directory")
     }
     self.directory = directory
     self.mounter = mounter
     self.options = options
     directories = EngineDirectories(directory)
   }
-  /// `postgresql`.
+  /// The name of the engine, `postgresql`.
   public var name: String { "postgresql" }
 
-  /// Starts an instance; the first writer makes the file system and the database.
+  /// Starts an instance.
+  ///
+  /// The first writer creates the file system and the database.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     if let nice = options.sessionNice { ProcessorShare.own.set(nice) }
     let instance = PostgreSQLEngineInstance(engine: self, start)
@@ -65,11 +68,11 @@ public struct PostgreSQLEngine: ComputeEngine {
     try ClusterRole.make(verifier, on: session)
     directories.note(verifier: verifier, of: cluster)
   }
-  /// The file with the superuser's password of a cluster, which only its owner can read.
+  /// Returns the path of the file with a cluster's superuser password, which only its owner can read.
   public func passwordFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/superuser-password" }
-  /// The file with the authority of a cluster's certificates, for clients with `sslmode=verify-full`.
+  /// Returns the path of a cluster's CA certificate, for clients that use `sslmode=verify-full`.
   public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }
-  /// `authorityFile`; nil where connections are not encrypted.
+  /// Returns the path of a cluster's CA certificate, or nil if TLS is disabled.
   public func certificateAuthority(of cluster: String) -> String? {
     switch options.encryption {
     case .ownAuthority: authorityFile(of: cluster)

@@ -29,7 +29,7 @@ extension PostgreSQLEngineInstance {
       }
     }
     guard let attachment = attachment() else {
-      throw SQLError(.connectionLost, "the instance has ended", instance: identifier.name)
+      throw SQLError(.connectionLost, "the instance has stopped", instance: identifier.name)
     }
     let (probe, isKept): (SessionThread, Bool)
     do throws(SQLError) {
@@ -106,10 +106,10 @@ extension PostgreSQLEngineInstance {
     if case .failure(let error)? = answered, error.state != nil { throw error }
     guard await onThread({ ProcessTree.hasClientWaitingForLock(below: server.pid) }) else {
       if case .failure(let error)? = answered { throw error }
-      throw SQLError(.unavailable, "no answer within \(timeoutMilliseconds) ms", instance: identifier.name)
+      throw SQLError(.unavailable, "no response within \(timeoutMilliseconds) ms", instance: identifier.name)
     }
     throw SQLError(
-      .busy, "new connections wait for a lock", engineCode: SQLState.engineCode(SQLState.lockNotAvailable),
+      .busy, "new connections are waiting for a lock", engineCode: SQLState.engineCode(SQLState.lockNotAvailable),
       instance: identifier.name)
   }
   private func answer(of server: PostgreSQLServer, to sql: String) async -> Result<[SQLRow], SQLError> {

@@ -114,8 +114,8 @@ extension PostgreSQLEngineInstance {
 
   /// What the server's own processes say where a reader cannot go on from where it is.
   private static let staleLines = [
-    ("walreceiver", "has already been removed", "the writer no longer has the log that it needs"),
-    ("startup", "insufficient parameter settings", "the writer's settings are above its own"),
+    ("walreceiver", "has already been removed", "the writer has already removed WAL that this reader needs"),
+    ("startup", "insufficient parameter settings", "the writer's parameter settings are higher than this reader's"),
   ]
   /// Gives a line of the server's log to all who want it.
   private static func tell(

@@ -15,14 +15,14 @@ extension PostgreSQLEngineInstance {
     let (attachment, isTerminated, isChanging, isIsolated, staleness) = state.withLock {
       ($0.attachment, $0.isTerminated, $0.own.isChanging, $0.isIsolated, $0.own.staleness)
     }
-    if isChanging { throw EngineError(.unresponsive, identifier, "it is being given other storage") }
+    if isChanging { throw EngineError(.unresponsive, identifier, "the instance is switching to different storage") }
     guard let attachment, !isTerminated else { throw state.ended }
     try state.checkNotFenced(attachment.database.storage)
     if let staleness = standstill(attachment.database) { throw end(attachment, staleness) }
     guard attachment.database.server.isRunning else {
       let words = attachment.database.server.lastWords
       terminate(ifStill: attachment)
-      throw EngineError(.terminated, identifier, "the server has ended\(words)")
+      throw EngineError(.terminated, identifier, "the server has exited\(words)")
     }
     let isReader = attachment.database.storage.role == .reader
     // Beside the question: clients that are there already, as that connection is, see nothing of a first process that
@@ -39,7 +39,7 @@ extension PostgreSQLEngineInstance {
       if answered == nil, !isIsolated { ProcessorShare.own.giveBack() }
       let silence = answered == true ? trouble : nil
       throw EngineError(
-        .unresponsive, identifier, silence ?? "the server gave no answer within \(timeoutMilliseconds) ms")
+        .unresponsive, identifier, silence ?? "the server did not respond within \(timeoutMilliseconds) ms")
     }
     if let nice = engine.options.sessionNice { ProcessorShare.own.set(nice) }
     guard !isReader else {
@@ -109,13 +109,15 @@ extension PostgreSQLEngineInstance {
   /// Ends a reader that cannot go on from where it is; what its health check says.
   private func end(_ attachment: Attachment, _ staleness: String) -> EngineError {
     terminate(ifStill: attachment)
-    return EngineError(.terminated, identifier, "\(staleness); it begins again at a fresh read point")
+    return EngineError(.terminated, identifier, "\(staleness); the reader restarts at a new read point")
   }
   private func standstill(_ database: ServedDatabase) -> String? {
-    if database.hasLostReadPoint { return "too much was written since its view was moved" }
+    if database.hasLostReadPoint {
+      return "the reader's read point expired because too much was written since it last advanced"
+    }
     let held = database.upkeep?.heldMilliseconds ?? 0
     guard held > engine.options.readPointMillisecondsMax else { return nil }
-    return "its view has not come nearer to the writer for \(held / 1000) s"
+    return "the reader's read point has not advanced toward the writer for \(held / 1000) s"
   }
   /// What a health check wants to know.
   ///

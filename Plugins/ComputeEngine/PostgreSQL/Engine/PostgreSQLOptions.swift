@@ -3,53 +3,57 @@ public import BorealisComputeEngine
 public import BorealisCore
 public import BorealisFileSystem
 
-/// How PostgreSQL runs as a cluster's engine.
+/// The options of the PostgreSQL engine.
 public struct PostgreSQLOptions: Sendable {
-  /// Whether connections over the network are encrypted.
+  /// The TLS mode of network connections.
   public enum Encryption: Sendable {
-    /// An authority and certificates are made for the cluster; from other machines nobody connects without.
+    /// The cluster creates its own certificate authority and certificates, and remote clients must use TLS.
     case ownAuthority
-    /// Not at all: data is sent in the open, and whoever takes the address of a writer that is gone can ask its readers
-    /// for their password.
+    /// TLS is disabled.
+    ///
+    /// Data is sent in plain text, and a process that takes over the address of a former writer can obtain the password
+    /// of its readers.
     case none
   }
   /// The superuser's name.
   public var superuser = "postgres"
-  /// Parameters of the servers, in place of the cluster's own: `["work_mem": "64MB"]`.
+  /// Server parameters that override the cluster's defaults, such as `["work_mem": "64MB"]`.
   ///
-  /// Those without which acknowledged commits could be lost are refused.
+  /// Values that could lose acknowledged commits are refused.
   public var parameters: [String: String] = [:]
-  /// Where instances listen that `addresses` does not name: an address of this machine.
+  /// The local address on which instances listen unless `addresses` has an entry for them.
   ///
-  /// Each gets a free port, and keeps it over restarts.
+  /// Each instance gets a free port and keeps it across restarts.
   public var host = "127.0.0.1"
-  /// Whether each instance gets an address of its own in 127.0.0.0/8, with the port 5432.
+  /// Whether each instance gets its own address in 127.0.0.0/8, with port 5432.
   ///
-  /// Then its name is all that clients need (`NameServer`). Linux has these addresses; where they cannot be had, `host`
-  /// is used.
+  /// Clients then need only its DNS name (see `NameServer`). Linux provides these addresses; where they are
+  /// unavailable, `host` is used.
   public var hasAddressForEach = false
-  /// Where certain instances listen.
+  /// The listening addresses of individual instances.
   public var addresses: [InstanceIdentifier: EngineAddress] = [:]
-  /// How connections over the network are secured.
+  /// The TLS mode of network connections.
   public var encryption = Encryption.ownAuthority
-  /// Whether clients on this machine have to encrypt, too.
+  /// Whether local clients must also use TLS.
   ///
-  /// To be set where a relay, such as `EndpointRouter` with a route on an address of the network, brings clients of
-  /// other machines: the server takes them for this machine's.
+  /// Set this if a proxy, such as an `EndpointRouter` that listens on a network address, forwards remote clients,
+  /// because the server sees them as local.
   public var encryptsLocally = false
-  /// The domain under which `NameServer` answers for the cluster: certificates have the names of the endpoints there,
-  /// and the instance's own.
-  public var domain = "cluster.local"
-  /// More names and addresses that clients may call every instance by: those of the machine on which a relay listens.
-  public var serverNames: [String] = []
-  /// The most memory that the private changes of one reader may take; a reader that needs more is started again at a
-  /// fresh read point.
-  public var overlayLimit = ByteCount.gibibytes(1)
-  /// The room that the storage nodes' disks have for the database, copies already divided by; must not block.
+  /// The DNS domain that `NameServer` serves for the cluster.
   ///
-  /// What `df` shows on the mount, and what `reserve` is compared with. Nil: not known, and there is always some. Then
-  /// nobody is told "No space left on device", and once the disks are full all commits wait. So give it where nodes
-  /// keep their data in files, as `borealis up` does: for six copies on one disk, a sixth of what that disk has.
+  /// Certificates include the names of the endpoints and of the instance in this domain.
+  public var domain = "cluster.local"
+  /// Additional names and addresses for every instance's certificate, such as those of a machine that runs a proxy.
+  public var serverNames: [String] = []
+  /// The memory limit for one reader's private changes.
+  ///
+  /// A reader that exceeds it restarts at a new read point.
+  public var overlayLimit = ByteCount.gibibytes(1)
+  /// Returns the capacity of the storage nodes' disks, divided by the number of copies, and must not block.
+  ///
+  /// `df` shows this value for the mount, and `reserve` is compared with it. If it is nil, clients never get "No space
+  /// left on device", and all commits wait once the disks are full. Set it when the nodes store their data in files, as
+  /// `borealis up` does: for six copies on one disk, return one sixth of that disk.
   public var freeSpace: (@Sendable () -> MountCapacity)?
   /// The former name of `freeSpace`.
   @available(*, deprecated, renamed: "freeSpace")
@@ -57,51 +61,53 @@ public struct PostgreSQLOptions: Sendable {
     get { freeSpace }
     set { freeSpace = newValue }
   }
-  /// Of `freeSpace`, what tables and indexes leave for the log: where less is free, who makes a table grow gets PostgreSQL's
-  /// error "No space left on device", while commits, checkpoints and what makes room go on.
+  /// The part of `freeSpace` that is reserved for the WAL.
   ///
-  /// At most a sixteenth of all the room: `max_wal_size` and `wal_keep_size` are set so that they fit into it. Another
-  /// sixteenth is left for what replication slots keep (`max_slot_wal_keep_size`), and 48 MiB for the storage nodes'
-  /// own work. Room that tables were granted and have not filled yet does not count as free.
+  /// When less is free, statements that extend a table or index fail with "No space left on device", while commits,
+  /// checkpoints and operations that free space continue.
+  ///
+  /// The reserve is limited to one sixteenth of the capacity, and `max_wal_size` and `wal_keep_size` are set to fit in
+  /// it. Another sixteenth is reserved for replication slots (`max_slot_wal_keep_size`), and 48 MiB for the storage
+  /// nodes. Space that was granted to tables but is not yet filled does not count as free.
   public var reserve = ByteCount.gibibytes(1)
-  /// The most bytes that the temporary files of one instance may take of its machine's disk; nil: half of it.
+  /// The limit on the local disk space for one instance's temporary files, or nil for half of the disk.
   ///
-  /// Those are what a server has no memory for: sorts, hash tables, long transactions that a replication slot decodes.
-  /// They are not on the volume. Beyond it, and while tables may not grow for want of room, the statement fails with
-  /// "No space left on device".
+  /// Temporary files hold sorts, hash tables and decoded transactions that do not fit in memory, and are not on the
+  /// volume. A statement fails with "No space left on device" if it exceeds the limit, or while free space is too low
+  /// for tables to grow.
   public var temporaryLimit: ByteCount?
-  /// How often a reader's view is moved to a newer read point and its overlay trimmed, in milliseconds; more often when
-  /// the overlay is half full, or much was written since.
+  /// The interval in milliseconds at which a reader advances its read point and trims its overlay.
+  ///
+  /// The reader does so sooner if the overlay is half full or if much has been written.
   public var trimMilliseconds: UInt64 = 10_000
-  /// The longest that a reader's view may stay behind a writer that goes on, in milliseconds.
+  /// The maximum time in milliseconds that a reader's read point may stay behind an active writer.
   ///
-  /// Its read point holds back storage's garbage collection. A reader whose replay stands still for so long is started
-  /// again at a fresh one.
+  /// A read point holds back garbage collection, so a reader whose replay stalls for this long restarts at a new one.
   public var readPointMillisecondsMax: UInt64 = 600_000
-  /// The nice value of this process's session beside those of the servers, -20 to 19; nil leaves it as it is.
+  /// The nice value of this process's session relative to those of the servers, from -20 to 19, or nil for no change.
   ///
-  /// Linux gives each session the same share of the processors, and each connection of a server is a session of its
-  /// own; storage, which all of them wait for, is in this one. Below 0 only root, or who has `RLIMIT_NICE`, may go;
-  /// else this has no effect. It counts for all that runs in the session, as the shell that started this process; so it
-  /// is given back for ten minutes when a server gives no answer.
+  /// Linux gives each session an equal CPU share. Each server connection is a separate session, while the storage nodes
+  /// that all of them depend on share this one. A negative value has no effect without root privileges or
+  /// `RLIMIT_NICE`. The value applies to everything in the session, including the shell that started this process, so
+  /// it is reverted for ten minutes when a server does not respond.
   public var sessionNice: Int? = -5
-  /// As whom servers run where this process is root's: PostgreSQL refuses to run as root.
+  /// The user that runs the servers if this process runs as root, which PostgreSQL does not allow.
   ///
-  /// Its group has to be its own: that may read the servers' keys.
+  /// The user needs a private group, because that group can read the servers' keys.
   public var serviceUser = "postgres"
-  /// Directories in which a server is looked for.
+  /// The directories that are searched for a PostgreSQL installation.
   public var places = PostgreSQLInstallation.places
-  /// The longest that a server which starts may do nothing before it is ended, in milliseconds.
+  /// The time in milliseconds after which a starting server that makes no progress is terminated.
   ///
-  /// One that goes on, however slowly, is waited for: a writer without a limit, a reader up to five times as long.
-  /// Linux tells whether it does; elsewhere the log of a recovery says so from PostgreSQL 15 on, and else this is the
-  /// limit of the whole start.
+  /// While it makes progress, a writer may take any time, and a reader up to five times this long. On Linux, the kernel
+  /// reports progress. Elsewhere, the recovery log of PostgreSQL 15 or later does; without either, this is the timeout
+  /// for the whole start.
   public var startMilliseconds: UInt64 = 60_000
-  /// Called with every line of every server's log, on threads of the engine; must not block for long.
+  /// Called on the engine's threads with each line of each server's log, and must return promptly.
   ///
-  /// The lines are in a file for each instance besides, `DIRECTORY/CLUSTER/INSTANCE/log`.
+  /// The lines are also written to `DIRECTORY/CLUSTER/INSTANCE/log`.
   public var onLog: @Sendable (InstanceIdentifier, String) -> Void = { _, _ in }
 
-  /// The defaults.
+  /// Creates the default options.
   public init() {}
 }

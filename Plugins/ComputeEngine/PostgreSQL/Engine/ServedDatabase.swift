@@ -58,7 +58,7 @@ final class ServedDatabase: Sendable {
       if isNew, let other = try? view.files.attributes(at: "/main.db"), other.size > 0 {
         throw PostgreSQLError(
           .unusableData, "the volume of \(order.cluster)",
-          "holds a SQLite database, /main.db: its cluster has the engine sqlite")
+          "contains a SQLite database (/main.db); start this cluster with the sqlite engine")
       }
       // What a reader writes is in its overlay, which has a limit of its own.
       let onWait = order.onWait
@@ -154,7 +154,7 @@ private struct View {
     do throws(FileSystemError) { data = try files.lookup(ServedDatabase.folder, in: .root).inode } catch {
       guard error.code == .notFound else { throw error }
       guard overlay == nil else {
-        throw PostgreSQLError(.unusableData, "the volume", "has no database yet: start a writer first")
+        throw PostgreSQLError(.unusableData, "the volume", "does not contain a database yet; start a writer first")
       }
       // An ordinary user may not write into root's directory.
       var change = AttributeChange()
@@ -181,8 +181,8 @@ private struct View {
       if let link = try files.tablespaces(.symbolicLink, in: data).first {
         throw PostgreSQLError(
           .unusableData, "pg_tblspc/\(link.name)",
-          "is a tablespace outside of the volume, and a reader would write into the writer's files there: move its tables to "
-            + "pg_default (ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default) and drop it")
+          "this tablespace is outside the volume, so a reader would overwrite the writer's files in it; move "
+            + "its tables to pg_default (ALTER TABLE ALL IN TABLESPACE … SET TABLESPACE pg_default) and drop it")
       }
       try removeSlots(in: data)
     }

@@ -109,7 +109,7 @@ struct ServerOrder: Sendable {
     let password = try engine.directories.password(of: cluster)
     if isNew {
       try checkRoom()
-      onWait("initdb, which makes its database")
+      onWait("initdb to create the database")
       try PostgreSQLServer.initialize(
         at: data, superuser: options.superuser, password: password.text, workDirectory: path + "/initdb",
         serviceUser: options.serviceUser, places: options.places)
@@ -147,7 +147,7 @@ struct ServerOrder: Sendable {
         }
       }
     }
-    throw last ?? PostgreSQLError(.notStarted, "instance \(instance)", "no port was free")
+    throw last ?? PostgreSQLError(.notStarted, "instance \(instance)", "no free port is available")
   }
   /// Fills in what the options, the volume's files and the instance's role say of a server.
   private func complete(
@@ -174,7 +174,8 @@ struct ServerOrder: Sendable {
     }
     if case .reader(_, let writer) = storage {
       guard let writer else {
-        throw PostgreSQLError(.notStarted, "reader \(instance)", "its writer tells no address to stream from")
+        throw PostgreSQLError(
+          .notStarted, "reader \(instance)", "the writer has not reported an address for streaming replication")
       }
       configuration.role = .standby(of: writer, authority: configuration.certificates?.authority)
       // All that it writes is in its overlay.
@@ -191,8 +192,8 @@ struct ServerOrder: Sendable {
     }
     throw PostgreSQLError(
       .notStarted, "the database of \(cluster)",
-      "each copy of a new one needs \(Self.newDatabaseMebibytes) MiB, and the disks have \(free) MiB for it: make room, or choose "
-        + "another directory")
+      "a new database needs \(Self.newDatabaseMebibytes) MiB per copy, but only \(free) MiB is available; "
+        + "free up disk space, or choose another directory")
   }
   /// Makes the cluster's own role in a new database, before there are readers.
   ///
@@ -211,7 +212,7 @@ struct ServerOrder: Sendable {
       }
     } catch {
       server.terminate()
-      throw PostgreSQLError(.notStarted, "the roles of \(cluster)", "their passwords cannot be set: \(error)")
+      throw PostgreSQLError(.notStarted, "the roles of \(cluster)", "could not set their passwords: \(error)")
     }
   }
 
@@ -224,7 +225,8 @@ struct ServerOrder: Sendable {
     case let error as EngineError: return error
     case let error as FileSystemError:
       return EngineError(
-        error.volumeError == nil ? .unusableStorage : .volume, instance, "the volume's files: \(error)")
+        error.volumeError == nil ? .unusableStorage : .volume, instance, "could not access the volume's files: \(error)"
+      )
     case let error as PostgreSQLError:
       return EngineError(error.code == .unusableData ? .unusableStorage : .cannotStart, instance, "\(error)")
     default: return EngineError(.cannotStart, instance, "\(error)")

@@ -35,11 +35,12 @@ extension ServiceUser {
     guard let found = named(name) else {
       throw PostgreSQLError(
         .notInstalled, "user '\(name)'",
-        "PostgreSQL does not run as root, and there is no such user: run 'useradd --system \(name)', "
-          + "name another user, or start this process as an ordinary one")
+        "PostgreSQL cannot run as root, and this user does not exist; run 'useradd --system \(name)', "
+          + "specify another user, or start this process as an unprivileged user")
     }
     guard found.user != 0 else {
-      throw PostgreSQLError(.notInstalled, "user '\(name)'", "is root, as whom PostgreSQL does not run: name another")
+      throw PostgreSQLError(
+        .notInstalled, "user '\(name)'", "PostgreSQL cannot run as root; specify an unprivileged user")
     }
     return found
   }

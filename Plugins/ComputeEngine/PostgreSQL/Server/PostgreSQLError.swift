@@ -1,35 +1,35 @@
-/// Why a PostgreSQL server could not be found, made, started or asked.
+/// An error from finding, initializing, starting or querying a PostgreSQL server.
 public struct PostgreSQLError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable, CaseIterable {
-    /// No server, or not the version that made the data directory, is installed.
+    /// PostgreSQL, or the version that created the data directory, is not installed.
     case notInstalled
-    /// A parameter that the cluster sets itself, that would cost durability, or that is no parameter.
+    /// A parameter is managed by the cluster, would weaken durability, or is invalid.
     case refusedParameter
-    /// The data directory is no PostgreSQL database, or a damaged one.
+    /// The data directory is not a PostgreSQL database, or is damaged.
     case unusableData
-    /// A file or directory could not be made or read.
+    /// A file or directory could not be created or read.
     case file
-    /// A program of PostgreSQL or OpenSSL ended with an error.
+    /// A PostgreSQL or OpenSSL program exited with an error.
     case program
-    /// The server ended before it took connections.
+    /// The server exited before it accepted connections.
     case notStarted
-    /// It did not come in time.
+    /// The operation timed out.
     case timedOut
   }
   /// The kind of failure.
   public let code: Code
-  /// The file, directory, program or parameter that it is about.
+  /// The affected file, directory, program or parameter.
   public let subject: String
-  /// What happened, and what to do.
+  /// The cause and the recommended action.
   public let detail: String
 
-  /// Makes an error.
+  /// Creates an error about `subject`.
   public init(_ code: Code, _ subject: String, _ detail: String) {
     self.code = code
     self.subject = subject
     self.detail = detail
   }
-  /// One line for people, with the server's last words below where it has any.
+  /// A one-line message, followed by the last lines of the server log if there are any.
   public var description: String { "\(subject): \(detail)" }
 }

@@ -3,24 +3,25 @@ import BorealisSystem
 
 /// A PostgreSQL server that is installed on this machine.
 public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertible {
-  /// The major versions that are run.
+  /// The supported major versions.
   public static let versions = 13...18
-  /// The line that installs a server on Debian and Ubuntu.
+  /// The command that installs a server on Debian and Ubuntu.
   public static let installLine = "apt-get install postgresql"
 
-  /// Where its programs are.
+  /// The directory that contains the programs.
   public let directory: String
-  /// The major version: 15.
+  /// The major version, such as 15.
   public let version: Int
-  /// The whole version, as the server tells it: `15.20`.
+  /// The full version that the server reports, such as `15.20`.
   public let fullVersion: String
-  /// `PostgreSQL 15.20 in /usr/lib/postgresql/15/bin`.
+  /// A description such as `PostgreSQL 15.20 in /usr/lib/postgresql/15/bin`.
   public var description: String { "PostgreSQL \(fullVersion) in \(directory)" }
 
   /// The path of a program.
   func program(_ name: String) -> String { directory + "/" + name }
 
-  /// Where servers are looked for: Debian's directories, those of PostgreSQL's own packages, Homebrew's, and `PATH`.
+  /// The default search path: the directories of Debian, of the PostgreSQL project's packages and of Homebrew, and
+  /// `PATH`.
   public static var places: [String] {
     var found: [String] = []
     func add(_ parent: String, _ suffix: String, where isRight: (String) -> Bool = { _ in true }) {
@@ -34,9 +35,9 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     return found
   }
 
-  /// Every server in `places` whose version is one of `versions`, the newest first.
+  /// Returns every supported installation in `places`, newest first.
   ///
-  /// Asks each for its version: blocks for some milliseconds.
+  /// The call runs each server to get its version, so it blocks for a few milliseconds.
   public static func all(in places: [String] = places) -> [PostgreSQLInstallation] { look(in: places).found }
 
   /// The servers, those of other versions, and why one that is there could not be asked.
@@ -72,15 +73,19 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     guard let full = lines.first?.split(separator: " ").first(where: { $0.first?.isNumber == true }),
       let major = Int(full.prefix(while: \.isNumber))
     else {
-      throw PostgreSQLError(.program, directory + "/postgres", "--version said \(lines.first ?? "nothing")")
+      throw PostgreSQLError(
+        .program, directory + "/postgres", "unexpected output from --version: \(lines.first ?? "(empty)")")
     }
     return PostgreSQLInstallation(directory: directory, version: major, fullVersion: String(full))
   }
 
-  /// The newest server, or the newest of one version.
+  /// Returns the newest installation, optionally of one major version.
   ///
-  /// - Parameter version: the major version that is needed; nil: any of `versions`.
-  /// - Throws: `.notInstalled`, with what to install; what went wrong where there is one that could not be asked.
+  /// - Parameters:
+  ///   - version: The required major version, or nil for any of `versions`.
+  ///   - places: The directories to search.
+  /// - Throws: `.notInstalled`, with the command to install a server, or the error from a server that could not report
+  ///   its version.
   public static func find(
     version: Int? = nil, in places: [String] = places
   ) throws(PostgreSQLError) -> PostgreSQLInstallation {
@@ -88,19 +93,21 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     if let right = found.first(where: { version == nil || $0.version == version }) { return right }
     if let failure { throw failure }
     if let version {
-      let others = found.isEmpty ? "none is" : "there are: \(found.map(\.fullVersion).joined(separator: ", "))"
+      let others =
+        found.isEmpty
+        ? "installed versions: none" : "installed versions: \(found.map(\.fullVersion).joined(separator: ", "))"
       throw PostgreSQLError(
         .notInstalled, "PostgreSQL \(version)",
-        "the database was made by this version, and it is not installed (\(others)); run "
-          + "'apt-get install postgresql-\(version)', or move the data with pg_dump")
+        "the database was created by this version, which is not installed (\(others)); run 'apt-get install "
+          + "postgresql-\(version)', or migrate the data with pg_dump")
     }
     let range = "version \(versions.lowerBound) to \(versions.upperBound)"
     // What the plain package name brings may be just what is there already.
     throw PostgreSQLError(
       .notInstalled, "PostgreSQL",
       others.isEmpty
-        ? "no server of \(range) is installed here; run '\(installLine)'"
-        : "\(range) is needed, and there is only \(others.map(\.description).joined(separator: ", ")); run "
+        ? "no server of \(range) is installed; run '\(installLine)'"
+        : "\(range) is required, but only \(others.map(\.description).joined(separator: ", ")) was found; run "
           + "'\(installLine)-\(versions.upperBound)'")
   }
 }

@@ -41,7 +41,7 @@ extension PostgreSQLInstallation {
   ) throws(PostgreSQLError) -> [String] {
     let path = program(name)
     guard SystemFiles.isExecutable(path) else {
-      throw PostgreSQLError(.notInstalled, path, "is not there; run '\(Self.installLine)'")
+      throw PostgreSQLError(.notInstalled, path, "the program was not found; run '\(Self.installLine)'")
     }
     let log = LastLines(Self.clientLinesKept)
     let child = try ChildProcess(
@@ -62,7 +62,7 @@ extension PostgreSQLInstallation {
       child.signal(SIGKILL)
       _ = child.waitForEnd(milliseconds: 1000)
       throw PostgreSQLError(
-        isLate ? .timedOut : .program, path, isLate ? "did not end within \(milliseconds) ms" : "was ended")
+        isLate ? .timedOut : .program, path, isLate ? "timed out after \(milliseconds) ms" : "was terminated")
     }
   }
   /// Lines of a client program's output kept: a summary, or a few rows.

@@ -31,7 +31,7 @@ extension PostgreSQLServer {
     let user = owner.map { "\($0.user):\($0.group)" } ?? "\(geteuid())"
     try shell(
       """
-      if [ -e "$1/PG_VERSION" ]; then echo "there is a database already in $1"; exit 1; fi
+      if [ -e "$1/PG_VERSION" ]; then echo "a database already exists in $1"; exit 1; fi
       rm -rf "$0" && (umask 066 && mkdir -p "${0%/*}") && mkdir -m 700 "$0" && chown "$2" "$0"
       """, new, path, user)
     try SystemFiles.makeDirectory(workDirectory, mode: 0o711)
@@ -53,7 +53,8 @@ extension PostgreSQLServer {
     guard blockBytes == "\(blockSize)" else {
       throw PostgreSQLError(
         .unusableData, installation.directory,
-        "this server was built for blocks of \(blockBytes) bytes, and a cluster takes \(blockSize): install another one"
+        "this server was built with a block size of \(blockBytes) bytes, but a cluster requires "
+          + "\(blockSize); install a build with that block size"
       )
     }
     try shell(#"rm -rf "$1" && mv "$0" "$1" && sync "$2""#, new, path, SystemFiles.parent(of: path))

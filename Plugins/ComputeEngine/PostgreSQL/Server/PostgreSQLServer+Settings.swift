@@ -12,7 +12,7 @@ extension PostgreSQLServer {
       guard parts.count == 2, let ours = promised.first(where: { $0.name == parts[0] }),
         parts[1].lowercased() != "'\(ours.value.lowercased())'"
       else { return nil }
-      return "ALTER SYSTEM has no effect on \(ours.name), which is '\(ours.value)' here: \(ours.reason)"
+      return "ALTER SYSTEM has no effect on \(ours.name), which the cluster sets to '\(ours.value)': \(ours.reason)"
     }
   }
 }

@@ -49,7 +49,7 @@ package final class PostgreSQLServer: Sendable {
   ) throws(PostgreSQLError) {
     let data = configuration.dataDirectory
     guard let version = Int(configuration.dataFile("PG_VERSION").prefix { $0.isNumber }) else {
-      throw PostgreSQLError(.unusableData, data, "is no PostgreSQL data directory: it has no file PG_VERSION")
+      throw PostgreSQLError(.unusableData, data, "not a PostgreSQL data directory: the file PG_VERSION is missing")
     }
     let owner = try ServiceUser.needed(configuration.serviceUser)
     self.configuration = configuration
@@ -72,7 +72,8 @@ package final class PostgreSQLServer: Sendable {
       parameters.append(
         ServerParameter(
           name: "stats_temp_directory", value: files.socketDirectory,
-          reason: "it writes them all the time, and throws them away when it ends: not to six copies",
+          reason: "these files are rewritten constantly and discarded at shutdown, so they are kept off the "
+            + "replicated volume",
           place: .commandLine))
     }
     promised = parameters.filter { $0.place == .commandLine }
@@ -112,7 +113,7 @@ package final class PostgreSQLServer: Sendable {
   /// Of such a transaction its primary does not tell which others belong to it: a standby lets nobody in before it is
   /// over.
   private static let savepoints =
-    "transactions on the writer with more than 64 savepoints or blocks with EXCEPTION to end"
+    "transactions on the writer with more than 64 subtransactions (savepoints or EXCEPTION blocks) to finish"
 
   /// How often a standby has the time of a start: one whose writer sends nothing looks for log again and again.
   private static let standbyPatience: UInt64 = 5
@@ -154,7 +155,7 @@ package final class PostgreSQLServer: Sendable {
       let consistentAt = configuration.role == .primary ? nil : log.consistentAt
       if !hasTold, SystemClock.now >= (consistentAt ?? begin).advanced(byMilliseconds: Self.quietMilliseconds) {
         if consistentAt != nil { configuration.onWait(Self.savepoints) }
-        if configuration.role == .primary { configuration.onWait("the recovery of its database") }
+        if configuration.role == .primary { configuration.onWait("crash recovery to finish") }
         hasTold = consistentAt != nil || configuration.role == .primary
       }
       if isWanted, consistentAt != nil {
@@ -167,8 +168,9 @@ package final class PostgreSQLServer: Sendable {
         throw PostgreSQLError(
           .timedOut, "server of \(configuration.instance)",
           isWanted
-            ? "took no connections, and did nothing for \(milliseconds) ms: it was ended\(lastWords)"
-            : "was ended before it took connections: its writer has failed, or the cluster was stopped")
+            ? "did not accept connections and made no progress for \(milliseconds) ms, so it was "
+              + "terminated\(lastWords)"
+            : "was terminated before it accepted connections, because its writer failed or the cluster was stopped")
       }
       pause.wait(milliseconds: 2)
     }

@@ -80,7 +80,7 @@ package struct ServerCertificates: Hashable, Sendable {
       authority: directory + "/ca.crt", certificate: directory + "/server.crt", key: directory + "/server.key")
     let (settings, request) = (directory + "/server.cnf", directory + "/server.csr")
     guard let authority = SystemFiles.text(of: authorityDirectory + "/ca.crt") else {
-      throw PostgreSQLError(.file, authorityDirectory + "/ca.crt", "the authority cannot be read")
+      throw PostgreSQLError(.file, authorityDirectory + "/ca.crt", "could not read the CA certificate")
     }
     if SystemFiles.text(of: settings) == options, SystemFiles.text(of: made.authority) == authority,
       SystemFiles.exists(made.key), let age = SystemFiles.age(of: made.certificate), age < renewalSeconds
@@ -123,7 +123,8 @@ package struct ServerCertificates: Hashable, Sendable {
     let places = ["/usr/bin", "/usr/local/bin", "/opt/homebrew/bin", "/bin"]
     guard let place = places.first(where: { SystemFiles.isExecutable($0 + "/openssl") }) else {
       throw PostgreSQLError(
-        .notInstalled, "openssl", "TLS certificates are made with it; run 'apt-get install openssl', or switch TLS off")
+        .notInstalled, "openssl",
+        "this program is required to create TLS certificates; run 'apt-get install openssl', or disable TLS")
     }
     _ = try ChildProcess.run(Program(path: place + "/openssl", arguments: arguments), milliseconds: 20_000)
   }

@@ -68,11 +68,12 @@ struct ServerFiles: Sendable {
     try SystemFiles.makeOwnDirectory(directory)
     // First: this process may be killed at any moment.
     if isElsewhere, symlink(socketDirectory, directory + Self.socketNote) != 0 {
-      throw PostgreSQLError(.file, directory + Self.socketNote, "the link cannot be made: \(SystemFiles.reason())")
+      throw PostgreSQLError(
+        .file, directory + Self.socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
     }
     // The link tells its name to everybody: it must be new.
     if isElsewhere, mkdir(socketDirectory, 0o700) != 0 {
-      throw PostgreSQLError(.file, socketDirectory, "the directory cannot be made: \(SystemFiles.reason())")
+      throw PostgreSQLError(.file, socketDirectory, "could not create the directory: \(SystemFiles.reason())")
     }
     // The one that the server writes in: nothing of this process's is ever put there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
@@ -91,7 +92,9 @@ struct ServerFiles: Sendable {
   }
 
   private func text(of parameters: [ServerParameter]) -> String {
-    var lines = ["# Written by Borealis at each start of instance \(configuration.instance): changes are lost."]
+    var lines = [
+      "# Written by Borealis at each start of instance \(configuration.instance). Manual changes are overwritten."
+    ]
     for parameter in parameters where parameter.place == .file {
       lines += ["", "# \(parameter.reason)", "\(parameter.name) = \(Self.quoted(parameter.value))"]
     }
@@ -149,8 +152,8 @@ struct ServerFiles: Sendable {
     let remote = configuration.certificates == nil ? "host   " : "hostssl"
     let local = configuration.encryptsLocally ? remote : "host   "
     return """
-      # Written by Borealis. The socket's directory is its owner's and root's alone, and they are who they are; all others
-      # show a password, which goes over the network encrypted.
+      # Written by Borealis. Only its owner and root can access the socket directory, and they use peer
+      # authentication. All other clients authenticate with a SCRAM password.
       local    all          \(Self.name(configuration.superuser))  peer map=borealis
       local    all          \(ClusterRole.name)  peer map=borealis
       local    all          all           scram-sha-256

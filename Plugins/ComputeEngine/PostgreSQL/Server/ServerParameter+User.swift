@@ -2,47 +2,58 @@
 extension ServerParameter {
   /// Parameters that users do not set at all, and why.
   private static let ours: [String: String] = [
-    "data_directory": "the cluster mounts it", "config_file": "the cluster writes it",
-    "hba_file": "the cluster writes it",
-    "ident_file": "the cluster writes it", "external_pid_file": "the cluster knows the process",
-    "listen_addresses": "give the engine an address", "port": "give the engine an address",
-    "unix_socket_directories": "each instance has its own", "ssl": "give the engine server names",
-    "ssl_cert_file": "the cluster makes it", "ssl_key_file": "the cluster makes it",
-    "ssl_ca_file": "the cluster makes it",
-    "cluster_name": "it is the instance's name", "primary_conninfo": "the cluster leads readers to their writer",
-    "primary_slot_name": "readers need no slot", "restore_command": "readers begin at a read point of the volume",
-    "recovery_target": "restore the volume to a time instead",
-    "recovery_target_time": "restore the volume to a time instead",
-    "recovery_target_lsn": "restore the volume to a time instead",
-    "recovery_target_xid": "restore the volume to a time instead",
-    "recovery_target_name": "restore the volume to a time instead",
-    "promote_trigger_file": "the cluster promotes instances", "logging_collector": "the cluster keeps the log",
-    "log_destination": "the cluster keeps the log", "lc_messages": "the cluster reads the log",
-    "log_line_prefix": "the cluster reads the log", "log_startup_progress_interval": "the cluster reads the log",
-    "restart_after_crash": "the cluster decides where a server goes on",
-    "superuser_reserved_connections": "the cluster needs its own",
+    "data_directory": "the cluster mounts the data directory", "config_file": "the cluster generates this file",
+    "hba_file": "the cluster generates this file",
+    "ident_file": "the cluster generates this file", "external_pid_file": "the cluster tracks the server process",
+    "listen_addresses": "set the address in the engine options", "port": "set the address in the engine options",
+    "unix_socket_directories": "each instance has its own socket directory",
+    "ssl": "configure TLS in the engine options",
+    "ssl_cert_file": "the cluster generates this file", "ssl_key_file": "the cluster generates this file",
+    "ssl_ca_file": "the cluster generates this file",
+    "cluster_name": "it is set to the instance name", "primary_conninfo": "the cluster connects readers to the writer",
+    "primary_slot_name": "readers do not use replication slots",
+    "restore_command": "readers start from a read point of the volume",
+    "recovery_target": "use point-in-time recovery of the cluster instead",
+    "recovery_target_time": "use point-in-time recovery of the cluster instead",
+    "recovery_target_lsn": "use point-in-time recovery of the cluster instead",
+    "recovery_target_xid": "use point-in-time recovery of the cluster instead",
+    "recovery_target_name": "use point-in-time recovery of the cluster instead",
+    "promote_trigger_file": "the cluster promotes instances",
+    "logging_collector": "the cluster collects the server log",
+    "log_destination": "the cluster collects the server log", "lc_messages": "the cluster parses the server log",
+    "log_line_prefix": "the cluster parses the server log",
+    "log_startup_progress_interval": "the cluster parses the server log",
+    "restart_after_crash": "the cluster handles restarts and failover",
+    "superuser_reserved_connections": "the cluster reserves connections for itself",
   ]
   /// Values without which an acknowledged commit could be lost, a damage be hidden, or a reader not run.
   private static let needed: [(name: String, allowed: [String], reason: String)] = [
-    ("fsync", on, "acknowledged commits would be lost"),
-    ("synchronous_commit", on + ["local", "remote_write", "remote_apply"], "acknowledged commits would be lost"),
-    ("data_sync_retry", off, "a write that failed once would be taken for durable"),
-    ("zero_damaged_pages", off, "damaged rows would vanish without a word"),
-    ("ignore_checksum_failure", off, "damage would be served as data"),
-    ("ignore_invalid_pages", off, "damage would be replayed as data"),
-    ("wal_level", ["replica", "logical"], "readers could not replay it"),
-    ("hot_standby", on, "readers could not answer queries"),
-    ("wal_sync_method", ["fdatasync", "fsync", "open_datasync", "open_sync"], "it would not wait for the volume"),
-    ("allow_system_table_mods", off, "the catalog could be broken for every instance"),
+    ("fsync", on, "acknowledged commits could be lost"),
+    ("synchronous_commit", on + ["local", "remote_write", "remote_apply"], "acknowledged commits could be lost"),
+    ("data_sync_retry", off, "a failed write could be treated as durable"),
+    ("zero_damaged_pages", off, "damaged rows would be discarded silently"),
+    ("ignore_checksum_failure", off, "corrupt pages would be returned as valid data"),
+    ("ignore_invalid_pages", off, "invalid pages would be ignored during WAL replay"),
+    ("wal_level", ["replica", "logical"], "readers could not replay the WAL"),
+    ("hot_standby", on, "readers could not serve queries"),
+    ("wal_sync_method", ["fdatasync", "fsync", "open_datasync", "open_sync"], "commits would not wait for the volume"),
+    ("allow_system_table_mods", off, "the system catalogs could be corrupted for every instance"),
     (
-      "log_min_messages", ["warning", "notice", "info"] + (1...5).map { "debug\($0)" }, "the cluster reads the log"
+      "log_min_messages", ["warning", "notice", "info"] + (1...5).map { "debug\($0)" },
+      "the cluster parses the server log"
     ),
-    ("log_checkpoints", on, "the cluster reads the log"),
-    ("password_encryption", ["scram-sha-256"], "servers take no other kind, and the role could not log in"),
+    ("log_checkpoints", on, "the cluster parses the server log"),
+    (
+      "password_encryption", ["scram-sha-256"],
+      "the servers accept only SCRAM authentication, so the role could not log in"
+    ),
   ]
   /// Numbers that a user may raise, and not lower.
   private static let least: [(name: String, value: Int, reason: String)] = [
-    ("max_wal_senders", 16, "fifteen readers stream from the writer, and a new one may come before an old one is gone")
+    (
+      "max_wal_senders", 16,
+      "up to 15 readers stream from the writer, and a replacement may connect before the old reader disconnects"
+    )
   ]
   /// All that users may not set, or not to any value.
   static var restricted: Set<String> {
@@ -66,7 +77,7 @@ extension ServerParameter {
     var all = table(settings)
     for (name, value) in user.sorted(by: { $0.key < $1.key }) {
       try check(name, value)
-      var chosen = ServerParameter(name: name, value: value, reason: "chosen by the user")
+      var chosen = ServerParameter(name: name, value: value, reason: "set by the user")
       guard let i = all.firstIndex(where: { $0.name == name }) else {
         all.append(chosen)
         continue
@@ -79,7 +90,8 @@ extension ServerParameter {
       all.removeAll { $0.name == "summarize_wal" }
       all.append(
         ServerParameter(
-          name: "summarize_wal", value: "off", reason: "of a reader's log nobody makes backups", place: .commandLine))
+          name: "summarize_wal", value: "off", reason: "incremental backups are not taken from a reader",
+          place: .commandLine))
     }
     for i in all.indices {
       guard let least = settings.minima[all[i].name] else { continue }
@@ -88,7 +100,8 @@ extension ServerParameter {
       all[i].place = .commandLine
       guard let number = Int(all[i].value), number < least else { continue }
       all[i] = ServerParameter(
-        name: all[i].name, value: "\(least)", reason: "the writer's value, which no standby may be below",
+        name: all[i].name, value: "\(least)",
+        reason: "matches the writer, because a standby must not use a lower value",
         place: .commandLine)
     }
     return all
@@ -96,21 +109,22 @@ extension ServerParameter {
   /// Whether a user may set a parameter to a value.
   static func check(_ name: String, _ value: String) throws(PostgreSQLError) {
     guard isName(name) else {
-      throw PostgreSQLError(.refusedParameter, "'\(name)'", "is no name of a parameter: give it as 'work_mem'")
+      throw PostgreSQLError(.refusedParameter, "'\(name)'", "invalid parameter name; use a name such as 'work_mem'")
     }
     guard !value.utf8.contains(where: { $0 < 32 || $0 == 127 }) else {
-      throw PostgreSQLError(.refusedParameter, name, "its value has a control character: remove it")
+      throw PostgreSQLError(.refusedParameter, name, "the value contains a control character; remove it")
     }
     if let reason = ours[name] {
-      throw PostgreSQLError(.refusedParameter, name, "is set by the cluster (\(reason)): remove it from the parameters")
+      throw PostgreSQLError(
+        .refusedParameter, name, "this parameter is managed by the cluster (\(reason)); remove it from the parameters")
     }
     if let rule = needed.first(where: { $0.name == name }), !rule.allowed.contains(value.lowercased()) {
       throw PostgreSQLError(
-        .refusedParameter, name, "cannot be '\(value)' on a cluster: \(rule.reason); use \(rule.allowed[0])")
+        .refusedParameter, name, "cannot be set to '\(value)' because \(rule.reason); use \(rule.allowed[0])")
     }
     if let rule = least.first(where: { $0.name == name }), let number = Int(value), number < rule.value {
       throw PostgreSQLError(
-        .refusedParameter, name, "cannot be below \(rule.value) on a cluster: \(rule.reason)")
+        .refusedParameter, name, "cannot be set below \(rule.value) because \(rule.reason)")
     }
   }
 }

@@ -71,21 +71,23 @@ extension ServerParameter {
       ServerParameter(
         name: "fsync", value: syncs ? "on" : "off",
         reason: syncs
-          ? "a commit is acknowledged when the volume has it on a write quorum"
-          : "what it writes is thrown away when it ends",
+          ? "a commit is acknowledged only after a write quorum has stored it"
+          : "this server's writes are discarded when it stops",
         place: .commandLine),
       ServerParameter(
-        name: "synchronous_commit", value: "on", reason: "as fsync; a session or role may still choose less for itself",
+        name: "synchronous_commit", value: "on",
+        reason: "commits wait for the write quorum; a session or role may still choose a weaker setting",
         place: .commandLine),
       ServerParameter(
         name: "wal_sync_method", value: "fdatasync",
-        reason: "one flush for all that is waiting; the O_SYNC kinds flush with every write", place: .commandLine),
+        reason: "one flush covers all pending writes, whereas the O_SYNC methods flush on every write",
+        place: .commandLine),
       ServerParameter(
         name: "full_page_writes", value: "off",
-        reason: "a page arrives at the volume whole and is applied whole: none is ever torn"),
+        reason: "the volume applies each page write atomically, so torn pages cannot occur"),
       ServerParameter(
         name: "restart_after_crash", value: "off",
-        reason: "whether and where the server goes on is the cluster's decision: it may have been fenced",
+        reason: "the cluster handles restarts and failover, because the server may have been fenced",
         place: .commandLine),
     ]
     if settings.version >= 14 {
@@ -93,7 +95,7 @@ extension ServerParameter {
         ServerParameter(
           name: "recovery_init_sync_method", value: "syncfs",
           reason:
-            "after a crash the volume holds a durable prefix of what was written: there is nothing to sync file by file"
+            "after a crash the volume holds a durable prefix of the writes, so files need no individual fsync"
         ))
     }
     return all
@@ -103,42 +105,48 @@ extension ServerParameter {
   private static let damage = [
     ServerParameter(
       name: "data_sync_retry", value: "off",
-      reason: "a write that has failed once must not be taken for durable: the server ends, and the next one recovers",
+      reason: "a failed write must not be treated as durable; the server exits, and its successor recovers",
       place: .commandLine),
     ServerParameter(
-      name: "zero_damaged_pages", value: "off", reason: "damaged rows would vanish without a word", place: .commandLine),
+      name: "zero_damaged_pages", value: "off", reason: "damaged rows would otherwise be discarded silently",
+      place: .commandLine),
     ServerParameter(
-      name: "ignore_checksum_failure", value: "off", reason: "damage would be served as data", place: .commandLine),
+      name: "ignore_checksum_failure", value: "off", reason: "corrupt pages would otherwise be returned as valid data",
+      place: .commandLine),
     ServerParameter(
-      name: "ignore_invalid_pages", value: "off", reason: "damage would be replayed as data", place: .commandLine),
+      name: "ignore_invalid_pages", value: "off", reason: "invalid pages would otherwise be ignored during WAL replay",
+      place: .commandLine),
     ServerParameter(
-      name: "allow_system_table_mods", value: "off", reason: "the catalog could be broken for every instance",
+      name: "allow_system_table_mods", value: "off",
+      reason: "the system catalogs could otherwise be corrupted for every instance",
       place: .commandLine),
   ]
 
   private static let volume = [
     ServerParameter(
       name: "wal_init_zero", value: "off",
-      reason: "the volume keeps no blocks for a file: zeros would be written, sent six times, and reserve nothing",
+      reason:
+        "the volume does not preallocate blocks, so zero-filling would add replication traffic and reserve nothing",
       place: .commandLine),
     ServerParameter(
       name: "wal_recycle", value: "off",
-      reason: "a new file costs nothing on the volume; a recycled one has old pages, which cost a read and a diff each"),
+      reason: "new files are cheap on the volume, whereas each page of a recycled file costs a read and a comparison"),
     ServerParameter(
       name: "checkpoint_timeout", value: "30s",
-      reason: "checkpoints are cheap without full-page images, and a failover replays what came after the last one"),
+      reason: "checkpoints are cheap without full-page images, and frequent ones shorten WAL replay at failover"),
     ServerParameter(
       name: "checkpoint_completion_target", value: "0.3",
-      reason: "spread, so that commits do not feel them, but done in 9 s: until then, a failover replays more"),
+      reason: "spreads a checkpoint over 9 s, which limits both commit latency and WAL replay at failover"),
     ServerParameter(
       name: "maintenance_io_concurrency", value: "32",
-      reason: "pages that a recovery asks for ahead of their use: storage nodes read many at once"),
-    ServerParameter(name: "min_wal_size", value: "80MB", reason: "nothing is recycled, so nothing is kept for it"),
+      reason: "recovery prefetches pages, which the storage nodes read concurrently"),
+    ServerParameter(
+      name: "min_wal_size", value: "80MB", reason: "WAL files are not recycled, so none are kept for reuse"),
     ServerParameter(
       name: "checkpoint_flush_after", value: "0",
-      reason: "written pages are on their way to the volume already: no cache of the kernel has to be emptied"),
-    ServerParameter(name: "bgwriter_flush_after", value: "0", reason: "as checkpoint_flush_after"),
-    ServerParameter(name: "backend_flush_after", value: "0", reason: "as checkpoint_flush_after"),
+      reason: "written pages are already being sent to the volume, so there is no kernel cache to flush"),
+    ServerParameter(name: "bgwriter_flush_after", value: "0", reason: "see checkpoint_flush_after"),
+    ServerParameter(name: "backend_flush_after", value: "0", reason: "see checkpoint_flush_after"),
   ]
 
   /// How much log there may be: with a full disk every commit would wait, so what keeps log is bounded by the room.
@@ -147,14 +155,14 @@ extension ServerParameter {
     return [
       ServerParameter(
         name: "max_wal_size", value: room.checkpoints,
-        reason: "the most that a failover has to replay, whatever the load, and what disks keep free for the log",
+        reason: "limits WAL replay at failover under any load, and fits in the disk space reserved for the WAL",
         place: .commandLine),
       ServerParameter(
         name: "wal_keep_size", value: room.readers,
-        reason: "what a reader may miss before it has to begin at a fresh read point", place: .commandLine),
+        reason: "how far a reader may lag before it must restart at a new read point", place: .commandLine),
       ServerParameter(
         name: "max_slot_wal_keep_size", value: room.slots,
-        reason: "a replication slot that nobody reads must not fill the disks; one that is further behind is lost",
+        reason: "an inactive replication slot must not fill the disks; a slot that lags further is invalidated",
         place: .commandLine),
     ]
   }
@@ -163,35 +171,37 @@ extension ServerParameter {
     return [
       ServerParameter(
         name: "allow_in_place_tablespaces", value: "on",
-        reason: "a tablespace within the data directory is on the volume; a standby that finds one would end otherwise",
+        reason:
+          "a tablespace inside the data directory is on the volume; without this setting a standby would exit on it",
         place: .commandLine)
     ]
   }
 
   private static let replication = [
-    ServerParameter(name: "wal_level", value: "replica", reason: "readers replay it", place: .commandLine),
-    ServerParameter(name: "hot_standby", value: "on", reason: "readers answer queries", place: .commandLine),
+    ServerParameter(name: "wal_level", value: "replica", reason: "readers replay the WAL", place: .commandLine),
+    ServerParameter(name: "hot_standby", value: "on", reason: "readers serve queries", place: .commandLine),
     ServerParameter(
       name: "max_wal_senders", value: "32",
-      reason: "fifteen readers, each twice while it comes back, and room for backups", place: .commandLine),
+      reason: "allows two connections for each of 15 readers during restarts, plus backups", place: .commandLine),
     ServerParameter(
       name: "max_replication_slots", value: "16",
-      reason: "for logical replication; readers need none: one that fell too far behind begins at a fresh read point"),
+      reason: "for logical replication; readers use no slots, and restart at a new read point if they lag too far"),
     ServerParameter(
       name: "hot_standby_feedback", value: "on",
-      reason: "queries of readers are not cancelled by vacuum on the writer, which keeps the rows for them instead"),
+      reason: "vacuum on the writer keeps the rows that queries on readers need, so those queries are not cancelled"),
     ServerParameter(
       name: "wal_receiver_status_interval", value: "1s",
-      reason: "the writer's view of its readers is a second old at most"),
+      reason: "the writer's information about its readers is at most one second old"),
     ServerParameter(
-      name: "wal_retrieve_retry_interval", value: "100ms", reason: "a reader finds a writer that comes back at once"),
-    ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "a connection that died is noticed"),
-    ServerParameter(name: "wal_sender_timeout", value: "10s", reason: "as wal_receiver_timeout"),
+      name: "wal_retrieve_retry_interval", value: "100ms",
+      reason: "a reader reconnects promptly when the writer returns"),
+    ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"),
+    ServerParameter(name: "wal_sender_timeout", value: "10s", reason: "see wal_receiver_timeout"),
   ]
 
   /// What would keep readers from following their writer: it is in their files, too, since those are the volume's.
   private static func streaming(_ settings: ServerSettings) -> [ServerParameter] {
-    let why = "a reader begins at a read point of the volume, and follows its writer from there"
+    let why = "a reader starts from a read point of the volume and streams from the writer from there"
     var all = [
       "primary_slot_name", "restore_command", "recovery_target", "recovery_target_name", "recovery_target_time",
       "recovery_target_xid", "recovery_target_lsn",
@@ -204,11 +214,11 @@ extension ServerParameter {
     all += [
       ServerParameter(name: "recovery_target_timeline", value: "latest", reason: why, place: .commandLine),
       ServerParameter(
-        name: "recovery_min_apply_delay", value: "0", reason: "a reader shows what was committed a moment later",
+        name: "recovery_min_apply_delay", value: "0", reason: "readers apply commits without delay",
         place: .commandLine),
       ServerParameter(
         name: "wal_receiver_create_temp_slot", value: "off",
-        reason: "a slot would keep log without a limit for a reader that hangs", place: .commandLine),
+        reason: "a slot would retain WAL indefinitely for an unresponsive reader", place: .commandLine),
     ]
     return all
   }
@@ -219,32 +229,35 @@ extension ServerParameter {
     return [
       ServerParameter(
         name: "shared_buffers", value: "\(settings.bounds.sharedMebibytes)MB",
-        reason: "a quarter of the least memory: three quarters are the cache of the volume"),
+        reason: "one quarter of the minimum instance memory; the remainder is the volume's page cache"),
       ServerParameter(
         name: "effective_cache_size", value: "\(max(16, mebibytes / 4 * 3))MB",
-        reason: "what the volume's cache holds for it"),
+        reason: "the size of the volume's page cache"),
       ServerParameter(
         name: "maintenance_work_mem", value: "\(min(2048, max(16, mebibytes / 16)))MB",
-        reason: "vacuum and index builds: a sixteenth of the memory"),
+        reason: "one sixteenth of the instance memory, for vacuum and index builds"),
       ServerParameter(
         name: "autovacuum_naptime", value: "15s",
-        reason: "small tables that change all the time are cleaned, and read by index, before they grow much"
+        reason: "small, frequently updated tables are vacuumed and analyzed before they grow much"
       ),
       ServerParameter(
         name: "max_connections", value: "\(connections)",
-        reason: "by the instance's class, and \(reservedConnections) for the cluster"),
+        reason: "determined by the instance class, plus \(reservedConnections) for the cluster"),
       ServerParameter(
         name: "superuser_reserved_connections", value: "\(reservedConnections)",
-        reason: "the cluster can look and act when clients have all others", place: .commandLine),
+        reason: "the cluster can still monitor and manage the server when clients use all other connections",
+        place: .commandLine),
       ServerParameter(
         name: "dynamic_shared_memory_type", value: "posix",
-        reason: "what processes share is in memory: the other kinds would be on the volume, or left behind",
+        reason: "keeps shared segments in memory; the other types would be stored on the volume or leak after a crash",
         place: .commandLine),
-      ServerParameter(name: "max_worker_processes", value: "8", reason: "the default"),
+      ServerParameter(name: "max_worker_processes", value: "8", reason: "the PostgreSQL default"),
       ServerParameter(
         name: "max_locks_per_transaction", value: "\(max(64, (stockLocks + connections - 1) / connections))",
-        reason: "as many locks in all as any server has, whatever the class: pg_dump takes one for each table"),
-      ServerParameter(name: "max_prepared_transactions", value: "0", reason: "the default: none"),
+        reason: "keeps the lock table large enough on every instance class, because pg_dump locks each table"),
+      ServerParameter(
+        name: "max_prepared_transactions", value: "0",
+        reason: "the PostgreSQL default, which disables prepared transactions"),
     ]
   }
 
@@ -252,64 +265,70 @@ extension ServerParameter {
     // Version 13 notices when it has something to send.
     let checks = ServerParameter(
       name: "client_connection_check_interval", value: "1s",
-      reason: "a statement whose client is gone ends, and with it the locks that it holds")
+      reason: "cancels a statement whose client has disconnected, which releases its locks")
     let progress = ServerParameter(
       name: "log_startup_progress_interval", value: "\(settings.progressMilliseconds)ms",
-      reason: "a recovery that goes on is told from one that hangs", place: .commandLine)
+      reason: "lets the cluster distinguish a slow recovery from a stalled one", place: .commandLine)
     return operation + (settings.version >= 14 ? [checks] : []) + (settings.version >= 15 ? [progress] : [])
   }
   private static let operation = [
     ServerParameter(
-      name: "logging_collector", value: "off", reason: "the cluster keeps the log", place: .commandLine),
-    ServerParameter(name: "log_destination", value: "stderr", reason: "as logging_collector", place: .commandLine),
+      name: "logging_collector", value: "off", reason: "the cluster collects the server log", place: .commandLine),
+    ServerParameter(name: "log_destination", value: "stderr", reason: "see logging_collector", place: .commandLine),
     ServerParameter(
       name: "log_line_prefix", value: "%m [%p] %b ",
-      reason: "when, and which process; names of users could hold a whole line, and the cluster reads some",
+      reason: "the cluster parses the server log; user names are omitted because they could forge log lines",
       place: .commandLine),
     ServerParameter(
       name: "log_checkpoints", value: "on",
-      reason: "a failover's time depends on them, and the cluster reads how far it is",
+      reason: "failover time depends on checkpoints, and the cluster tracks their progress in the log",
       place: .commandLine),
     ServerParameter(
-      name: "log_min_messages", value: "warning", reason: "the cluster reads what is below 'fatal'", place: .commandLine
+      name: "log_min_messages", value: "warning", reason: "the cluster parses messages below the level 'fatal'",
+      place: .commandLine
     ),
     ServerParameter(
-      name: "update_process_title", value: "on", reason: "it tells who waits for a lock from who hangs",
+      name: "update_process_title", value: "on",
+      reason: "lets the cluster distinguish a process that waits for a lock from an unresponsive one",
       place: .commandLine),
     ServerParameter(
       name: "track_activities", value: "on",
-      reason: "a planned failover waits for the transactions that the server knows of", place: .commandLine),
+      reason: "a planned failover waits for the transactions that the server reports", place: .commandLine),
     ServerParameter(
-      name: "huge_pages", value: "off", reason: "several servers share a machine, and none takes them from another"),
+      name: "huge_pages", value: "off",
+      reason: "several servers may share a machine and must not compete for huge pages"),
   ]
 
   /// What would keep the cluster, or everybody, from connecting.
   private static func access(_ settings: ServerSettings) -> [ServerParameter] {
     var all = [
       ServerParameter(
-        name: "password_encryption", value: "scram-sha-256", reason: "servers take no other kind", place: .commandLine),
-      ServerParameter(
-        name: "log_hostname", value: "off", reason: "each new connection would wait for a name server",
+        name: "password_encryption", value: "scram-sha-256", reason: "the servers accept only SCRAM authentication",
         place: .commandLine),
       ServerParameter(
-        name: "pre_auth_delay", value: "0", reason: "each new connection would wait for it", place: .commandLine),
+        name: "log_hostname", value: "off", reason: "each new connection would otherwise wait for a DNS lookup",
+        place: .commandLine),
       ServerParameter(
-        name: "unix_socket_group", value: "", reason: "the socket is for its owner alone", place: .commandLine),
+        name: "pre_auth_delay", value: "0", reason: "each new connection would otherwise be delayed",
+        place: .commandLine),
+      ServerParameter(
+        name: "unix_socket_group", value: "", reason: "only the owner may use the socket", place: .commandLine),
     ]
     if settings.version < 17 {
       all.append(
         ServerParameter(
-          name: "db_user_namespace", value: "off", reason: "no role could log in under its name", place: .commandLine))
+          name: "db_user_namespace", value: "off", reason: "roles could otherwise not log in under their own names",
+          place: .commandLine))
     }
     return all
   }
 
   private static let language = [
     ServerParameter(
-      name: "lc_messages", value: "C", reason: "the cluster reads some lines of the log", place: .commandLine),
-    ServerParameter(name: "timezone", value: "UTC", reason: "instances run on any machine and show the same times"),
-    ServerParameter(name: "log_timezone", value: "UTC", reason: "as timezone"),
+      name: "lc_messages", value: "C", reason: "the cluster parses the server log", place: .commandLine),
+    ServerParameter(name: "timezone", value: "UTC", reason: "instances report the same times on every machine"),
+    ServerParameter(name: "log_timezone", value: "UTC", reason: "see timezone"),
     ServerParameter(
-      name: "default_text_search_config", value: "pg_catalog.english", reason: "what initdb chooses for most people"),
+      name: "default_text_search_config", value: "pg_catalog.english", reason: "the usual choice of initdb"),
   ]
 }

@@ -2,23 +2,25 @@ public import BorealisComputeEngine
 import BorealisClusterModel
 import BorealisFileSystem
 
-/// SQLite as a cluster's engine: each instance runs in this process.
+/// A compute engine that runs SQLite in this process.
 ///
-/// All connections of a cluster see one database, a file of the volume.
+/// All connections of a cluster share one database, which is a file on the volume.
 public struct SQLiteEngine: ComputeEngine, Hashable {
   /// The database's path on the volume.
   public let path: String
-  /// How long a transaction waits for its turn to write.
+  /// The time in milliseconds that a transaction waits for the write lock.
   public let busyTimeoutMilliseconds: UInt64
 
-  /// Makes the engine.
+  /// Creates the engine for the database at `path` on the volume.
   public init(path: String = "/main.db", busyTimeoutMilliseconds: UInt64 = 5000) {
     self.path = path
     self.busyTimeoutMilliseconds = busyTimeoutMilliseconds
   }
-  /// `sqlite`.
+  /// The name of the engine, `sqlite`.
   public var name: String { "sqlite" }
-  /// Starts an instance; the first writer makes the file system and the database.
+  /// Starts an instance.
+  ///
+  /// The first writer creates the file system and the database.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     let instance = SQLiteEngineInstance(engine: self, start)
     do throws(EngineError) { try await instance.attach(start.storage) } catch {
@@ -30,7 +32,7 @@ public struct SQLiteEngine: ComputeEngine, Hashable {
 }
 
 extension ComputeEngine where Self == SQLiteEngine {
-  /// SQLite in the process.
+  /// The SQLite engine with its default settings.
   public static var sqlite: SQLiteEngine { SQLiteEngine() }
 }
 
@@ -46,7 +48,8 @@ extension SQLiteEngine {
         // Somebody has changed the engine's name: an empty database would be made beside the data.
         if (try? files.attributes(at: path)) == nil, (try? files.attributes(at: "/pgdata"))?.type == .directory {
           throw EngineError(
-            .unusableStorage, instance, "the volume holds a PostgreSQL database: its cluster has the engine postgresql")
+            .unusableStorage, instance,
+            "the volume contains a PostgreSQL database; start this cluster with the postgresql engine")
         }
         let vfs = try SQLiteVFS(writer: files)
         // Readers need the file's name; opening also proves that it is a database.
@@ -65,7 +68,7 @@ extension SQLiteEngine {
       }
     } catch let error as EngineError { throw error } catch {
       let isVolume = (error as? FileSystemError)?.volumeError != nil || (error as? SQLiteError)?.volumeError != nil
-      throw EngineError(isVolume ? .volume : .unusableStorage, instance, "\(path) cannot be opened: \(error)")
+      throw EngineError(isVolume ? .volume : .unusableStorage, instance, "could not open \(path): \(error)")
     }
   }
 }

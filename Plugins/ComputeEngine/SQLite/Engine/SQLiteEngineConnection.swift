@@ -154,7 +154,7 @@ extension SQLError {
     var message = error.message
     if error.isFenced, !error.isOutcomeUnknown {
       // SQLite blames the disk, and the volume's advice is for whoever has opened it, not for a client.
-      message = "another instance has become the writer, which has ended this transaction; begin it again"
+      message = "the transaction was aborted because another instance has become the writer; retry the transaction"
     } else if let cause = error.isFenced ? "another instance has become the writer" : error.cause {
       message += " (\(cause))"
     }

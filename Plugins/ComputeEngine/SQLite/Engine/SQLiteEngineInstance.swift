@@ -87,7 +87,7 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
     if state.isTerminated { throw state.ended }
     guard answered == true else {
-      throw EngineError(.unresponsive, identifier, "no answer within \(timeoutMilliseconds) ms")
+      throw EngineError(.unresponsive, identifier, "no response within \(timeoutMilliseconds) ms")
     }
   }
 
