@@ -95,7 +95,7 @@ struct FailoverTests {
       await #expect(throws: SQLError.self) { try await cluster.writer.execute("INSERT INTO t VALUES (?)", id) }
       try await cluster.writer.execute("INSERT INTO t VALUES (?)", 100 + id)
     }
-    let waited = cluster.recentEvents.map(\.description).filter { $0.contains("did not answer in time") }
+    let waited = cluster.recentEvents.map(\.description).filter { $0.contains("timed out waiting for the writer") }
     #expect(waited == [])
     await cluster.stop()
   }
