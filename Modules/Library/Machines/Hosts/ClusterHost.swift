@@ -10,7 +10,7 @@ import BorealisSystem
 ///     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
 ///     try await host.cluster.writer.execute("…")    // wherever the writer is
 ///
-/// Its instances read the shared volume. While a `FailoverController` has appointed this host, one of them is the writer.
+/// Its instances read the shared volume. While this host has the writer role, one of them is the writer.
 /// The endpoints of `cluster` lead to the instances of all hosts, and the reader endpoint prefers those of this one.
 public final class ClusterHost: Sendable {
   /// What a host needs to run the writer.
