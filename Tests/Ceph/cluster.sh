@@ -8,7 +8,7 @@
 #   cluster.sh run COMMAND...     runs a command beside a new one, with CEPH_TEST_DIRECTORY naming its DIR
 #
 # Pools: `borealis` (three copies), `coded` (erasure-coded, 2+1), and `zone-a`, `zone-b`, `zone-c` (one copy, on OSD 0, 1
-# and 2). The user `borealis` may do what Documentation/Ceph.md asks for, and no more.
+# and 2). The user `borealis` may do what Documentation/Operating/Ceph.md asks for, and no more.
 set -euo pipefail
 command -v ceph-osd >/dev/null || { echo "Ceph is not installed: run 'make setup-ceph'" >&2; exit 1; }
 admin() { CEPH_ARGS="" CEPH_CONF=$dir/ceph.conf timeout 120 "$@"; }

@@ -9,7 +9,7 @@ import Testing
 @testable import BorealisPostgreSQL
 
 extension PostgreSQLTests {
-  /// In which orders transactions become visible: looked for, and said in Documentation/Guarantees.md.
+  /// In which orders transactions become visible: looked for, and said in Documentation/Concepts/Guarantees.md.
   @Suite(.serialized) struct LongForkTests {
     private typealias History = ListAppendHistory
     private static func seen(_ who: String, _ lists: [[Int]], at time: UInt64 = 0, current: Bool = false)

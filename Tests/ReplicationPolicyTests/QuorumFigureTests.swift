@@ -3,7 +3,7 @@ import BorealisReplicationPolicy
 import BorealisWire
 import Testing
 
-/// The figures of protocol §5.15, each by the table and by the oracle.
+/// The figures of protocol §14, each by the table and by the oracle.
 @Suite struct QuorumFigureTests {
   private func expectFigures(_ rule: QuorumRule, writes: Int, reads: Int, members: Int) {
     #expect(rule.minimalWriteQuorums.count == writes)
@@ -43,7 +43,7 @@ import Testing
     let three = ZoneLostPolicy().rule(for: MemberSet("ABCD"), of: letters(of: .aurora))
     let joined = four.joined(with: three)
     expectFigures(joined, writes: 9, reads: 10, members: 6)
-    // §5.2 (4) names both read rules, but what was written before at 4/6 is missed by 2/4 until hydrated.
+    // Protocol §2 (4) names both read rules, but what was written before at 4/6 is missed by 2/4 until hydrated.
     let before = missingPairs(6, four.isWriteQuorum, joined.isReadQuorum).map { "\($0.0)-\($0.1)" }
     #expect(before == ["CDEF-AB", "BDEF-AC", "ADEF-BC", "BCEF-AD", "ACEF-BD", "ABEF-CD"].sorted(by: byPair))
     #expect(missingPairs(6, joined.isWriteQuorum, joined.isReadQuorum).isEmpty)
@@ -84,7 +84,7 @@ import Testing
     #expect(missingPairs(8, two.isWriteQuorum, two.isReadQuorum).isEmpty)
   }
 
-  /// Protocol §5.8: an epoch-n write on {A,B,C,F} is missed by the read set {D,E,G}.
+  /// Protocol §8: an epoch-n write on {A,B,C,F} is missed by the read set {D,E,G}.
   @Test func tenPairsMissWhenAnUnhydratedMemberCounts() {
     let (old, new) = (four("ABCDEF"), four("ABCDEG"))
     let pairs = missingPairs(7, old.isWriteQuorum, new.isReadQuorum)

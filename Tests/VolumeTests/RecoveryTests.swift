@@ -161,7 +161,7 @@ struct RecoveryTests {
     #expect(opened.truncation.isVoid(LSN(8)))
   }
 
-  @Test("§5.6: the straggler that holds a superseded list gets the later one, and voids nothing that was kept")
+  @Test("§6: the straggler that holds a superseded list gets the later one, and voids nothing that was kept")
   func straggler() throws {
     let cluster = try SmallCluster(policy: AuroraPolicy())
     // 5 and 6 were never acknowledged: they are on F alone.

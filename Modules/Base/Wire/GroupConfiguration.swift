@@ -109,7 +109,7 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
 ///
 /// In a transition `pending` is the rule that will replace `rule`: writes need both, reads (at recovery) only `rule`,
 /// until each new member has reached `hydrationTarget`. A handover epoch follows, and the one after it commits
-/// (protocol §5.8).
+/// (protocol §8).
 public struct GroupConfiguration: Hashable, Sendable {
   /// The most members a configuration can name (old and new ones during a transition).
   public static let membersMax = 16

@@ -20,7 +20,7 @@ public struct LSNRange: Hashable, Sendable, CustomStringConvertible {
 /// The complete list of truncation ranges of a volume, stamped with the volume epoch that wrote it.
 ///
 /// A list replaces any list with a lower epoch, whole. Every record inside a range is void for ever.
-/// Source: P17 §4.3, P18 §2.4, protocol §5.6.
+/// Source: P17 §4.3, P18 §2.4, protocol §6.
 public struct TruncationList: Hashable, Sendable {
   /// The volume epoch whose recovery wrote this list.
   public var epoch: VolumeEpoch

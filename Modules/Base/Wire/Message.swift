@@ -190,8 +190,8 @@ public enum RejectReason: UInt8, Hashable, Sendable {
 
 /// Everything that compute and storage, and storage nodes among themselves, say to each other.
 ///
-/// Byte tables are in `Documentation/Formats.md`. Every message is idempotent and may be lost, delayed, reordered and
-/// repeated.
+/// Byte tables are in `Documentation/Internals/Formats.md`. Every message is idempotent and may be lost, delayed,
+/// reordered and repeated.
 public enum Message: Hashable, Sendable {
   // MARK: Writer to node
 

@@ -1,7 +1,7 @@
 import Borealis
 import Foundation
 
-/// One message between two desks; `Documentation/Network.md` has the bytes.
+/// One message between two desks; `Documentation/Internals/Network.md` has the bytes.
 struct RPCMessage: Hashable, Sendable {
   enum Kind: UInt8, Sendable {
     case notice = 1

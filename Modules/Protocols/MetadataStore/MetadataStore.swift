@@ -52,7 +52,7 @@ public protocol MetadataStore: Sendable {
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError)
   /// Ends `isBeingCreated`; `.conflict` where the epoch is another one, or the creation was finished.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError)
-  /// Step 1 of recovery (protocol §5.6): epoch `from` becomes `from.next`, which is returned.
+  /// Step 1 of recovery (protocol §6): epoch `from` becomes `from.next`, which is returned.
   func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch
   /// The same, but the new epoch is not below `atLeast`: storage nodes know of epochs that the store has forgotten.
   ///

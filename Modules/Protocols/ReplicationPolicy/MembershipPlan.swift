@@ -17,7 +17,7 @@ public enum MembershipPlan: Sendable, Hashable {
 
 // A transition keeps `rule` and sets `pending`: writes need both, recovery reads by `rule` alone. Whatever `pending`
 // was before, data is therefore always on a write quorum of `rule`, and `pending` may be replaced by another one at any
-// time: that is how a second failure, or the loss of a zone, is handled in the middle of a transition. Protocol §5.8.
+// time: that is how a second failure, or the loss of a zone, is handled in the middle of a transition. Protocol §8.
 extension ReplicationPolicy {
   /// The configuration that `plan` leads to, one membership epoch later.
   ///

@@ -6,7 +6,7 @@ import BorealisVolume
 /// All of it stands in ordinary pages, so that the writer, the nodes and the readers need no rule for it. A header says
 /// what is inherited. Each object has a map with a bit for each page, which the mini-transaction that first changes the
 /// page sets. A map counts only with the header's generation, so one commit makes a volume inherit everything.
-/// Documentation/Formats-Archive.md has the bytes.
+/// Documentation/Internals/Formats-Archive.md has the bytes.
 package struct Inheritance: Sendable {
   /// Reads a page as the nodes have it, and gives the LSN of its last change.
   package typealias RawRead = (PageID, UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN

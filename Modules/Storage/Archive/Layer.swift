@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisWire
 
 // A layer holds changes sorted by page, so that one read gives all that it has of a page. Both the log and the parts of
-// a base are layers. Documentation/Formats-Archive.md has the bytes.
+// a base are layers. Documentation/Internals/Formats-Archive.md has the bytes.
 
 /// The end of a mini-transaction: a state that can be restored.
 package struct ArchivedCommit: Hashable, Sendable {

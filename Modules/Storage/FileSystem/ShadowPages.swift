@@ -4,7 +4,7 @@ package import BorealisVolume
 /// Pages of a file that a large commit has put into an object of their own, until they are moved home.
 ///
 /// The object begins with a map of runs, in the order of the file's pages; the pages follow. The map never changes:
-/// later commits change a page where it is, and `live` shrinks. Bytes: Documentation/Formats-FileSystem.md.
+/// later commits change a page where it is, and `live` shrinks. Bytes: Documentation/Internals/Formats-FileSystem.md.
 struct ShadowPages: Hashable, Sendable {
   /// Pages that lie side by side in the file and in the shadow.
   struct Run: Equatable {

@@ -3,7 +3,8 @@ import BorealisCore
 /// A page of the tree: a header, an array of cell offsets in key order, and a heap of cells that grows downwards.
 ///
 /// An insert moves two bytes a cell in the array and writes one cell, so that few bytes of the page change. The bytes
-/// are checked once, by `validate`; everything else here trusts them. Format: Documentation/Formats-FileSystem.md.
+/// are checked once, by `validate`; everything else here trusts them.
+/// The format is in Documentation/Internals/Formats-FileSystem.md.
 struct TreePage: Sendable, Equatable {
   static let magic: UInt32 = 0x4E53_4642
   static let headerSize = 24

@@ -16,8 +16,8 @@ import Synchronization
 /// follower sees to the rest: files that the writer has removed or replaced and the view has not, ends of files, pages
 /// that were cut away.
 ///
-/// Not thread-safe with itself: one thread calls it. The view may be used meanwhile. Documentation/PostgreSQL.md has
-/// the argument for PostgreSQL.
+/// Not thread-safe with itself: one thread calls it. The view may be used meanwhile.
+/// Documentation/Internals/PostgreSQL.md has the argument for PostgreSQL.
 public final class ViewFollower {
   /// Pages that may be copied for one file that the writer has removed and the view has not.
   private static let keptPagesMax = 8192

@@ -56,7 +56,7 @@ package enum LargeCommitBug: String, CaseIterable, Sendable {
   case reclaimedUnderReader
 }
 
-// Commits of any size (Documentation/SQLite.md, "Large transactions").
+// Commits of any size (Documentation/Guides/SQLite.md, "Large transactions").
 //
 // 1. One mini-transaction lists as garbage all that is going to be written: a new object, and pages beyond the file's
 //    end. So whatever a crash leaves is given back.

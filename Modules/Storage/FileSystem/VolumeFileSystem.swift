@@ -7,7 +7,8 @@ import Synchronization
 /// Each operation is one mini-transaction, so that the volume at any LSN holds a consistent file system and a prefix of
 /// what was done; `write`, `truncate` and `punchHole` of great ranges take several, each consistent. An operation has
 /// happened for everybody when its call returns, and is durable when a later `sync` has returned. All methods may be
-/// called from any thread and block it: they are for threads of an engine. Semantics: Documentation/FileSystem.md.
+/// called from any thread and block it: they are for threads of an engine.
+/// Documentation/Internals/FileSystem.md describes the semantics.
 ///
 ///     let files = try VolumeFileSystem.format(on: volume)
 ///     let log = try files.open(try files.create("log", in: .root))

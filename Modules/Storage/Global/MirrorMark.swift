@@ -7,7 +7,7 @@ import BorealisWire
 /// An opening of an ordinary volume voids all LSNs that may have been issued. One that mirrors must keep them, since
 /// the primary's records come again under them. It may, because whatever was in flight is what will be sent again.
 /// Only in a gap of the primary's log does it write records of its own, so few at a time that voiding them leaves the
-/// gap's end alone. `Documentation/Formats-Archive.md` has the bytes.
+/// gap's end alone. `Documentation/Internals/Formats-Archive.md` has the bytes.
 package struct MirrorMark: Hashable, Sendable {
   package static let page = PageID(object: ObjectID(.max - 3), index: 0)
   private static let magic: UInt64 = 0x524F_5252_494D_4252

@@ -3,7 +3,7 @@ import BorealisCore
 /// What a secondary and its primary say to each other, in a session that the secondary begins.
 ///
 /// Nothing is sent twice: where a message is lost, the secondary begins another session from what it has durably.
-/// `Documentation/Formats-Archive.md` has the bytes.
+/// `Documentation/Internals/Formats-Archive.md` has the bytes.
 package struct RegionMessage: Hashable, Sendable {
   package enum Body: Hashable, Sendable {
     /// The secondary begins: it takes this term, and its pages show a position. Without one they are to be compared.

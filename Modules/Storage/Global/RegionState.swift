@@ -5,7 +5,7 @@ import BorealisVolume
 /// What a Region keeps on its own volume about its place in a global database.
 ///
 /// It changes in the same mini-transaction as the pages that it speaks of, so no crash separates the two.
-/// `Documentation/Formats-Archive.md` has the bytes.
+/// `Documentation/Internals/Formats-Archive.md` has the bytes.
 package struct RegionState: Hashable, Sendable {
   /// The object that holds it, and the one that holds changes which are too many for one mini-transaction.
   package static let (object, spool) = (ObjectID(.max - 1), ObjectID(.max - 2))

@@ -4,7 +4,7 @@ import BorealisWire
 
 /// The header of a flush block: what one flush of the log adds.
 ///
-/// The byte table is in `Documentation/Formats-Node.md`.
+/// The byte table is in `Documentation/Internals/Formats-Node.md`.
 struct FlushBlock: Hashable, Sendable {
   static let magic: UInt32 = 0x4246_4C42  // "BLFB"
   static let version: UInt16 = 1

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// The foreground: take records in, make them durable, ack with SCL (protocol §5.3).
+// The foreground: take records in, make them durable, ack with SCL (protocol §3).
 
 /// Records on their way into the log, of one message and one group.
 struct PendingBatch: Sendable, Equatable {

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Copies of pages, for a segment whose missing records are no longer in any peer's log (protocol §5.9). Here is the
+// Copies of pages, for a segment whose missing records are no longer in any peer's log (protocol §9). Here is the
 // side that copies; the one that gives is in `StorageNode+BaselineSource`.
 //
 // The source's baseline is its gcPoint: every record at or below is in its pages. While it is copied the source folds

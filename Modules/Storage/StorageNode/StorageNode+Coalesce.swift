@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Folding the log into pages, and giving its chunks back (protocol §5.11).
+// Folding the log into pages, and giving its chunks back (protocol §11).
 
 /// A chunk of the log that is being folded into pages, over several jobs.
 struct Fold: Sendable {

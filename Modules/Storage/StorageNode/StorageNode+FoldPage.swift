@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// What folding does with one page (protocol §5.11).
+// What folding does with one page (protocol §11).
 
 extension StorageNode {
   /// What has become of a page.

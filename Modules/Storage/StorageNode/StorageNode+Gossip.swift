@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Peers tell each other where they stand, and fetch what they lack (protocol §5.9).
+// Peers tell each other where they stand, and fetch what they lack (protocol §9).
 
 extension StorageNode {
   /// Sends this segment's status to the next peer of its configuration.

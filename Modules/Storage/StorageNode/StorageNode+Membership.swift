@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-// Configurations and retention (protocol §5.8, §5.12, the node's side).
+// Configurations and retention (protocol §8, §12, the node's side).
 
 extension StorageNode {
   mutating func receiveConfigure(

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Pages at a read point from one segment (protocol §5.5, I9).
+// Pages at a read point from one segment (protocol §5, I9).
 
 extension StorageNode {
   /// What a page is at a read point; its bytes are in `page`.

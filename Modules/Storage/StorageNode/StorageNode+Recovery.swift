@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisStorageBackend
 import BorealisWire
 
-// Volume epochs, `prepare`, `truncate` (protocol §5.6, the node's side).
+// Volume epochs, `prepare`, `truncate` (protocol §6, the node's side).
 
 extension StorageNode {
   /// Obeys a volume epoch newer than the promised one.

@@ -9,14 +9,14 @@ import BorealisWire
 ///
 /// What the protocol decides, and where:
 ///
-///     volume epochs, prepare, truncate, catchUp   StorageNode+Recovery     P18 §2.4, protocol §5.6
-///     append, advance, ack                        StorageNode+Append       P18 §2.3, protocol §5.3
-///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5.5
+///     volume epochs, prepare, truncate, catchUp   StorageNode+Recovery     P18 §2.4, protocol §6
+///     append, advance, ack                        StorageNode+Append       P18 §2.3, protocol §3
+///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5
 ///     reading the disk, by jobs                   StorageNode+ReadJobs
-///     gossip, pull                                StorageNode+Gossip       protocol §5.9
-///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §5.9
-///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §5.8, §5.12
-///     folding, garbage collection                 StorageNode+Coalesce     protocol §5.11
+///     gossip, pull                                StorageNode+Gossip       protocol §9
+///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §9
+///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §8, §12
+///     folding, garbage collection                 StorageNode+Coalesce     protocol §11
 ///     chunks of loads, which keep their pages     LogStore+Loads, StorageNode+Cleaning
 ///     pages that are changed all the time         StorageNode+Ahead
 ///     damage                                      StorageNode+Damage, StorageNode+Scrub

@@ -14,7 +14,7 @@ public enum MembershipPhase: String, Sendable, Hashable {
   case handedOver
 }
 
-/// The changes of one group's membership, as its writer proposes and decides them (protocol §5.8).
+/// The changes of one group's membership, as its writer proposes and decides them (protocol §8).
 ///
 ///     stable       {r}            -- propose --> proposing
 ///     proposing                   -- decided --> what was proposed

@@ -4,7 +4,7 @@ import BorealisWire
 /// Pages on their way from storage to the cache, with the changes that arrive meanwhile.
 ///
 /// The image comes as of some read point; changes above it must be applied after it lands, or a stale page would enter
-/// the cache (protocol §5.10, the miss race). So a page is registered here before it is asked for.
+/// the cache (protocol §10, the miss race). So a page is registered here before it is asked for.
 struct PendingPages: Sendable {
   struct Change: Sendable {
     var lsn: LSN

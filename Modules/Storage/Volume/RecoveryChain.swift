@@ -56,7 +56,7 @@ func clip(_ lsn: LSN, under list: TruncationList) -> LSN {
   return lsn
 }
 
-/// The end of the volume's kept log, found from the answers of a read quorum of every group: steps 3 to 5 of §5.6.
+/// The end of the volume's kept log, found from the answers of a read quorum of every group (protocol §6, steps 3-5).
 struct RecoveredChain: Sendable, Equatable {
   /// Volume complete LSN: the volume chain has no hole up to here.
   var vcl: LSN

@@ -3,7 +3,7 @@ import BorealisCore
 /// The page cache of a writer that has ended, for the next one of the same process.
 ///
 /// A promoted reader could keep its own pages. The last writer's are worth more: they are those that its successor's
-/// engine asks for first, and no record can be missing in them (protocol §5.10). Each page is as of its own last
+/// engine asks for first, and no record can be missing in them (protocol §10). Each page is as of its own last
 /// change; so it is the newest version unless it was changed after the VDL at which the volume is opened again, or by
 /// somebody else.
 public struct SurvivingCache: ~Copyable, Sendable {

@@ -10,7 +10,7 @@ struct ReaderGroup: ReadableGroup, Sendable {
 
 /// A reader instance: follows the writer's stream, never ahead of durability, and reads pages from the same segments.
 ///
-/// Invariants, checked by `checkInvariants()` (protocol §5.10):
+/// Invariants, checked by `checkInvariants()` (protocol §10):
 /// - I8: what is visible is the volume at the *applied VDL*: a consistency point at or below the writer's VDL; whole
 ///   mini-transactions become visible in one step.
 /// - A record for a page in the cache is applied, for a page on its way is queued, for another is dropped.

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisWire
 
-// The steps of §5.6, and what each answer does to them.
+// The steps of protocol §6, and what each answer does to them.
 extension VolumeRecovery {
   // MARK: Answers
 

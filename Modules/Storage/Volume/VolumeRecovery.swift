@@ -3,7 +3,7 @@ public import BorealisWire
 
 /// Opens an existing volume for writing: fences the old writer, finds the end of the kept log, repairs, voids the rest.
 ///
-/// Protocol §5.6, in that order; its step 1, winning the volume epoch in the metadata store, is the shell's.
+/// Protocol §6, in that order; its step 1, winning the volume epoch in the metadata store, is the shell's.
 ///
 ///     phase        asks                         leaves when
 ///     learning     inventoryRequest             a configuration of every group is known (group 0 says how many; R8)

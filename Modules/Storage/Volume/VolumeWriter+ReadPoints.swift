@@ -9,7 +9,7 @@ struct LogMark: Sendable {
 
 extension VolumeWriter {
   /// What a record takes of a node's log besides its own bytes: its place in the chunk's index
-  /// (Documentation/Formats-Node.md).
+  /// (Documentation/Internals/Formats-Node.md).
   static var logBytesOfRecord: UInt64 { 66 }
   /// What a batch takes: the head of its flush, and the rest of the last sector.
   static var logBytesOfBatch: UInt64 { 64 + 511 }

@@ -5,7 +5,7 @@ public import BorealisWire
 /// The one writer of a volume: gives LSNs, keeps the chains, sends batches, counts quorums, wakes waiters, feeds
 /// readers.
 ///
-/// A pure machine (see `Documentation/Architecture.md`): the shell steps it, then performs the effects.
+/// A pure machine (see `Documentation/Internals/Architecture.md`): the shell steps it, then performs the effects.
 /// Invariants, checked by `checkInvariants()`:
 /// - I2: VDL, VCL and PGCL never decrease, and `minReadPoint <= VDL <= VCL`.
 /// - I5: no LSN above `VDL + LAL` is issued (counted from the end of the void range until VDL has passed it).

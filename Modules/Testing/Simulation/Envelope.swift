@@ -2,7 +2,8 @@ import BorealisCore
 
 /// The fields of a message that the simulator looks at, read without decoding the whole of it.
 ///
-/// Offsets as in `Documentation/Formats.md`; only for messages that a machine just made, never for what arrived.
+/// Offsets as in `Documentation/Internals/Formats.md`; only for messages that a machine just made, never for
+/// what arrived.
 struct Envelope {
   var kind: UInt8
   var checksum: UInt32

@@ -29,7 +29,7 @@ public struct FaultClass: OptionSet, Sendable, Hashable {
   public static let slowDisk = FaultClass(rawValue: 1 << 10)
   /// Disks are full for a while.
   public static let fullDisk = FaultClass(rawValue: 1 << 11)
-  /// Bits on disks flip, within the budget of `Documentation/FaultModel.md`.
+  /// Bits on disks flip, within the budget of `Documentation/Internals/FaultModel.md`.
   public static let bitRot = FaultClass(rawValue: 1 << 12)
   /// A disk is lost for ever; a spare takes its place.
   public static let lostDisk = FaultClass(rawValue: 1 << 13)

@@ -147,7 +147,7 @@ public enum PlantedBugCampaign {
     return finding
   }
 
-  /// Hunts every bug and writes the table for `Documentation/PlantedBugs.md`.
+  /// Hunts every bug and writes the table for `Documentation/Internals/PlantedBugs.md`.
   ///
   /// - Parameter onFinding: is told one line for each bug as soon as it is known.
   public static func table(seedsMax: Int, onFinding: (String) -> Void = { _ in }) -> (text: String, found: Int) {

@@ -1,7 +1,7 @@
 import BorealisCore
 import BorealisVolume
 
-// Clients that use the volume as SQLite does: Documentation/SQLite.md, "How a transaction travels".
+// Clients that use the volume as SQLite does: Documentation/Guides/SQLite.md, "How it works".
 //
 // A transaction takes the one write lock of its instance, reads the pages that it needs at the head, changes some of
 // them and page 0, and is submitted as one mini-transaction; then the next one may begin, before it is durable. A

@@ -4,7 +4,7 @@ import BorealisStorageBackend
 import BorealisVolume
 import BorealisWire
 
-// Trouble: what may strike, when, and within which budget. `Documentation/FaultModel.md` says why.
+// Trouble: what may strike, when, and within which budget. `Documentation/Internals/FaultModel.md` says why.
 extension Simulation {
   /// One fault begins, and the next one is scheduled.
   func beginFault() {

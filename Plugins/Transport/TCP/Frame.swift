@@ -1,6 +1,6 @@
 import BorealisCore
 
-/// One unit of what travels on a connection; `Documentation/Network.md` has the bytes.
+/// One unit of what travels on a connection; `Documentation/Internals/Network.md` has the bytes.
 struct Frame: Hashable, Sendable {
   enum Kind: UInt8, CaseIterable, Sendable {
     /// The first frame of each end: a `Hello`.

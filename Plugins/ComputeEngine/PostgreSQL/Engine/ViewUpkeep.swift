@@ -24,7 +24,7 @@ public struct ViewStatistics: Sendable, Hashable {
 /// Keeps a reader's view near its writer, on a thread of its own.
 ///
 /// It moves the view to newer read points, gives back pages of the overlay, and empties log that was replayed. Why this
-/// is safe: Documentation/PostgreSQL.md.
+/// is safe: Documentation/Internals/PostgreSQL.md.
 final class ViewUpkeep: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
   private struct Candidate {
