@@ -93,6 +93,49 @@ struct AheadNodeTests {
     #expect(try work(c, log, 1, at: log.last) <= 32)
   }
 
+  /// A node with 200 changes of page 1 in sealed chunks and no version, because it has not been sent a VDL yet.
+  private func nodeWithBacklog(_ log: inout TestLog) throws -> TestCluster {
+    let c = try TestCluster(1) {
+      $0.changesPerVersion = 16
+      $0.chunkSize = 8 << 10
+      $0.indexMemory = 1
+    }
+    c.create()
+    for batch in 0..<40 {
+      let before = log.last
+      for k in 0..<10 { log.write(batch < 20 ? 1 : UInt64(2 + k), at: batch * 8, [UInt8(k + 1)]) }
+      c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch(after: before)), c.header(), to: 0)
+      c.settle()
+    }
+    #expect(versionsAhead(c) == 0 && c.nodes[0].machine.store.log.sealedChunks.count > 2)
+    return c
+  }
+
+  @Test("gets its versions after a restart when all of its changes are in sealed chunks")
+  func restartedWithSealedChunks() throws {
+    var log = TestLog()
+    let c = try nodeWithBacklog(&log)
+    var g = DeterministicGenerator(seed: 1)
+    try c.nodes[0].restart(now: c.now, using: &g)
+    c.give(.advance(vdl: log.last, minReadPoint: .zero), c.header(), to: 0)
+    c.pass(milliseconds: 200)
+    #expect(try work(c, log, 1, at: log.last) < 16)
+  }
+
+  @Test("is read from the previous version when the newest one is damaged, which is then replaced")
+  func newestVersionIsDamaged() throws {
+    let c = try TestCluster(1) { $0.changesPerVersion = 16 }
+    c.create()
+    var log = TestLog()
+    change(c, &log, 1, times: 200, readPoint: .zero, by: 20)
+    let slot = c.nodes[0].machine.store.pages.slot(pg0.ahead, testPage(1), atOrBelow: .max)
+    let position = c.nodes[0].machine.store.pages.position(try #require(slot)) + 100
+    try c.nodes[0].backend.perform(.write(.pages, at: position, [0xFF, 0xFF, 0xFF]))
+    #expect(try work(c, log, 1, at: log.last) <= 64)
+    c.pass(milliseconds: 100)
+    #expect(try work(c, log, 1, at: log.last) < 16)
+  }
+
   @Test("is right after it was discarded, with versions from before that")
   func discarded() throws {
     let c = try TestCluster(1) { $0.changesPerVersion = 16 }

@@ -62,6 +62,7 @@ extension LogStore {
     }
     nextSequence = newest + 1
     sortUnused(blank: blank)
+    recountAfterOpening()
   }
 
   /// Lists the slots that hold nothing.

@@ -136,6 +136,8 @@ package struct LogStore: ~Copyable, Sendable {
   let busyMask: UInt32
   /// Busy pages remembered; what is forgotten comes again when it was changed as often once more.
   private static let busyPagesMax = 256
+  /// The sealed chunks whose changes have to be counted again.
+  var recount = Recount()
   /// Sealed chunks whose index is damaged, and records with it: look-ups in them fail until the loss is heeded.
   var losses: [UInt64] = []
   /// Sealed indexes that had to be made from the records because they were damaged.

@@ -15,12 +15,15 @@ extension StorageNode {
   ///
   /// Not at or below gcPoint: the page may have been discarded since, and the record of that be gone.
   private func aheadVersion(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> LSN? {
-    guard
-      let lsn = store.pages.aheadVersion(
-        segments[i].group, id, after: max(after, segments[i].gcPoint), atOrBelow: bound)
-    else { return nil }
-    // A void one was made at the word of an attempt to open the volume that was superseded.
-    return truncation.isVoid(lsn) || !showsAllOfHistory ? nil : lsn
+    var bound = bound
+    while let lsn = store.pages.aheadVersion(
+      segments[i].group, id, after: max(after, segments[i].gcPoint), atOrBelow: bound), showsAllOfHistory
+    {
+      // A void version was stored for a recovery attempt that was superseded. The older versions are still valid.
+      guard truncation.isVoid(lsn) else { return lsn }
+      bound = LSN(lsn.value - 1)
+    }
+    return nil
   }
 
   /// Whether no part of history was rewound: what is visible does not change then.
@@ -28,14 +31,25 @@ extension StorageNode {
     retention.visible.count == 1 && retention.visible[0] == LSNRange(after: .zero, through: .max)
   }
 
-  /// Puts a version ahead of read points into `page`; nil where there is none, or it is damaged, and then it goes.
+  /// Puts the newest intact version ahead of read points into `page`; nil if there is none or it cannot be read now.
   mutating func readAhead(_ i: Int, _ id: PageID, after: LSN, atOrBelow bound: LSN) -> StoredPage? {
-    guard let lsn = aheadVersion(i, id, after: after, atOrBelow: bound) else { return nil }
     let group = segments[i].group
-    do throws(StoreReadError) { return try readVersion(group.ahead, id, atOrBelow: lsn) } catch {
-      if case .damaged = error { store.pages.stageAheadDrop(PageStore.Key(group: group, page: id), lsn...lsn) }
-      return nil
+    var bound = bound
+    while let lsn = aheadVersion(i, id, after: after, atOrBelow: bound) {
+      do throws(StoreReadError) { return try readVersion(group.ahead, id, atOrBelow: lsn) } catch {
+        guard case .damaged = error else { return nil }
+        damagedVersionsRead += 1
+        replaceVersionAhead(PageStore.Key(group: group, page: id), lsn: lsn)
+        bound = LSN(lsn.value - 1)
+      }
     }
+    return nil
+  }
+
+  /// Drops a damaged version ahead of read points, and checks whether the page needs a new one.
+  mutating func replaceVersionAhead(_ key: PageStore.Key, lsn: LSN) {
+    store.pages.stageAheadDrop(key, lsn...lsn)
+    store.log.noteBusy(key)
   }
 
   /// Up to where a segment's records are settled: none of them can become void any more.
@@ -55,7 +69,15 @@ extension StorageNode {
   }
 
   /// Whether pages wait to be looked at.
-  var hasBusyPages: Bool { !store.log.busyPages.isEmpty }
+  var hasBusyPages: Bool { !store.log.busyPages.isEmpty || store.log.recount.isRunning }
+  /// Whether the node still has pages to check for missing versions, now or on a later tick.
+  package var hasPendingVersions: Bool { hasBusyPages || !unsettledPages.isEmpty || !store.log.recount.chunks.isEmpty }
+
+  /// Starts counting the changes in sealed chunks, unless coalescing is retiring them or commits have priority.
+  mutating func startRecountIfNeeded() {
+    guard !store.log.recount.chunks.isEmpty, !store.log.isBeingFolded, !letsCommitsGoFirst else { return }
+    store.log.recount.isRunning = true
+  }
 
   /// Has the pages looked at again that had records which were not settled, or more than one version takes.
   mutating func lookAgainAtPages() {
@@ -65,15 +87,13 @@ extension StorageNode {
 
   /// Where the next version of a page should be, if it has been changed often since its newest one; `entries` are the
   /// records up to there.
-  private mutating func versionDue(_ i: Int, _ id: PageID) -> LSN? {
+  private mutating func versionDue(_ i: Int, _ id: PageID) throws(StorageBackendError) -> LSN? {
     let (group, newest) = (segments[i].group, settled(i))
     let from = newestVersion(i, id, atOrBelow: newest)
     entries.removeAll(keepingCapacity: true)
-    guard newest > from,
-      (try? store.log.records(of: group, page: id, after: from, through: newest, into: &entries, from: &fetched))
-        != nil,
-      entries.count >= configuration.changesPerVersion
-    else { return nil }
+    guard newest > from else { return nil }
+    try store.log.records(of: group, page: id, after: from, through: newest, into: &entries, from: &fetched)
+    guard entries.count >= configuration.changesPerVersion else { return nil }
     // What is left above is looked at again when this version is installed.
     entries.removeLast(max(0, entries.count - 4 * configuration.changesPerVersion))
     return entries.last?.lsn
@@ -82,7 +102,11 @@ extension StorageNode {
   /// Stages a version of each page that has been changed often since its newest one.
   mutating func stageBusyPages() {
     guard hasBusyPages else { return }
-    attempt(.versionsAhead, horizon: settledVDL) { $0.stageVersionsAhead() }
+    attempt(.versionsAhead, horizon: settledVDL) { node in
+      node.stageVersionsAhead()
+      guard node.store.log.recount.isRunning, node.store.log.busyPages.isEmpty, !node.fetched.isLacking else { return }
+      node.store.log.continueRecount(using: &node.entries, from: &node.fetched)
+    }
   }
 
   private mutating func stageVersionsAhead() {
@@ -94,7 +118,13 @@ extension StorageNode {
     var lacking: [PageStore.Key] = []
     while budget > 0, let key = store.log.busyPages.popLast() {
       guard let i = index(of: key.group), segments[i].kind == .full else { continue }
-      if versionDue(i, key.page) != nil {
+      let due: LSN?
+      do throws(StorageBackendError) { due = try versionDue(i, key.page) } catch {
+        // An index cannot be read now. The page is checked again later.
+        if fetched.isLacking { lacking.append(key) } else { unsettledPages.append(key) }
+        continue
+      }
+      if due != nil {
         budget -= entries.count
         let hasMore = entries.count >= 4 * configuration.changesPerVersion
         let isStaged = stageVersionAhead(i, key)
@@ -116,8 +146,10 @@ extension StorageNode {
   private mutating func willBeDue(_ i: Int, _ id: PageID) -> Bool {
     let newest = settled(i)
     guard newest > .zero else { return true }
-    try? store.log.records(
-      of: segments[i].group, page: id, after: newest, through: .max, into: &entries, from: &fetched)
+    do throws(StorageBackendError) {
+      try store.log.records(
+        of: segments[i].group, page: id, after: newest, through: .max, into: &entries, from: &fetched)
+    } catch { return true }
     return entries.count >= configuration.changesPerVersion
   }
 
@@ -125,7 +157,8 @@ extension StorageNode {
   private mutating func stageVersionAhead(_ i: Int, _ key: PageStore.Key) -> Bool {
     let from = newestVersion(i, key.page, atOrBelow: settled(i))
     if aheadVersion(i, key.page, after: .zero, atOrBelow: from) == from {
-      guard readAhead(i, key.page, after: .zero, atOrBelow: from) != nil else { return false }
+      // `entries` follow exactly this version, so an older one cannot replace it.
+      guard readAhead(i, key.page, after: LSN(from.value - 1), atOrBelow: from) != nil else { return false }
     } else {
       do throws(StoreReadError) { _ = try readVersion(key.group, key.page, atOrBelow: from) } catch { return false }
     }

@@ -43,6 +43,7 @@ extension StorageNode {
     droppedThrough = nil
     store.pages.endListing(of: new.group)
     departures.removeAll { $0.group == new.group }
+    store.log.recountChanges(of: new.group)
     segments[at].needsRebuild = true
     rebuildIfNeeded(at)
     // Those records wait for an index to be read. They may be of any epoch.
@@ -107,7 +108,10 @@ extension StorageNode {
     // A configuration that leaves this node out does not say which kind it is: where it comes back as a full member
     // after a restart, it must know that it has no pages. (Found by seed 20559.)
     if new.index(of: id) == nil { journalFacts(i) }
-    if wasTail, segments[i].kind == .full { becomeFull(i) }
+    if wasTail, segments[i].kind == .full {
+      becomeFull(i)
+      store.log.recountChanges(of: new.group)
+    }
   }
 
   /// A tail segment is to keep pages from now on.

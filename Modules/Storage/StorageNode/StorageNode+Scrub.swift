@@ -33,8 +33,7 @@ extension StorageNode {
       case .good: break
       case .damaged(let group, let page, let lsn):
         if index(of: group) != nil { foundDamage(page: page, lsn: lsn, group: group) }
-        // Nobody needs it; the next reader makes it anew.
-        if group.isAhead { store.pages.stageAheadDrop(PageStore.Key(group: group.ofAhead, page: page), lsn...lsn) }
+        if group.isAhead { replaceVersionAhead(PageStore.Key(group: group.ofAhead, page: page), lsn: lsn) }
       case .end:
         position.slot = 0
         if !fetched.isLacking { store.log.retryUnreadable() }

@@ -109,6 +109,8 @@ public struct StorageNode: ~Copyable, Sendable {
   var dropping: [ProtectionGroupID] = []
   /// Pages that may need a version ahead of read points, and wait for the next tick: see `StorageNode+Ahead`.
   var unsettledPages: [PageStore.Key] = []
+  /// How often a read has found a version ahead of read points damaged.
+  package internal(set) var damagedVersionsRead = 0
   /// Whether the next background job folds before it drops.
   var foldsFirst = false
   /// Of the first of them: the last page whose removal was staged.
@@ -327,6 +329,7 @@ public struct StorageNode: ~Copyable, Sendable {
     canFold = fold == nil && !letsCommitsGoFirst && chunkToFold(now: now) != nil
     if fold == nil, !letsCommitsGoFirst { beginCleaning(isFoldDue: canFold) }
     store.log.isBeingFolded = canFold || fold != nil
+    startRecountIfNeeded()
     flushReplies(into: &out)
   }
 

@@ -55,7 +55,7 @@ extension Simulation {
       advanceStages()
       if liveness.isMinimal { bringBackForGrowth() }
       if now > liveness.deadline {
-        verdicts.report(.liveness, "stage \(liveness.stage) is not over: \(liveness.waitingFor)")
+        verdicts.report(.liveness, "stage \(liveness.stage) did not finish: \(liveness.waitingFor)")
       }
     case .ended: return
     }
@@ -65,7 +65,7 @@ extension Simulation {
   /// Heals everything; half of the time the fewest nodes that suffice have to open the volume and commit first.
   private func beginLiveness() {
     phase = .liveness
-    story.note(now, "all faults are healed")
+    story.note(now, "all faults end")
     liveness.deadline = now.advanced(byNanoseconds: options.livenessTime)
     liveness.stageSince = now
     network.quality = .good
@@ -163,7 +163,7 @@ extension Simulation {
     repair()
     for group in configurations(of: writer) {
       if group.pending != nil {
-        liveness.waitingFor = "the transition of \(group.group) at membership epoch \(group.epoch) does not end"
+        liveness.waitingFor = "the transition of \(group.group) at membership epoch \(group.epoch) does not finish"
         return false
       }
       for member in group.members where fleet[member.node].isLost {
@@ -188,7 +188,7 @@ extension Simulation {
         database == nil
         ? commit(pages.map { drawWrite($0, bytes: 16) }, on: writer) : commitDatabase(Array(pages), on: writer)
       guard isTaken else {
-        liveness.waitingFor = "\(writer.peer) takes no commit: next LSN \(writer.nextLSN), VDL \(writer.vdl)"
+        liveness.waitingFor = "\(writer.peer) accepts no commits: next LSN \(writer.nextLSN), VDL \(writer.vdl)"
         return false
       }
       liveness.tried += 1
@@ -203,7 +203,7 @@ extension Simulation {
 
   private func isDurable() -> Bool {
     guard let writer = newestWriter else {
-      verdicts.report(.liveness, "the writer is gone although nothing is wrong")
+      verdicts.report(.liveness, "the writer has stopped although no fault is active")
       return false
     }
     if let waiter = writer.waiters.first {
@@ -213,16 +213,18 @@ extension Simulation {
     return true
   }
 
-  /// Whether the nodes have had time for what they do beside the load, since all copies have agreed.
+  /// Whether the nodes have had time to store page versions in the background since all copies agreed.
   ///
-  /// Only where it matters: who has just fetched a long log may need a while for I19.
+  /// I19 applies only after that. A node that has fetched a long log or has restarted needs time in proportion to its
+  /// log. The wait is limited, so that a node that never finishes fails the check.
   private func nodesHaveRested() -> Bool {
     guard options.hotChanges > 0 else { return true }
     guard let since = liveness.agreedSince else {
       liveness.agreedSince = now
       return false
     }
-    return now.nanoseconds(since: since) >= 100_000_000
+    let isPending = nodes.contains { $0.process?.machine.hasPendingVersions == true }
+    return now.nanoseconds(since: since) >= (isPending ? 2_000_000_000 : 100_000_000)
   }
 
   /// All members of each group at the same SCL, the tail of the group.
@@ -313,7 +315,7 @@ extension Simulation {
   private func readsDone() -> Bool {
     guard let writer = newestWriter else { return false }
     let left = writer.reads.count + readers.reduce(0) { $0 + $1.reads.count } + databaseTasksLeft()
-    liveness.waitingFor = "\(left) page reads of writer and readers do not end"
+    liveness.waitingFor = "\(left) page reads of writer and readers do not finish"
     guard left == 0 else { return false }
     if liveness.firstRead != nil { return true }
     // What began in bad times has ended, well or not.

@@ -141,8 +141,10 @@ extension Simulation {
     guard envelope.kind == MessageKind.readPage, liveness.stage == .probing, let process = node.process else {
       return body()
     }
-    let applied = process.machine.statistics.recordsApplied
+    let (applied, damaged) = (process.machine.statistics.recordsApplied, process.machine.damagedVersionsRead)
     body()
+    // The read that discovers an injected bit flip in a version has to start from an older version.
+    if fleet[node.id].hasRot, process.machine.damagedVersionsRead > damaged { return }
     segmentReads.worked(
       node.id, records: process.machine.statistics.recordsApplied - applied,
       changesPerVersion: nodeConfiguration().changesPerVersion, &verdicts)
