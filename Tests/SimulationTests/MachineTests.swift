@@ -26,11 +26,11 @@ import Testing
     for bug in LeadershipBug.allCases {
       let finding =
         switch bug {
-        case .ignoreWitnesses, .trustNewcomers, .neverBackOff: "needless move"
+        case .ignoreWitnesses, .trustNewcomers, .neverBackOff: "unnecessary failover"
         case .waitForDeafHost, .ignoreFailure, .waitSilently: "no failover"
-        case .leaveForgotten: "no rest"
+        case .leaveForgotten: "no convergence"
         case .skipDrain: "no drain"
-        case .closeWithoutStore: "needless close"
+        case .closeWithoutStore: "unnecessary shutdown"
         }
       var campaign = MachineCampaign(bug: bug)
       let isFound = (1...100 as ClosedRange<UInt64>).contains { seed in

@@ -3,10 +3,10 @@ import BorealisSimulation
 import Testing
 
 @Suite struct PlantedBugTests {
-  /// Needs two laggards that answer first: the long hunt behind `Documentation/PlantedBugs.md` looks for it.
+  /// Bugs that need too many seeds for this test; `make planted-bugs` covers them.
   ///
-  /// A torn tail with whole-looking records is as rare, and so is a power failure between the restart of a killed node
-  /// and its next flush.
+  /// They need, respectively, two lagging nodes that answer first, a torn write whose records look complete, and a
+  /// power failure between the restart of a killed node and its next flush.
   static let rare: [PlantedBug] = [.recoverWithTwoAnswers, .tornTailAccepted, .trustUnsyncedOnRestart]
 
   @Test(

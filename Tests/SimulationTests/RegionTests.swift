@@ -24,15 +24,15 @@ import Testing
   func plantedBugIsFound(bug: GlobalBug) {
     let finding =
       switch bug {
-      case .applyWithoutCommit, .skipLostParcel, .mixSources, .rejoinWithoutComparison: "no prefix"
-      case .commitBeforeLogCatchesUp, .commitBeforeReleaseIsDurable: "no prefix"
+      case .applyWithoutCommit, .skipLostParcel, .mixSources, .rejoinWithoutComparison: "not a prefix"
+      case .commitBeforeLogCatchesUp, .commitBeforeReleaseIsDurable: "not a prefix"
       case .promoteWithoutTerm: "two writers"
-      case .promoteWithSpool: "wrong beginning"
+      case .promoteWithSpool: "wrong initial state"
       case .gateForgetsEarliest: "lost too much"
-      case .openGapAtWill, .voidNothingInGap, .promoteWithoutJump, .rejoinWithoutOwnRanges: "two logs"
-      case .shipAboveVDL: "no prefix"
+      case .openGapAtWill, .voidNothingInGap, .promoteWithoutJump, .rejoinWithoutOwnRanges: "conflicting logs"
+      case .shipAboveVDL: "not a prefix"
       case .foldAboveFloor: "log lost"
-      case .followerVoidsAboveVDL: "another log"
+      case .followerVoidsAboveVDL: "diverged log"
       }
     var campaign = RegionCampaign(bug: bug)
     let isFound = (1...400 as ClosedRange<UInt64>).contains { seed in
@@ -51,7 +51,10 @@ import Testing
     #expect(campaign.counts.crashesOnNodes > 0 && campaign.counts.repeatsOnNodes > 0)
     for bug in [GlobalBug.openGapAtWill, .voidNothingInGap] {
       var planted = RegionCampaign(bug: bug)
-      #expect((1...100 as ClosedRange<UInt64>).contains { planted.runOnNodes(seed: $0)?.hasPrefix("two logs") == true })
+      #expect(
+        (1...100 as ClosedRange<UInt64>).contains {
+          planted.runOnNodes(seed: $0)?.hasPrefix("conflicting logs") == true
+        })
     }
   }
 

@@ -12,9 +12,9 @@ struct ArchiveChecker {
   /// I23: a layer of the log has come to be.
   func cut(_ name: LogLayer, _ layer: WholeLayer, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
     let (after, through) = (name.after.lsn, name.through.lsn)
-    verdicts.require(through <= durable, .i23, "a layer ends at \(through), and only \(durable) is durable")
+    verdicts.require(through <= durable, .i23, "a log file ends at \(through), but VDL is \(durable)")
     for commit in layer.commits where ledger.entry(commit.lsn)?.isConsistencyPoint != true {
-      verdicts.report(.i23, "a layer offers \(commit.lsn), which is inside a mini-transaction")
+      verdicts.report(.i23, "a log file lists the restore point \(commit.lsn), which is inside a mini-transaction")
     }
     var held: Set<LSN> = []
     for i in 0..<layer.index.count { held.formUnion(layer.changes(of: layer.index[i].page).map(\.lsn)) }
@@ -22,7 +22,7 @@ struct ArchiveChecker {
       guard let entry = ledger.entry(lsn), entry.page.object != .catalog else { continue }
       verdicts.require(
         held.contains(lsn) != ledger.isVoid(lsn), .i23,
-        "the layer after \(after) \(held.contains(lsn) ? "has the void" : "lacks the") record \(lsn)")
+        "the log file after \(after) \(held.contains(lsn) ? "contains the void" : "lacks the") record \(lsn)")
     }
   }
 
@@ -47,7 +47,7 @@ struct ArchiveChecker {
     let right = time.map { time in offers.filter { $0.time <= time }.map(\.position.lsn).max() } ?? offer.position.lsn
     verdicts.require(
       found.map(\.lsn) == [right], .i13,
-      "the moment of \(right?.description ?? "no commit") is taken for that of \(found.map(\.lsn))")
+      "the time of \(right?.description ?? "no commit") resolves to \(found.map(\.lsn))")
   }
 
   /// I12, I13, I14, I21: a page (nil: an absent one) is the oracle's.
@@ -65,6 +65,6 @@ struct ArchiveChecker {
   func collected(before: [Offer], after: [Offer], since start: UInt64, _ verdicts: inout Verdicts) {
     let left = Set(after.map(\.position.lsn))
     guard let lost = before.first(where: { $0.time >= start && !left.contains($0.position.lsn) }) else { return }
-    verdicts.report(.i20, "\(lost.position.lsn) is in the window, and a collection has deleted what it needs")
+    verdicts.report(.i20, "\(lost.position.lsn) is in the restorable window, but files that it needs were deleted")
   }
 }

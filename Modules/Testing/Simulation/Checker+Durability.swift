@@ -40,14 +40,14 @@ struct DurabilityChecker {
       let needsPending = tail > configuration.hydrationTarget
       verdicts.require(
         configuration.rule.isWriteQuorum(holders), .i1,
-        "VDL \(vdl) of epoch \(epoch) is announced, but of \(configuration.group) (record \(tail)) only \(holders) hold it"
+        "VDL \(vdl) of epoch \(epoch) is announced, but only \(holders) hold record \(tail) of \(configuration.group)"
           + " durably; \(configuration.rule)")
       guard needsPending, let pending = configuration.pending else { continue }
       let former = fleet.formerHolders(configuration, of: tail)
       verdicts.require(
         pending.isWriteQuorum(former), .i1,
-        "VDL \(vdl) of epoch \(epoch) is announced, but of \(configuration.group) (record \(tail)) only \(former) ever"
-          + " held it durably; pending \(pending)")
+        "VDL \(vdl) of epoch \(epoch) is announced, but only \(former) ever held record \(tail) of"
+          + " \(configuration.group) durably; pending \(pending)")
     }
     if epoch < opening.epoch, vdl > opening.vdl {
       verdicts.report(
@@ -78,7 +78,7 @@ struct DurabilityChecker {
       let holders = fleet.holders(group.configuration, of: group.tail)
       verdicts.require(
         group.tail == .zero || group.configuration.rule.isWriteQuorum(holders), .i1,
-        "epoch \(volume.epoch) opened although of \(group.configuration.group) only \(holders) hold its tail \(group.tail)"
+        "epoch \(volume.epoch) opened although only \(holders) hold the tail \(group.tail) of \(group.configuration.group)"
       )
     }
     if volume.epoch > opening.epoch { opening = (volume.epoch, volume.vdl) }

@@ -7,7 +7,7 @@ struct FencingChecker {
   /// A node that had promised `promised` was given an append of `epoch`, and made work for its log of it or acked it.
   func took(_ epoch: VolumeEpoch, promised: VolumeEpoch, by node: NodeID, _ verdicts: inout Verdicts) {
     verdicts.require(
-      epoch >= promised, .i6, "\(node) promised epoch \(promised) and took an append of epoch \(epoch)")
+      epoch >= promised, .i6, "\(node) promised epoch \(promised) but accepted an append of epoch \(epoch)")
   }
 
   /// A recovery was completed: a read quorum of each group must have promised its epoch.
@@ -17,7 +17,7 @@ struct FencingChecker {
       let promised = fleet.promised(group.configuration, volume.epoch)
       verdicts.require(
         group.configuration.isReadQuorum(promised), .i6,
-        "epoch \(volume.epoch) opened although of \(group.configuration.group) only \(promised) promised it")
+        "epoch \(volume.epoch) opened although only \(promised) of \(group.configuration.group) promised it")
     }
   }
 }

@@ -85,7 +85,7 @@ struct MonotonyChecker {
     let before = fleet[node].epochTold
     verdicts.require(
       envelope.volumeEpoch >= before, .i2,
-      "\(node) answered at volume epoch \(before) before and speaks now at \(envelope.volumeEpoch)")
+      "\(node) answered at volume epoch \(before) earlier and now uses epoch \(envelope.volumeEpoch)")
     switch envelope.kind {
     case MessageKind.appendAck, MessageKind.prepared, MessageKind.truncated: break
     default: return
@@ -126,7 +126,7 @@ struct MonotonyChecker {
       )
       if truncation == before.toldEpoch {
         verdicts.require(
-          scl >= before.told, .i2, "\(node) \(group) had told SCL \(before.told) and has \(scl) after a restart")
+          scl >= before.told, .i2, "\(node) \(group) reported SCL \(before.told) but has \(scl) after a restart")
       }
     }
     fleet.update(node, group) { segment in

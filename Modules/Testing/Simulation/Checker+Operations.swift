@@ -6,7 +6,8 @@ struct ControlPlaneChecker {
   /// Commits were tried on a healthy volume while the metadata service was away.
   func tried(_ tried: Int, completed: Int, _ verdicts: inout Verdicts) {
     verdicts.require(
-      completed >= tried, .i15, "the metadata service was away and of \(tried) commits only \(completed) completed")
+      completed >= tried, .i15,
+      "only \(completed) of \(tried) commits completed while the metadata store was unavailable")
   }
 }
 
@@ -25,7 +26,7 @@ struct MaintenanceChecker {
   mutating func began(_ node: NodeID, configurations: [GroupConfiguration], _ verdicts: inout Verdicts) {
     for other in down {
       for c in configurations where c.index(of: node) != nil && c.index(of: other) != nil {
-        verdicts.report(.i18, "\(node) is taken down for maintenance while \(other) of the same \(c.group) is")
+        verdicts.report(.i18, "\(node) is taken down for maintenance while \(other) of \(c.group) is also down")
       }
     }
     down.append(node)

@@ -16,7 +16,7 @@ struct PrefixChecker {
     switch model.judge(pages) {
     case .success(let found): number = found
     case .failure(let fault):
-      verdicts.report(.prefix, "\(instance) reads the database at \(point), and it is torn: \(fault)")
+      verdicts.report(.prefix, "\(instance) reads the database at \(point), and it is inconsistent: \(fault)")
       return nil
     }
     let transaction = model.transactions[number]
@@ -24,11 +24,11 @@ struct PrefixChecker {
     verdicts.require(
       model.contains(floor, in: number), .prefix,
       "\(name), without transaction \(floor) (\(model.transactions[floor].lsn)), which was acknowledged or seen before")
-    verdicts.require(shown ?? number == number, .prefix, "\(name), and saw it after \(shown ?? 0) before")
+    verdicts.require(shown ?? number == number, .prefix, "\(name), but earlier saw it after transaction \(shown ?? 0)")
     verdicts.require(transaction.lsn <= durable, .prefix, "\(name), but only \(durable) is durable")
     verdicts.require(
       number == 0 || !oracle.transactions[transaction.oracleNumber].isRemoved, .prefix,
-      "\(name), which a recovery has taken away")
+      "\(name), which a recovery has discarded")
     model.see(number)
     return number
   }

@@ -45,7 +45,7 @@ struct SegmentReadChecker {
     image.withUnsafeBytes { raw in
       verdicts.require(
         oracle.matches(index, at: request.readPoint, raw), .i9,
-        "\(request.node) serves \(request.page) at \(request.readPoint) (LSN \(lsn)) wrongly: "
+        "\(request.node) serves \(request.page) at \(request.readPoint) (LSN \(lsn)) incorrectly: "
           + oracle.explain(index, raw, expected: request.readPoint))
     }
   }
@@ -57,7 +57,8 @@ extension SegmentReadChecker {
   func worked(_ node: NodeID, records: UInt64, changesPerVersion: Int, _ verdicts: inout Verdicts) {
     verdicts.require(
       records <= UInt64(4 * changesPerVersion), .i19,
-      "\(node) applies \(records) records for one page, and keeps a version for every \(changesPerVersion)")
+      "\(node) applies \(records) records to read one page; it should store a version every \(changesPerVersion) records"
+    )
   }
 }
 
@@ -65,7 +66,7 @@ extension SegmentReadChecker {
 struct ReadPointChecker {
   /// A read at a read point that is held open failed because versions are gone.
   func tooOld(_ page: PageID, at point: LSN, by instance: PeerID, _ verdicts: inout Verdicts) {
-    verdicts.report(.i10, "\(instance) holds read point \(point) and is refused page \(page): versions are gone")
+    verdicts.report(.i10, "\(instance) holds read point \(point) but the version of page \(page) was removed")
   }
   /// A read at a read point that is held open succeeded.
   func completed(
@@ -74,7 +75,7 @@ struct ReadPointChecker {
     bytes.withUnsafeBytes { raw in
       verdicts.require(
         oracle.matches(page, at: point, raw), .i10,
-        "\(instance) holds read point \(point) and reads page \(oracle.page(page)) wrongly: "
+        "\(instance) holds read point \(point) and reads page \(oracle.page(page)) incorrectly: "
           + oracle.explain(page, raw, expected: point))
     }
   }
@@ -97,7 +98,7 @@ struct HeadReadChecker {
   ) {
     verdicts.require(
       oracle.matchesHead(page, base: base, epoch: epoch, taken: taken, bytes), .i11,
-      "the writer of epoch \(epoch) reads page \(oracle.page(page)) at its head (\(how)) wrongly: "
+      "the writer of epoch \(epoch) reads page \(oracle.page(page)) at its head (\(how)) incorrectly: "
         + oracle.explain(page, bytes, expected: .max))
   }
 }
@@ -106,7 +107,7 @@ struct HeadReadChecker {
 struct ReaderViewChecker {
   /// Looks at how far a reader shows; `durable` is the highest VDL of any writer.
   func applied(_ vdl: LSN, by reader: PeerID, durable: LSN, ledger: RecordLedger, _ verdicts: inout Verdicts) {
-    verdicts.require(vdl <= durable, .i8, "reader \(reader) shows \(vdl), VDL is \(durable)")
+    verdicts.require(vdl <= durable, .i8, "reader \(reader) exposes \(vdl), but VDL is \(durable)")
   }
   /// A page as the reader shows it at `point`.
   func shows(
@@ -114,10 +115,10 @@ struct ReaderViewChecker {
     oracle: Oracle, _ verdicts: inout Verdicts
   ) {
     verdicts.require(
-      lsn <= point, .i8, "reader \(reader) shows page \(oracle.page(page)) with LSN \(lsn) at \(point) (\(how))")
+      lsn <= point, .i8, "reader \(reader) returns page \(oracle.page(page)) with LSN \(lsn) at \(point) (\(how))")
     verdicts.require(
       oracle.matches(page, at: point, bytes), .i8,
-      "reader \(reader) shows page \(oracle.page(page)) at \(point) (\(how)) wrongly: "
+      "reader \(reader) returns page \(oracle.page(page)) at \(point) (\(how)) incorrectly: "
         + oracle.explain(page, bytes, expected: point))
   }
   /// A page as the reader showed it some time between two of its positions.
@@ -126,10 +127,10 @@ struct ReaderViewChecker {
     oracle: Oracle, _ verdicts: inout Verdicts
   ) {
     verdicts.require(
-      lsn <= high, .i8, "reader \(reader) shows page \(oracle.page(page)) with LSN \(lsn) at \(high) (read)")
+      lsn <= high, .i8, "reader \(reader) returns page \(oracle.page(page)) with LSN \(lsn) at \(high) (read)")
     verdicts.require(
       oracle.matches(page, from: low, through: high, bytes), .i8,
-      "reader \(reader) shows page \(oracle.page(page)) at \(low)...\(high) (read) wrongly: "
+      "reader \(reader) returns page \(oracle.page(page)) at \(low)...\(high) (read) incorrectly: "
         + oracle.explain(page, bytes, expected: high))
   }
 }

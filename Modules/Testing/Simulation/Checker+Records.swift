@@ -43,12 +43,13 @@ struct RecordIdentityChecker {
       try batch.forEach(verifying: true) { header, bytes in
         let sum = UInt32(littleEndian: bytes.loadUnaligned(as: UInt32.self))
         guard let known = ledger.entry(header.lsn) else {
-          return verdicts.report(.i3, "\(node) hands over record \(header.lsn), which nobody issued")
+          return verdicts.report(.i3, "\(node) sends record \(header.lsn), which no writer issued")
         }
-        verdicts.require(known.checksum == sum, .i3, "\(node) hands over another record \(header.lsn) than was issued")
+        verdicts.require(
+          known.checksum == sum, .i3, "\(node) sends a record \(header.lsn) that differs from the original")
       }
     } catch {
-      verdicts.report(.i3, "\(node) hands over a malformed batch: \(error)")
+      verdicts.report(.i3, "\(node) sends a malformed batch: \(error)")
     }
   }
 }
@@ -61,12 +62,12 @@ struct VoidRecordChecker {
     _ verdicts: inout Verdicts
   ) {
     guard epoch >= ledger.void.epoch, ledger.isVoid(scl) else { return }
-    verdicts.report(.i4, "\(node) \(group) counts the void record \(scl) into its SCL (list of epoch \(epoch))")
+    verdicts.report(.i4, "\(node) \(group) counts the void record \(scl) in its SCL (list of epoch \(epoch))")
   }
   /// A node that holds `list` names records to a recovery.
   func listed(_ links: [RecordLink], under list: TruncationList, by node: NodeID, _ verdicts: inout Verdicts) {
     for link in links where list.isVoid(link.lsn) {
-      verdicts.report(.i4, "\(node) names the void record \(link.lsn) to a recovery (list of epoch \(list.epoch))")
+      verdicts.report(.i4, "\(node) reports the void record \(link.lsn) to a recovery (list of epoch \(list.epoch))")
     }
   }
   /// A node that holds the list of `epoch` hands records to a peer.
@@ -77,7 +78,7 @@ struct VoidRecordChecker {
     guard epoch >= ledger.void.epoch, !ledger.void.ranges.isEmpty else { return }
     let headers = (try? batch.headers()) ?? []
     for header in headers where ledger.isVoid(header.lsn) {
-      verdicts.report(.i4, "\(node) hands over the void record \(header.lsn) (list of epoch \(epoch))")
+      verdicts.report(.i4, "\(node) sends the void record \(header.lsn) (list of epoch \(epoch))")
     }
   }
   /// A node serves a page whose newest change is `lsn`.

@@ -158,7 +158,9 @@ package final class DatabaseModel {
   /// Which transaction's state these pages are, all of the database's in order; or why they are no one's.
   package func judge(_ pages: [[UInt8]]) -> Result<Int, DatabaseFault> {
     let number = Int(clamping: pages[0].load(UInt64.self, at: 0))
-    guard number < transactions.count else { return .failure(.init("page 0 says transaction \(number): never made")) }
+    guard number < transactions.count else {
+      return .failure(.init("page 0 names transaction \(number), which never ran"))
+    }
     for (page, bytes) in pages.enumerated() {
       if let fault = judge(page, bytes, after: number) { return .failure(fault) }
     }
@@ -170,19 +172,19 @@ package final class DatabaseModel {
     guard author != 0 else {
       guard let at = bytes.firstIndex(where: { $0 != 0 }) else { return nil }
       return .init(
-        "page \(page) is beyond the \(transactions[number].size) pages of transaction \(number), and says transaction"
+        "page \(page) is beyond the \(transactions[number].size) pages of transaction \(number), but names transaction"
           + " \(bytes.load(UInt64.self, at: 0)) (first byte \(at))")
     }
     let found = bytes.load(UInt64.self, at: 0)
     guard found == UInt64(author) else {
-      return .init("page \(page) is of transaction \(found); after transaction \(number) it is of \(author)")
+      return .init("page \(page) is from transaction \(found); after transaction \(number) it must be from \(author)")
     }
     var plain = bytes
     plain.store(UInt32(0), at: 12)
     guard bytes.load(UInt32.self, at: 8) == UInt32(page), bytes.load(UInt32.self, at: 12) == CRC32C.checksum(plain)
-    else { return .init("page \(page) says transaction \(found), and its checksum is wrong") }
+    else { return .init("page \(page) names transaction \(found), but its checksum is wrong") }
     guard bytes == image(of: page, after: number) else {
-      return .init("page \(page) says transaction \(found), and is another page than it wrote")
+      return .init("page \(page) names transaction \(found), but differs from what that transaction wrote")
     }
     return nil
   }

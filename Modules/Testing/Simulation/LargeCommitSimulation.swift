@@ -75,7 +75,7 @@ package struct LargeCommitSimulation {
     }
     if chance.chance(1, in: 2) { try files.reclaim() }
     if let gone = needed.first(where: { space.pages.objects[$0] == nil }) {
-      throw Broken(text: "I32: \(gone) was given back under a reader")
+      throw Broken(text: "I32: \(gone) was freed while a reader needed it")
     }
     try judge()
   }
@@ -179,9 +179,9 @@ package struct LargeCommitSimulation {
     try next.reclaim()
     let check = try next.check()
     let stray = pages.objects.keys.filter { $0.value > 1 && !check.objects.contains($0) }.min()
-    let garbage = stray.map { "\($0) is nobody's" } ?? (check.doomed > 0 ? "doomed objects are left" : nil)
+    let garbage = stray.map { "\($0) has no owner" } ?? (check.doomed > 0 ? "objects marked for deletion remain" : nil)
     if let text = try check.problems.first ?? garbage ?? wanted.difference(to: next) {
-      throw Broken(text: "I31: settled after a crash at \(lsn), \(text)")
+      throw Broken(text: "I31: after cleanup following a crash at \(lsn), \(text)")
     }
   }
 }

@@ -56,8 +56,8 @@ package struct MachineCampaign {
   package var description: String {
     let p95 = failovers.isEmpty ? 0 : failovers[(failovers.count * 95 - 1) / 100]
     return
-      "\(runs) runs, \(failed) failed; \(failovers.count) writers' machines lost, replaced in \(p95 / 1_000_000) ms"
-      + " (p95), \((failovers.last ?? 0) / 1_000_000) ms at most; \(moves) appointments, \(acknowledged) commits"
+      "\(runs) runs, \(failed) failed; \(failovers.count) writer machines lost, replaced in \(p95 / 1_000_000) ms"
+      + " (p95), \((failovers.last ?? 0) / 1_000_000) ms at most; \(moves) writer assignments, \(acknowledged) commits"
       + " acknowledged, \(mixedRuns) runs with both wire versions, \(nanoseconds / 1_000_000_000) s of virtual time,"
       + " digest \(hexadecimal(digest, digits: 16))"
   }

@@ -101,7 +101,7 @@ extension MachineWorld {
       let taken = first..<simulation.oracle.transactions.count
       after(1499) { [self] in
         let waiting = episode.writer?.waiters.contains { taken.contains($0.transaction) } ?? true
-        simulation.verdicts.require(!waiting, .i15, "commits wait while only the store is in trouble")
+        simulation.verdicts.require(!waiting, .i15, "commits are blocked although only the metadata store has a fault")
       }
     }
   }
@@ -134,7 +134,7 @@ extension MachineWorld {
       if episodesLeft < 0 { isOver = true } else { beginEpisode(writer) }
     } else if now > healedAt.advanced(byMilliseconds: Self.settling) {
       let states = hosts.map { "\($0.state.name) \($0.state.duty) in term \($0.state.appointment?.term ?? 0)" }
-      report("no rest: the store has term \(stored?.term ?? 0); \(states.joined(separator: ", "))")
+      report("no convergence: the metadata store has term \(stored?.term ?? 0); \(states.joined(separator: ", "))")
     } else if let stored, let peer = writer?.host?.writer?.peer {
       episode.rest = (now, stored, peer)
     } else {
@@ -155,10 +155,10 @@ extension MachineWorld {
   private func checkEpisode() {
     guard let former = episode.writer else { return }
     if let limit = episode.limit, limit.until.map({ now < $0 }) ?? true {
-      if moves > limit.moves { report("needless move: term \(stored?.term ?? 0) is one too many") }
-      if episode.keepsWriter, !former.isOpen { report("needless close: the writer has ended") }
+      if moves > limit.moves { report("unnecessary failover: term \(stored?.term ?? 0) was not needed") }
+      if episode.keepsWriter, !former.isOpen { report("unnecessary shutdown: the writer has stopped") }
     }
-    if episode.kind == .handover, former.isFenced { report("no drain: the writer is fenced while it hands over") }
+    if episode.kind == .handover, former.isFenced { report("no drain: the writer is fenced during a planned failover") }
     guard let bound = episode.replacement else { return }
     if hosts.contains(where: { $0.state.duty == .writes && $0.writer.map { $0.isOpen && $0 !== former } == true }) {
       if episode.kind == .writerMachineLost { failovers.append(now.nanoseconds(since: episode.began)) }

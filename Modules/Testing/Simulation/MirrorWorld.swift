@@ -59,13 +59,15 @@ final class MirrorWorld {
       (volume.lifetime, volume.fleet.hasFaults) = (nil, false)
       for _ in 0..<2000 where violation == nil && (secondary == nil || volume.vdl != source.head.lsn) { try turn() }
       guard violation == nil, volume.vdl == source.head.lsn else {
-        return fail("no progress: the logs do not end alike")
+        return fail("no progress: the logs end at different LSNs")
       }
       try checkPages()
       // What it has mirrored outlasts an opening that voids all.
       try secondary?.promote()
       try volume.open()
-      if try volume.pages(SimulatedRegionVolume.sharedPages) != source.head.pages { fail("wrong beginning") }
+      if try volume.pages(SimulatedRegionVolume.sharedPages) != source.head.pages {
+        fail("wrong initial state: the secondary's pages differ from the primary's")
+      }
     } catch { fail("error: \(error)") }
   }
   private func turn() throws(VolumeError) {
@@ -109,9 +111,9 @@ final class MirrorWorld {
 
   private func checkPages() throws(VolumeError) {
     guard let state = secondary?.state, state.isWhole, let lsn = state.position?.lsn else { return }
-    if lsn < reached { fail("lost: the secondary is at LSN \(lsn), and has told of \(reached)") }
+    if lsn < reached { fail("lost: the secondary is at LSN \(lsn), but reported \(reached)") }
     guard try volume.pages(SimulatedRegionVolume.sharedPages) != source.point(at: LSN(lsn))?.pages else { return }
-    fail("no prefix: the secondary's pages are not as at LSN \(lsn)")
+    fail("not a prefix: the secondary's pages differ from the primary's at LSN \(lsn)")
   }
   /// I3: one LSN names one record, whichever opening sends it; while the volume mirrors, that is the primary's.
   private func check(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) {
@@ -121,12 +123,12 @@ final class MirrorWorld {
     let new = Sent(links: [header.previousInVolume, header.previousInGroup], group: header.group, record: record)
     if let known = sent.updateValue((header.epoch, new), forKey: header.lsn) {
       if known.epoch != header.epoch { repeats += 1 }
-      if known.sent != new { fail("two logs: LSN \(header.lsn) names two records") }
+      if known.sent != new { fail("conflicting logs: LSN \(header.lsn) names two records") }
     }
     guard volume.isMirroring, header.page.object.isShared else { return }
     let original = source.sharedRecords(after: LSN(header.lsn.value - 1), through: header.lsn).first
     if original?.change != change || original?.time != time {
-      fail("another log: LSN \(header.lsn) is not the primary's")
+      fail("diverged log: LSN \(header.lsn) is not the primary's")
     }
   }
 }

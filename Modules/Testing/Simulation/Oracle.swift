@@ -199,19 +199,20 @@ package final class Oracle {
   private func equal(_ bytes: UnsafeRawBufferPointer) -> Bool {
     // An image may leave trailing zeros out.
     guard bytes.count <= pageSize else { return false }
-    for i in 0..<bytes.count where scratch[i] != bytes[i] { return false }
-    for i in bytes.count..<pageSize where scratch[i] != 0 { return false }
-    return true
+    return scratch.withUnsafeBytes { $0.starts(with: bytes) && $0[bytes.count...].allSatisfy { $0 == 0 } }
+  }
+  private func clearScratch() {
+    scratch.withUnsafeMutableBufferPointer { $0.update(repeating: 0) }
   }
   private func replay(_ index: Int, _ visible: (Transaction) -> Bool) {
     replay(index, numbered: { visible(transactions[$0]) })
   }
   private func replay(_ index: Int, numbered visible: (Int) -> Bool) {
-    for i in 0..<pageSize { scratch[i] = 0 }
+    clearScratch()
     for r in references[index] where visible(r.transaction) {
       let write = transactions[r.transaction].writes[r.write]
       if write.isDiscard {
-        for i in 0..<pageSize { scratch[i] = 0 }
+        clearScratch()
       } else {
         scratch.replaceSubrange(write.offset..<(write.offset + write.bytes.count), with: write.bytes)
       }

@@ -33,7 +33,7 @@ extension RegionWorld {
     defer { (region.stored, region.pages) = (state, pages) }
     digest.event(now.nanoseconds, 9, state.position?.lsn ?? 0, state.unapplied)
     if state.record.term != before?.record.term {
-      note("\(region.name) knows of \(state.record.primary) in \(name(state.record.term))")
+      note("\(region.name) sees \(state.record.primary) as the primary in \(name(state.record.term))")
     }
     guard !state.isPrimary else {
       if before?.isPrimary != true || before?.record.term != state.record.term {
@@ -43,7 +43,7 @@ extension RegionWorld {
     }
     guard let position = state.position else {
       if isSaidWhole, pages != region.pages {
-        fail("not whole: a backup of \(region.name) may restore a part of its first copy")
+        fail("incomplete: a backup of \(region.name) may restore a part of its first copy")
       }
       return
     }
@@ -51,7 +51,7 @@ extension RegionWorld {
       terms[i].replicated = max(terms[i].replicated, position.lsn)
     }
     if state.isWhole {
-      checkPages(of: region, at: position, "no prefix")
+      checkPages(of: region, at: position, "not a prefix")
       guard region.volume.isMirroring, let last = before?.position, last.term == position.term,
         let i = truth(of: position.term)
       else { return }
@@ -59,19 +59,21 @@ extension RegionWorld {
     }
     if before?.unapplied == 0 { spoolBegins(in: region) }
     if pages != region.pages, isSaidWhole || region.volume.hasReaders {
-      fail("not whole: the pages of \(region.name) are read while its spool is applied")
+      fail("incomplete: the pages of \(region.name) are read while its spool is applied")
     }
   }
   private func name(_ term: Term) -> String { "term \(term.generation).\(hexadecimal(term.nonce >> 48, digits: 4))" }
   private func checkPages(of region: SimulatedRegion, at position: GlobalPosition, _ finding: String) {
     let place = "LSN \(position.lsn) of \(name(position.term))"
     guard let wanted = truth(of: position.term).flatMap({ terms[$0].volume.point(at: LSN(position.lsn)) })?.pages else {
-      return fail("\(finding): \(region.name) is at \(place), which is no durable commit")
+      return fail("\(finding): \(region.name) is at \(place), which is not a durable commit")
     }
     counts.statesCompared += 1
     let pages = region.volume.durable.pages
     guard let wrong = pages.indices.first(where: { pages[$0] != wanted[$0] }) else { return }
-    fail("\(finding): page \(SimulatedRegionVolume.sharedPages[wrong]) of \(region.name) is not as at \(place)")
+    fail(
+      "\(finding): page \(SimulatedRegionVolume.sharedPages[wrong]) of \(region.name) differs from its state at \(place)"
+    )
   }
   /// A secondary has the primary's records of shared pages up to its position, under their LSNs, and no others.
   ///
@@ -84,10 +86,10 @@ extension RegionWorld {
         own.removeFirst()
         counts.recordsCompared += 1
       } else if record.change.kind != .discard {
-        return fail("another log: \(region.name) lacks the record with LSN \(record.lsn)")
+        return fail("diverged log: \(region.name) lacks the record with LSN \(record.lsn)")
       }
     }
-    if let first = own.first { fail("another log: the primary has no such record as \(region.name) at \(first.lsn)") }
+    if let first = own.first { fail("diverged log: the primary lacks record \(first.lsn) of \(region.name)") }
   }
   private func checkSize(of transaction: MiniTransaction, _ region: SimulatedRegion) {
     var bytes = 0
@@ -105,9 +107,9 @@ extension RegionWorld {
     terms.append(TermTruth(term: term, volume: region.volume))
     guard let before else { return }
     guard let position = before.position, let i = truth(of: position.term) else {
-      return fail("wrong beginning: \(region.name) has never had all pages")
+      return fail("wrong initial state: \(region.name) has never had all pages")
     }
-    checkPages(of: region, at: position, "wrong beginning")
+    checkPages(of: region, at: position, "wrong initial state")
     let lost = terms[i].acknowledged.count { $0.lsn > position.lsn }
     if state.record.identity != before.record.identity {
       counts.detachments += 1

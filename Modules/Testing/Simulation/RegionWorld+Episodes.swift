@@ -42,11 +42,11 @@ extension RegionWorld {
   }
   private func order(_ order: SimulatedRegion.Order, _ region: SimulatedRegion?) {
     guard let region else { return }
-    note("\(region.name) is told: \(order)")
+    note("\(region.name) receives the command \(order)")
     region.order = order
   }
   private func isolate(_ region: SimulatedRegion) {
-    note("\(region.name) is cut off")
+    note("\(region.name) is partitioned from the other Regions")
     for other in regions { cuts += [(region.name, other.name), (other.name, region.name)] }
   }
   /// Has a Region come back with an empty volume.
@@ -103,9 +103,9 @@ extension RegionWorld {
       // All volumes end at the same LSN, and nothing waits for a gap.
       return regions.allSatisfy { $0.volume.vdl == primary.volume.vdl && $0.volume.waitingWrite == nil }
     }
-    guard isAtRest, let primary else { return fail("no progress: the Regions do not come to rest") }
+    guard isAtRest, let primary else { return fail("no progress: the Regions do not converge") }
     for region in regions where region.volume.head.pages != primary.volume.head.pages {
-      fail("unequal: \(region.name) and \(primary.name) differ at rest")
+      fail("unequal: \(region.name) and \(primary.name) differ after replication has caught up")
     }
   }
 
@@ -159,7 +159,7 @@ extension RegionWorld {
     guard !old.isPrimary else { return }
     new.volume.callsLeft = chance.index(8)
     if !pass(milliseconds: 2000, until: { new.isPrimary }) {
-      fail("no progress: the successor \(new.name) does not begin")
+      fail("no progress: the new primary \(new.name) does not start")
     }
   }
   /// The primary is cut off, acknowledges what it may, and is lost; the most advanced secondary takes over.
@@ -177,7 +177,7 @@ extension RegionWorld {
   private func storm() {
     func rate() -> UInt64 { [0, 0, 5, 30, 200][chance.index(5)] }
     trouble = (rate(), rate(), rate())
-    note("a storm begins, with \(trouble) in a thousand packets")
+    note("random faults begin, affecting \(trouble) of every 1,000 packets")
     let pause: UInt64 = 20 << chance.below(6)
     (breaksSpools, breaksSessions) = (chance.chance(1, in: 2), chance.chance(1, in: 3))
     defer { (breaksSpools, breaksSessions) = (false, false) }
@@ -201,17 +201,17 @@ extension RegionWorld {
     switch chance.below(24) {
     case 0..<2: isolate(region)
     case 2:
-      note("\(region.name) does not reach \(other.name)")
+      note("\(region.name) cannot reach \(other.name)")
       cuts.append((region.name, other.name))
     case 3..<7:
-      note("all cuts end")
+      note("all partitions end")
       cuts = []
     case 7..<12: region.volume.callsLeft = chance.index(30)
     case 12..<14:
       note("\(region.name) crashes")
       crash(region, milliseconds: chance.below(chance.chance(1, in: 3) ? 2000 : 50))
     case 14..<16:
-      note("\(region.name) opens its volume anew")
+      note("\(region.name) reopens its volume")
       close(region)
     case 16: if canSpare(region) { wipe(region, milliseconds: chance.below(300)) }
     case 17..<20: order(.switchover(to: region.name), primary === region ? nil : primary)

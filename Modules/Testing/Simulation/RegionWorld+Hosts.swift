@@ -105,7 +105,7 @@ extension RegionWorld {
       region.switchover = nil
       try machine.handOver(to: target, after: lsn)
     } else if now >= deadline {
-      note("\(region.name) gives up the switchover")
+      note("\(region.name) abandons the switchover")
       region.switchover = nil
     }
   }
@@ -126,7 +126,7 @@ extension RegionWorld {
         }
       }
       let isBusy = try machine.step(now: now, into: &out)
-      if machine.isFull { fail("no progress: \(region.name) takes no messages in after a step") }
+      if machine.isFull { fail("no progress: \(region.name) accepts no messages after a step") }
       guard isBusy || !region.inbox.isEmpty else { break }
     }
     for (to, message) in out {

@@ -68,7 +68,7 @@ final class RegionWorld {
   }
   /// One line on what the seed has drawn.
   var summary: String {
-    "\(regions.count) Regions, pages of \(pageSize) bytes, parcels of \(limits.parcelBytes), mini-transactions of"
+    "\(regions.count) Regions, pages of \(pageSize) bytes, replication batches of \(limits.parcelBytes), mini-transactions of"
       + " \(limits.transactionBytes), latency \(latency / 1_000_000) ms, recovery point "
       + (recoveryPoint.map { "\($0 / 1_000_000) ms" } ?? "none")
   }

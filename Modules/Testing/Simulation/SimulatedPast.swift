@@ -8,7 +8,8 @@ import BorealisVolume
 final class SimulatedPast {
   private let sink: SimulatedSink
   private let position: ArchivePosition
-  private var plan: ArchiveMap.Plan?
+  /// The files of the current restore plan; formatting their names for each read would dominate a run.
+  private var files: [(name: String, upTo: LSN)]?
   /// What the volume inherited there.
   private(set) var heritage: (inheritance: Inheritance, origin: VolumeOrigin)?
   private var inherited: SimulatedPast?
@@ -30,15 +31,15 @@ final class SimulatedPast {
 
   /// The layers of the log, the newest first, and last the base; there is a new plan where one of them has gone.
   private func layers() throws(VolumeError) -> [(layer: WholeLayer, upTo: LSN)] {
-    func layers(of plan: ArchiveMap.Plan) -> [(layer: WholeLayer, upTo: LSN)]? {
-      let names = plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)]
+    func layers(of names: [(name: String, upTo: LSN)]) -> [(layer: WholeLayer, upTo: LSN)]? {
       let found = names.compactMap { name, upTo in sink.layer(name).map { ($0, upTo) } }
       return found.count == names.count ? found : nil
     }
-    if let found = plan.flatMap(layers) { return found }
+    if let found = files.flatMap(layers) { return found }
     // A reader waits for a collection that has announced what it then spares.
-    plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
-    if let found = plan.flatMap(layers) { return found }
+    let plan = sink.map.plan(to: position) ?? sink.all.plan(to: position)
+    files = plan.map { plan in plan.steps.map { ($0.layer.name, $0.upTo) } + [(plan.base.partName(0), .max)] }
+    if let found = files.flatMap(layers) { return found }
     throw VolumeError(.notFound, operation: "read", detail: "backup \(sink.history) no longer has \(position.lsn)")
   }
   /// A page as the nodes had it; nil where it is absent.

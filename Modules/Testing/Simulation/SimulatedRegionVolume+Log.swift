@@ -15,10 +15,14 @@ extension SimulatedRegionVolume {
     // The real writer waits for room.
     if previous > allocationBound, isMirroring { makeDurable() }
     if previous > allocationBound { durablePlace = points.count - 1 }
-    if previous > allocationBound { onViolation("two logs: LSN \(previous) is beyond what an opening voids") }
+    if previous > allocationBound {
+      onViolation("conflicting logs: LSN \(previous) is beyond the range that recovery voids")
+    }
     if !leftovers.isEmpty {
       counts.repeats += 1
-      if leftovers.removeFirst().records != new { onViolation("two logs: nodes have other records after \(head.lsn)") }
+      if leftovers.removeFirst().records != new {
+        onViolation("conflicting logs: nodes have different records after \(head.lsn)")
+      }
     }
     records += new
     (point.lsn, point.records, nextLSN) = (previous, records.count, previous.advanced(by: 1))
@@ -71,7 +75,7 @@ extension SimulatedRegionVolume {
     guard count != 0 else { return }
     voidThrough = max(vdl, voidThrough).advanced(by: count ?? allocationLimit)
     if let last = leftovers.last?.point.lsn, last > voidThrough {
-      onViolation("two logs: LSN \(last) outlives an opening")
+      onViolation("conflicting logs: LSN \(last) survives a recovery")
     }
     (leftovers, nextLSN) = ([], voidThrough.advanced(by: 1))
   }

@@ -202,7 +202,7 @@ final class SimulatedRegionVolume: RegionVolume {
   {
     try countCall()
     let lowest = place(from: lsn)
-    guard lowest <= durablePlace else { return onViolation("no prefix: LSN \(lsn) was sent, and is not durable") }
+    guard lowest <= durablePlace else { return onViolation("not a prefix: LSN \(lsn) was sent but is not durable") }
     for page in span.pages {
       let pages = points[lowest + chance.index(durablePlace - lowest + 1)].pages
       let bytes = page.object.isShared ? Self.place(of: page).map { pages[$0] } ?? zeros : head.ownPages[page] ?? zeros
@@ -218,7 +218,7 @@ final class SimulatedRegionVolume: RegionVolume {
   func leaveGapsAnew() { hasRecords = hasRecords.map { _ in false } }
 
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError) {
-    if isMirroring { onViolation("two logs: a commit of its own outside a gap") }
+    if isMirroring { onViolation("conflicting logs: the secondary commits locally outside a gap") }
     try countCall()
     issue(Self.changes(of: transaction), afterGap: gap)
     try countCall()
@@ -236,7 +236,7 @@ final class SimulatedRegionVolume: RegionVolume {
     return changes
   }
   func release(_ object: ObjectID, within pages: Range<UInt64>) throws(VolumeError) {
-    if isMirroring { onViolation("two logs: a release of its own") }
+    if isMirroring { onViolation("conflicting logs: the secondary releases an extent locally") }
     try countCall()
     points[points.count - 1].ownPages = head.ownPages.filter { $0.key.object != object }
     for number in head.isMapped.indices {

@@ -50,7 +50,7 @@ extension Simulation {
     let side = [.node(node), peer] + writers.filter { $0 !== writer }.map(\.peer)
     let cut = network.cut(side, oneWay: false)
     queue.push(.heal(.mend(cut: cut)), at: now.advanced(byMilliseconds: archiveChance.within(100...300)))
-    story.note(now, "cut \(cut) around \(side.map(\.description).joined(separator: " "))")
+    story.note(now, "partition \(cut) isolates \(side.map(\.description).joined(separator: " "))")
   }
 
   /// Lands what is due in the sink, steps each archiver, and now and then restores a commit.
@@ -68,7 +68,7 @@ extension Simulation {
       counts.backupGaps += 1
       verdicts.require(
         !options.faults.isEmpty || counts.recoveries > 0, .i23,
-        "there is a gap after \(archiver.machine.reached), and no fault")
+        "there is a gap after \(archiver.machine.reached) although no fault was injected")
       beginRun(on: writer, isAfterGap: true)
     }
     if archiveChance.chance(1, in: 10) { restoreAny() }
@@ -82,7 +82,7 @@ extension Simulation {
   func isArchived() -> Bool {
     guard let writer = newestWriter, let archiver = writer.archiver else { return false }
     liveness.waitingFor =
-      "the backup is at \(archiver.archived.lsn) of \(writer.vdl)\(archiver.isRestorable ? "" : ", without a base")"
+      "the backup is at \(archiver.archived.lsn) of \(writer.vdl)\(archiver.isRestorable ? "" : ", without a base backup")"
     guard archiver.archived.lsn == writer.vdl, archiver.isRestorable else { return false }
     restore(archiver.archived, isHeld: true)
     for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }

@@ -149,7 +149,7 @@ extension Simulation {
         if !writer.effects.isEmpty { settleWriter(writer, process) }
       }
     } catch {
-      story.detail(now, "\(writer.peer) takes no waiter: \(error.code)")
+      story.detail(now, "\(writer.peer) refuses a waiter: \(error.code)")
     }
   }
 
@@ -212,7 +212,7 @@ extension Simulation {
 
   func completeRead(_ writer: SimulatedWriter, _ read: CompletedRead) {
     guard let i = writer.reads.firstIndex(where: { $0.id == read.id }) else {
-      return verdicts.report(.machine, "\(writer.peer) completes read \(read.id), which nobody asked for")
+      return verdicts.report(.machine, "\(writer.peer) completes read \(read.id), which was never requested")
     }
     let pending = writer.reads.remove(at: i)
     let page = oracle.page(pending.page)
@@ -239,7 +239,7 @@ extension Simulation {
           // One that the client has let go meanwhile may be too old.
           if writer.points.contains(point) { readPoints.tooOld(page, at: point, by: writer.peer, &verdicts) }
         } else {
-          verdicts.report(.i10, "\(writer.peer) is refused its head of \(page): \(error)")
+          verdicts.report(.i10, "\(writer.peer) cannot read the latest version of \(page): \(error)")
         }
       case .unavailable, .fenced, .closed, .damaged: break
       case .wouldBlock, .tooLarge, .invalidArgument, .notFound, .conflict:
@@ -253,6 +253,6 @@ extension Simulation {
   func noteFailure(of read: ReadID, _ page: PageID, by peer: PeerID, _ error: VolumeError) {
     counts.readsFailed += 1
     guard let first = liveness.firstRead, read >= first else { return }
-    verdicts.report(.liveness, "\(peer) cannot read page \(page) although nothing is wrong: \(error)")
+    verdicts.report(.liveness, "\(peer) cannot read page \(page) although no fault is active: \(error)")
   }
 }

@@ -62,7 +62,7 @@ extension Simulation {
     counts.discards += 1
     let number = noteCommit([], showing: showing, first: first, last: last, by: writer)
     writer.discards.append(.init(transaction: number, object: object, first: first, last: last))
-    story.detail(now, "\(writer.peer) gives an extent of object \(object) back: \(last)")
+    story.detail(now, "\(writer.peer) discards an extent of object \(object): \(last)")
     settleWriter(writer, process)
     awaitDurable(number, last, on: writer)
     return .discarded

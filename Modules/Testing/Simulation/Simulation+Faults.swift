@@ -71,7 +71,8 @@ extension Simulation {
     let oneWay = faultChance.chance(1, in: 4)
     let cut = network.cut(side, oneWay: oneWay)
     queue.push(.heal(.mend(cut: cut)), at: now.advanced(byNanoseconds: duration()))
-    story.note(now, "cut \(cut)\(oneWay ? " (outward)" : "") around \(side.map(\.description).joined(separator: " "))")
+    story.note(
+      now, "partition \(cut)\(oneWay ? " (outbound)" : "") isolates \(side.map(\.description).joined(separator: " "))")
     return true
   }
 
@@ -79,7 +80,7 @@ extension Simulation {
     guard metadata.isAvailable else { return false }
     metadata.isAvailable = false
     queue.push(.heal(.metadata), at: now.advanced(byNanoseconds: duration()))
-    story.note(now, "the metadata service is away")
+    story.note(now, "the metadata store is unavailable")
     return true
   }
 
@@ -177,7 +178,7 @@ extension Simulation {
     let spare = addNode(in: node.zone)
     topology.removeAll { $0.node == node.id }
     topology.append(NodePlacement(node: spare, zone: node.zone))
-    story.note(now, "the disk of \(node.id) is lost for ever; \(spare) is bought")
+    story.note(now, "the disk of \(node.id) is lost permanently; spare node \(spare) is added")
     queue.push(.nodeStart(nodes.count - 1), at: now.advanced(byMilliseconds: 10))
     return true
   }
@@ -232,12 +233,12 @@ extension Simulation {
   func heal(_ healing: Healing) {
     switch healing {
     case .mend(let cut):
-      story.note(now, "cut \(cut) is mended")
+      story.note(now, "partition \(cut) ends")
       network.mend(cut)
     case .disk(let i):
       nodes[i].slowness = 1
       nodes[i].disk.setFull(false)
-      story.note(now, "the disk of \(nodes[i].id) is well")
+      story.note(now, "the disk of \(nodes[i].id) is healthy again")
     case .vanished(let i): if nodes[i].isUp { crashNode(i, powerLoss: true, restartAfter: nil) }
     case .metadata:
       if phase == .safety { metadata.isAvailable = true }

@@ -106,7 +106,7 @@ extension Simulation {
   private func refuse(_ hold: HoldUnderWay) -> Bool {
     verdicts.require(
       !isInWindow(hold.origin.commit.time) || hold.origin.history != sink.history, .i20,
-      "\(hold.origin.commit.lsn) is in the window, and backup \(hold.current.history) has not what it needs")
+      "\(hold.origin.commit.lsn) is restorable, but backup \(hold.current.history) lacks files that it needs")
     travel.sinks.release(hold.name)
     return false
   }
@@ -121,7 +121,7 @@ extension Simulation {
       origin.isCopied = archiveChance.chance(1, in: 2)
       startClone(Destination(origin: origin, pages: shownPages(at: origin.commit.lsn), isBacktrack: false))
     case .backtrack where phase == .safety && travel.backtrack == nil:
-      story.note(now, "the cluster is to go to \(origin.commit.lsn)")
+      story.note(now, "the cluster will backtrack to \(origin.commit.lsn)")
       travel.backtrack = Destination(origin: origin, pages: shownPages(at: origin.commit.lsn), isBacktrack: true)
       for writer in writers where writer.writer != nil { end(writer) }
     default: travel.snapshots.append((hold.name, origin.position))

@@ -51,8 +51,8 @@ extension Simulation {
   private func describe(_ plan: MembershipPlan) -> String {
     switch plan {
     case .replace(let old, let new): "replace \(old) by \(new.node)"
-    case .loseZone(let zone): "go on without zone \(zone)"
-    case .returnZone(let members): "take back " + members.map(\.node.description).joined(separator: " ")
+    case .loseZone(let zone): "continue without zone \(zone)"
+    case .returnZone(let members): "restore members " + members.map(\.node.description).joined(separator: " ")
     case .commit: "commit"
     case .revert: "revert"
     }

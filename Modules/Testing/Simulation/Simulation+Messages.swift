@@ -145,7 +145,7 @@ extension Simulation {
 
   private func message(_ bytes: [UInt8]) -> Message? {
     do throws(DecodeError) { return try Message.decode(bytes, verifying: false).message } catch {
-      verdicts.report(.machine, "a machine sends what cannot be decoded: \(error)")
+      verdicts.report(.machine, "a state machine sends a message that cannot be decoded: \(error)")
       return nil
     }
   }

@@ -131,7 +131,7 @@ extension Simulation {
 
   private func completeRead(_ reader: SimulatedReader, _ read: CompletedRead) {
     guard let i = reader.reads.firstIndex(where: { $0.id == read.id }) else {
-      return verdicts.report(.machine, "\(reader.peer) completes read \(read.id), which nobody asked for")
+      return verdicts.report(.machine, "\(reader.peer) completes read \(read.id), which was never requested")
     }
     let pending = reader.reads.remove(at: i)
     if let task = pending.task {
@@ -164,7 +164,7 @@ extension Simulation {
       guard let point = read.point, reader.process.machine.isAttached else { break }
       verdicts.require(
         now.nanoseconds(since: read.begun) >= Self.readTimeout, .machine,
-        "\(reader.peer) is attached, and gives up a read of \(page) at \(point) before its time")
+        "\(reader.peer) is attached but abandons a read of \(page) at \(point) before the timeout")
     case .readPointTooOld:
       // Also a reader that has attached anew keeps its read points; an opener may have begun to let go of them.
       guard let point = read.point, reader.points.contains(where: { $0.lsn == point && $0.isLive }),

@@ -50,10 +50,10 @@ extension Simulation {
       metadata.forget(UInt32(metadataChance.within(1...3)))
       read = metadata.epoch
       counts.faults += 1
-      story.note(now, "the metadata service answers from an older state, of epoch \(read)")
+      story.note(now, "the metadata store returns stale state from epoch \(read)")
     }
     if writer.epoch > .zero, metadata.epoch > writer.epoch {
-      story.note(now, "\(peer) gives up: somebody else was given epoch \(metadata.epoch)")
+      story.note(now, "\(peer) stops because another writer was given epoch \(metadata.epoch)")
       return end(writer)
     }
     guard let epoch = metadata.advance(from: read, atLeast: writer.lowestEpoch) else {
@@ -148,7 +148,7 @@ extension Simulation {
     if let failure = writer.recovery?.machine.failure ?? writer.creation?.machine.failure {
       let named = writer.recovery?.machine.refusedFor ?? writer.creation?.machine.refusedFor
       guard let named, metadata.epoch <= writer.epoch else {
-        story.note(now, "\(writer.peer) gives up opening: \(failure)")
+        story.note(now, "\(writer.peer) abandons recovery: \(failure)")
         return end(writer)
       }
       // As `Volume.open` does: the metadata service has forgotten an epoch, so this opening begins again above it.
@@ -277,7 +277,7 @@ extension Simulation {
   func note(_ event: VolumeEvent, by peer: PeerID) {
     switch event {
     case .readerAttached, .attached, .nodeTrouble, .nodeTroubleEnded: story.detail(now, "\(peer): \(event)")
-    case .configured(let c): story.note(now, "\(peer): \(c.group) stands at membership epoch \(c.epoch)")
+    case .configured(let c): story.note(now, "\(peer): \(c.group) is at membership epoch \(c.epoch)")
     case .fenced, .grown, .growthStalled, .readerExpired, .readPointsExpired, .lostStream, .repair, .repairRefused:
       story.note(now, "\(peer): \(event)")
     }
@@ -285,7 +285,7 @@ extension Simulation {
 
   private func acknowledge(_ writer: SimulatedWriter, _ id: WaiterID) {
     guard let i = writer.waiters.firstIndex(where: { $0.id == id }) else {
-      return verdicts.report(.machine, "\(writer.peer) wakes waiter \(id), who does not wait")
+      return verdicts.report(.machine, "\(writer.peer) wakes waiter \(id), which is not waiting")
     }
     acknowledge(writer.waiters.remove(at: i).transaction, by: writer)
   }

@@ -150,7 +150,9 @@ public final class Simulation {
   /// Runs to the end, or to the first event at or after `limit`.
   func loop(until limit: Instant? = nil) {
     while phase != .ended, verdicts.isEmpty, limit.map({ now < $0 }) ?? true {
-      guard let (time, event) = queue.pop() else { return verdicts.report(.liveness, "nothing is left to happen") }
+      guard let (time, event) = queue.pop() else {
+        return verdicts.report(.liveness, "the event queue is empty before the end of the run")
+      }
       precondition(time >= now, "time went back")
       now = time
       verdicts.now = now

@@ -46,13 +46,13 @@ public enum SimulationCampaign {
     /// One line for people.
     public var description: String {
       "\(runs) runs, \(failures.count) failed; \(counts.transactions) commits (\(counts.acknowledged) acknowledged),"
-        + (counts.snapshots > 0 ? " \(counts.snapshots) snapshots judged," : "")
+        + (counts.snapshots > 0 ? " \(counts.snapshots) snapshots checked," : "")
         + (counts.restores > 0 ? " \(counts.restores) restores compared, \(counts.backupGaps) gaps," : "")
         + (counts.holds > 0
           ? " \(counts.holds) holds, \(counts.clones) clones (\(counts.clonesOfClones) of clones), \(counts.backtracks)"
-            + " backtracks (\(counts.backtracksForth) forth)," : "")
+            + " backtracks (\(counts.backtracksForth) forward)," : "")
         + " \(counts.discards) extents discarded, \(counts.reads) reads compared, \(counts.faults) faults,"
-        + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) recoveries of \(counts.recoveriesBegun) begun,"
+        + " \(counts.nodeCrashes) node crashes, \(counts.recoveries) of \(counts.recoveriesBegun) recoveries completed,"
         + " \(counts.membershipChanges) membership changes, \(counts.messages) messages (\(counts.messagesLost) lost),"
         + " \(counts.events) events, \(virtualNanoseconds / 1_000_000_000) s of virtual time, digest \(hexadecimal(digest, digits: 16))"
     }

@@ -150,13 +150,13 @@ public struct SimulationOptions: Sendable {
 
   /// One line for people.
   public var summary: String {
-    (hotChanges == 0 ? "" : "one page changed \(hotChanges) times more each time, ")
-      + "policy \(policy.name), \(nodesPerZone) nodes a zone + \(spares), pages \(pageSize) B x \(objects)x\(pagesPerObject),"
+    (hotChanges == 0 ? "" : "\(hotChanges) extra changes to one page per commit, ")
+      + "policy \(policy.name), \(nodesPerZone) nodes per zone, \(spares) spares, pages \(pageSize) B x \(objects)x\(pagesPerObject),"
       + " extent \(extentPages) (first \(firstExtentPages)), group \(groupPages), chunk \(chunkBytes >> 10) KiB,"
       + " cache \(cachePages), LAL \(allocationLimit), readers \(readers), clients \(clients), faults \(faults.names)"
-      + (holdsForWoken ? ", holding for woken clients" : "") + (commitsLater ? ", sending late" : "")
+      + (holdsForWoken ? ", group commit waits for woken clients" : "") + (commitsLater ? ", deferred sending" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
-      + (disksVanish ? ", disks vanish" : "") + (isBackedUp ? ", backed up" : "")
+      + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)")
   }
 }

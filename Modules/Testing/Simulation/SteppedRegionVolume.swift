@@ -105,7 +105,7 @@ final class SteppedRegionVolume: RegionVolume {
     )
     (c.allocationLimit, c.topology, c.gap, c.isMirroring) = (allocationLimit, fleet.topology, limits.gap, count != nil)
     guard let opened = isCreated ? try recover(voiding: count ?? allocationLimit) : try create() else {
-      throw VolumeError(.damaged, operation: "simulate", detail: "the opening has failed")
+      throw VolumeError(.damaged, operation: "simulate", detail: "recovery has failed")
     }
     process = WriterProcess(
       VolumeWriter(opened: opened, configuration: c, instance: .instance(epoch.value), now: fleet.now))

@@ -29,6 +29,6 @@ struct Story {
   /// The lines, oldest first.
   var lines: [String] {
     let ordered = Array(ring[next...] + ring[..<next])
-    return forgotten == 0 ? ordered : ["(\(forgotten) earlier events left out)"] + ordered
+    return forgotten == 0 ? ordered : ["(\(forgotten) earlier events omitted)"] + ordered
   }
 }

@@ -3,14 +3,14 @@ import BorealisSimulation
 import Foundation
 import Synchronization
 
-/// How far a campaign of seeds is, told on standard error while it runs: one line every few seconds.
+/// Reports the progress of a campaign on standard error every few seconds.
 ///
-/// On a terminal the line is written over; elsewhere each is a line of its own. Standard output is left to results.
+/// On a terminal each report overwrites the previous one. Standard output is reserved for results.
 final class CampaignProgress: Sendable {
   private struct State {
     var reports: [SimulationReport] = []
     var failures = 0
-    var toldAt: ContinuousClock.Instant
+    var reportedAt: ContinuousClock.Instant
     var hasLine = false
   }
   private let state: Mutex<State>
@@ -23,7 +23,7 @@ final class CampaignProgress: Sendable {
   init(total: UInt64?, onFailure: @escaping @Sendable (_ report: SimulationReport, _ number: Int) -> Void) {
     self.total = total
     self.onFailure = onFailure
-    state = Mutex(State(toldAt: start))
+    state = Mutex(State(reportedAt: start))
   }
 
   /// A run has ended: from any thread.
@@ -36,8 +36,8 @@ final class CampaignProgress: Sendable {
         onFailure(report, state.failures)
       }
       let now = ContinuousClock.now
-      guard now - state.toldAt >= (isTerminal ? .seconds(1) : .seconds(5)) else { return }
-      state.toldAt = now
+      guard now - state.reportedAt >= (isTerminal ? .seconds(1) : .seconds(5)) else { return }
+      state.reportedAt = now
       show(&state, now: now)
     }
   }

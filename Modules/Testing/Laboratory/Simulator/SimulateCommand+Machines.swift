@@ -5,7 +5,7 @@ import BorealisSimulation
 extension SimulateCommand {
   func simulateMachines() throws {
     guard policy == nil, faults == nil, workload == "pages", !backup, !json, !plantedBugs else {
-      throw ValidationError("--machines goes with --seed, --seeds, --minutes and --verbose only")
+      throw ValidationError("--machines can be combined only with --seed, --seeds, --minutes and --verbose.")
     }
     let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
     var campaign = MachineCampaign()

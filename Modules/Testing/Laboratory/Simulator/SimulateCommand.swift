@@ -9,37 +9,43 @@ import Synchronization
 struct SimulateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sim",
-    abstract: "Run the volume's own machines in a deterministic simulator, with faults, and check every invariant.",
+    abstract: "Run Borealis in a deterministic simulator that injects faults and checks invariants.",
     discussion: """
-      Each seed decides everything: configuration, load, network, disks, crashes. The same seed gives the same trace
-      digest on any machine. A failing seed prints what was violated and its story; replay it with --seed.
+      The simulator runs the real state machines of the storage nodes, the writer and the readers on simulated clocks, \
+      disks and networks. A seed determines the configuration, the workload and all faults of a run, so the same seed \
+      produces the same trace digest on every machine.
+
+      When a run fails, the command prints the seed, the violated invariant and the most recent events, and exits with \
+      status 1. To reproduce the failure, run the command with the same options and --seed set to that seed.
       """)
 
-  @Option(help: "How many seeds to run.") var seeds: UInt64 = 1
-  @Option(help: "The first seed.") var seed: UInt64 = 1
-  @Option(help: "Run all seeds with this policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")).")
-  var policy: String?
-  @Option(
-    help:
-      "Run all seeds with these faults: all, none, network, or a list of \(FaultClass.named.map(\.name).joined(separator: ", "))."
-  )
-  var faults: String?
-  @Option(help: "What clients do: \(SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")).")
+  @Option(help: "The number of consecutive seeds to run.") var seeds: UInt64 = 1
+  @Option(help: "The first seed, which can be any unsigned 64-bit integer.") var seed: UInt64 = 1
+  @Option(help: "Use this replication policy for every seed: \(Self.policyNames).") var policy: String?
+  @Option(help: "Inject these faults for every seed: \(Self.faultNames).") var faults: String?
+  @Option(help: "The client workload: \(Self.workloadNames).")
   var workload: String = SimulationOptions.Workload.pages.rawValue
-  @Flag(help: "The volume is backed up, and restored, cloned and backtracked from there.") var backup = false
-  @Flag(help: "Run large commits of the file system instead, with a crash after each of their steps.")
+  @Flag(help: "Also back up the volume, and check restores, clones and backtracks from that backup.") var backup = false
+  @Flag(help: "Simulate large file system commits instead, with a crash after each step of a commit.")
   var largeCommits = false
-  @Flag(help: "Run hosts and controls on several machines instead, which are lost, cut off and paused.")
+  @Flag(
+    help: "Simulate hosts and failover controllers on several machines instead, with crashes, partitions and pauses.")
   var machines = false
-  @Flag(help: "Run a global database in several Regions instead, which are cut off, lost and switched over.")
+  @Flag(help: "Simulate a global database instead, with partitions, Region failures and switchovers.")
   var regions = false
-  @Option(help: "Go on with further seeds for this many minutes instead of --seeds.") var minutes: Double?
-  @Option(help: "Threads; each runs whole seeds.") var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
-  @Flag(help: "Print one JSON object a line: one for each failure, one for the sum.") var json = false
-  @Flag(help: "Print the story of every run (with one seed).") var verbose = false
-  @Flag(help: "Plant each known bug in turn and show which checker finds it.") var plantedBugs = false
-  @Option(help: "Seeds to try for each planted bug.") var hunt = 500
-  @Option(help: "Write the table of planted bugs here.") var output: String?
+  @Option(help: "Run consecutive seeds for this many minutes. This option overrides --seeds.") var minutes: Double?
+  @Option(help: "The number of seeds to run in parallel. --large-commits, --machines and --regions use one thread.")
+  var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
+  @Flag(help: "Print one JSON object per line: one for each failed run, and one for the summary.") var json = false
+  @Flag(help: "Print every event of the run. This option applies only to a single seed.") var verbose = false
+  @Flag(help: "Enable each planted bug in turn and report which invariant check detects it.") var plantedBugs = false
+  @Option(help: "The maximum number of seeds to try for each planted bug.") var hunt = 500
+  @Option(help: "Write the table of planted bugs to this file.") var output: String?
+
+  private static let policyNames = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
+  private static let workloadNames = SimulationOptions.Workload.allCases.map(\.rawValue).joined(separator: ", ")
+  private static let faultNames =
+    "all, none, network, or a comma-separated list of " + FaultClass.named.map(\.name).joined(separator: ", ")
 
   func run() throws {
     if largeCommits { return try simulateLargeCommits() }
@@ -49,24 +55,21 @@ struct SimulateCommand: ParsableCommand {
     var chosen: (any ReplicationPolicy)?
     if let policy {
       guard let found = BuiltInPolicies.named(policy) else {
-        throw ValidationError(
-          "no policy '\(policy)'; there are \(BuiltInPolicies.all.map(\.name).joined(separator: ", "))")
+        throw ValidationError("The replication policy '\(policy)' does not exist. Use one of: \(Self.policyNames).")
       }
       chosen = found
     }
-    var trouble: FaultClass?
+    var faultClass: FaultClass?
     if let faults {
       guard let found = FaultClass.parse(faults) else {
-        throw ValidationError(
-          "unknown fault in '\(faults)'; there are all, none, network, \(FaultClass.named.map(\.name).joined(separator: ", "))"
-        )
+        throw ValidationError("The list '\(faults)' contains an unknown fault. Use \(Self.faultNames).")
       }
-      trouble = found
+      faultClass = found
     }
     guard let load = SimulationOptions.Workload(rawValue: workload) else {
-      throw ValidationError("there is no workload '\(workload)'")
+      throw ValidationError("The workload '\(workload)' does not exist. Use one of: \(Self.workloadNames).")
     }
-    let result = campaign(policy: chosen, faults: trouble, workload: load)
+    let result = campaign(policy: chosen, faults: faultClass, workload: load)
     if json {
       print(line(result.summary, seconds: result.seconds))
     } else {
@@ -81,7 +84,7 @@ struct SimulateCommand: ParsableCommand {
     if !result.summary.failures.isEmpty { throw ExitCode.failure }
   }
 
-  /// Failures whose whole story is printed; of the others one line.
+  /// The number of failures that are printed with their events; each later failure gets one line.
   private static let storiesMax = 5
 
   private struct Result {
@@ -99,7 +102,7 @@ struct SimulateCommand: ParsableCommand {
     let (count, first, isVerbose) = (seeds, seed, verbose && seeds == 1)
     let width = minutes == nil ? min(threads, Int(clamping: seeds)) : threads
     let progress = CampaignProgress(total: minutes == nil ? count : nil) { report, number in
-      // Told as it comes; the digest is summed in the order of the seeds, at the end.
+      // Failures are printed immediately. The digest is computed at the end, in the order of the seeds.
       if json {
         print(line(report))
       } else if number <= Self.storiesMax {
@@ -114,7 +117,7 @@ struct SimulateCommand: ParsableCommand {
         while true {
           let i = next.wrappingAdd(1, ordering: .relaxed).oldValue
           if let deadline { if ContinuousClock.now >= deadline { return } } else if i >= count { return }
-          var options = SimulationOptions(seed: first + i)
+          var options = SimulationOptions(seed: first &+ i)
           if let policy { options.policy = policy }
           if let faults { options.faults = faults }
           options.workload = workload
@@ -129,7 +132,7 @@ struct SimulateCommand: ParsableCommand {
     for worker in workers { worker.join() }
     let reports = progress.finish()
     var summary = SimulationCampaign.Summary()
-    let all = reports.sorted { $0.seed < $1.seed }
+    let all = reports.sorted { $0.seed &- first < $1.seed &- first }
     for report in all { summary.add(report) }
     return Result(summary: summary, seconds: (ContinuousClock.now - start).seconds, last: all.last)
   }
@@ -141,7 +144,7 @@ struct SimulateCommand: ParsableCommand {
     }
     if let output {
       try text.write(toFile: output, atomically: true, encoding: .utf8)
-      print("\(found) found; the table is in \(output)")
+      print("The simulator detected \(found) planted bugs and wrote the table to \(output).")
     } else {
       print(text)
     }
