@@ -1,6 +1,9 @@
 # Everything here needs a Swift toolchain (6.1 or later) and SQLite with its header; the tool and the tests libfuse3, libpq,
 # libcurl, libcrypto and PostgreSQL, too. Each target installs what it needs.
 SWIFT ?= swift
+# What `borealis --version` adds to the version number: the number of commits, the last one, and a mark for uncommitted changes.
+BOREALIS_COMMIT ?= $(shell test -e .git && echo $$(git rev-list --count HEAD).$$(git describe --always --exclude='*' --dirty=.dirty))
+export BOREALIS_COMMIT := $(BOREALIS_COMMIT)
 # SwiftPM hands the traits to the compiler in the order of a set, which is new whenever it plans a build. Other arguments
 # would have every file compiled again, so its hashing is fixed.
 SWIFT_BUILD := SWIFT_DETERMINISTIC_HASHING=1 $(SWIFT) build

@@ -12,6 +12,14 @@ import PackageDescription
 /// Modules that programs could import with each of these products when they were released.
 let formerModules = ["BorealisRuntime", "BorealisCoordinator"]
 
+/// The commit in `borealis --version`, which the Makefile supplies.
+///
+/// `Context.gitInformation` cannot be used, because SwiftPM caches the evaluated manifest across commits. The
+/// environment is part of that cache's key.
+let commit = (Context.environment["BOREALIS_COMMIT"] ?? "").filter {
+  $0.isASCII && ($0.isLetter || $0.isNumber || $0 == ".")
+}
+
 // A target depends only on targets that are listed before it. The core modules need nothing but the toolchain, and a
 // plugin needs only core modules. Modules/Library, Modules/Server and the laboratory combine modules with plugins.
 // Modules/README.md describes each folder.
@@ -74,6 +82,11 @@ let package = Package(
     // MARK: Base modules and protocols
 
     .target(name: "CBorealisSystem", path: "Modules/Base/System/C"),
+    .target(
+      name: "CBorealisCommit", path: "Modules/Base/Release/Commit",
+      cSettings: [.define("BOREALIS_COMMIT_SUFFIX", to: commit.isEmpty ? "\"\"" : "\"+\(commit)\"")]),
+    .target(
+      name: "CBorealisRelease", dependencies: ["CBorealisCommit"], path: "Modules/Base/Release", exclude: ["Commit"]),
     .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/Base/System", exclude: ["C"]),
     .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
@@ -87,7 +100,9 @@ let package = Package(
       name: "BorealisTransport",
       dependencies: ["BorealisCore", "BorealisStorageBackend", "BorealisSystem", "BorealisWire", "CBorealisSystem"],
       path: "Modules/Protocols/Transport"),
-    .target(name: "BorealisMetadataStore", dependencies: ["BorealisCore"], path: "Modules/Protocols/MetadataStore"),
+    .target(
+      name: "BorealisMetadataStore", dependencies: ["BorealisCore", "BorealisWire"],
+      path: "Modules/Protocols/MetadataStore"),
     .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/ControlPlane/Leadership"),
     .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
@@ -165,6 +180,7 @@ let package = Package(
         "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
         "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+        "CBorealisRelease",
       ], path: "Modules/ControlPlane/Cluster"),
     .target(
       name: "BorealisManagement",
@@ -228,7 +244,9 @@ let package = Package(
       providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
     .target(
       name: "BorealisTCP",
-      dependencies: ["BorealisCore", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisTCP"],
+      dependencies: [
+        "BorealisCore", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisRelease", "CBorealisTCP",
+      ],
       path: "Plugins/Transport/TCP", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisSQLite", path: "Plugins/ComputeEngine/SQLite/C", pkgConfig: "sqlite3",
@@ -426,7 +444,10 @@ let package = Package(
       ], path: "Tests/GRDBTests"),
     .testTarget(
       name: "MachinesTests",
-      dependencies: ["BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisSystem"],
+      dependencies: [
+        "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageNode", "BorealisSystem",
+        "BorealisTCP",
+      ],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
@@ -528,7 +549,7 @@ let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
 for target in package.targets where target.type != .system {
   let isOptimised = isTestBuild && target.path?.hasPrefix("Examples/") == false && target.type != .test
   guard !target.name.hasPrefix("CBorealis") else {
-    if isOptimised { target.cSettings = [.unsafeFlags(["-O2"])] }
+    if isOptimised { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
     continue
   }
   target.swiftSettings = [

@@ -102,6 +102,7 @@ class Place:
     def __init__(self, fleet, name, directory, prefix=()):
         self.fleet, self.name, self.directory, self.prefix = fleet, name, directory, list(prefix)
         self.running, self.frozen, self.commands = {}, [], {}
+        self.binary = fleet.binary  # The program that the next service is started with.
         fleet.places.append(self)
 
     def log(self, service):
@@ -155,7 +156,7 @@ class Place:
             return None
 
     def up(self, *options):
-        self.launch("up", [self.fleet.binary, "up", self.directory, *options])
+        self.launch("up", [self.binary, "up", self.directory, *options])
         self.fleet.until(f"{self.name} runs", self.status)
         return self
 
@@ -173,7 +174,7 @@ class Machine(Place):
             unit = dict(re.findall(r"^(\w+)=(.*)$", open(f"{UNITS}/borealis-{service}@.service").read().replace("%i", "orders"), re.M))
             variables = dict(re.findall(r"^(\w+)=(.*)$", open(self.root + unit["EnvironmentFile"]).read(), re.M))
             program, *words = unit["ExecStart"].split()
-            command = [self.fleet.binary if program == "/usr/bin/borealis" else os.path.basename(program)]
+            command = [self.binary if program == "/usr/bin/borealis" else os.path.basename(program)]
             for word in words:
                 command += variables[word[1:]].split() if word[0] == "$" else [self.root + word if word[0] == "/" else word]
             self.launch(service, command + list(options), variables)

@@ -80,7 +80,7 @@ def machine_lost(fleet, ledger):
     commit_fails_or_stays(ledger, line, rest[0], number)
     expect(number not in ledger.acknowledged, "a transaction was committed whose writer is gone")
     ledger.check(rest)
-    expect(f"host {old.name} has not been heard" in rest[0].ask("status"), "the status does not miss the machine")
+    expect(f"host {old.name} has been unreachable" in rest[0].ask("status"), "the status does not miss the machine")
     old.start()
 
 
@@ -103,8 +103,8 @@ def without_etcd(fleet, ledger):
         machine.kill("etcd")
     end = time.monotonic() + fleet.seconds_without_etcd
     writer = fleet.writer()
-    expect("a failover needs it" in writer.ask("failover", fails=True), "the refusal of a failover does not name the store")
-    fleet.until("the status misses etcd", lambda: "failovers wait" in writer.ask("status"))
+    expect("a failover needs the cluster store" in writer.ask("failover", fails=True), "the refusal of a failover does not name the store")
+    fleet.until("the status misses etcd", lambda: "failover is unavailable" in writer.ask("status"))
     fleet.until("the time is over", lambda: time.monotonic() > end, fleet.seconds_without_etcd + 1)
     ledger.goes_on()
     expect(len(ledger.failures) == failures, f"without etcd there were failures: {ledger.failures[failures:][:5]}")
@@ -144,8 +144,8 @@ def disk_lost(fleet, ledger):
     empty.kill("node")
     empty.wipe("node")
     empty.start("node")
-    fleet.until("the status says why", lambda: all("with an empty disk" in m.ask("status") for m in (writer, other)))
-    fleet.until("the node says why", lambda: "--replace makes new nodes" in empty.said("node"))
+    fleet.until("the status says why", lambda: all("restarted with an empty directory" in m.ask("status") for m in (writer, other)))
+    fleet.until("the node says why", lambda: "--replace creates new nodes" in empty.said("node"))
     ledger.goes_on()
     empty.stop("node")
     replace_disk(fleet, empty, writer)
@@ -284,7 +284,7 @@ def own_backups(fleet, ledger):
         expect(restored(fleet, ledger, first.directory, wanted, "--to", moment, "--replication", "single") == wanted, "the moment is another one")
     reader = fleet.others(first)[0]
     expect(f"host {first.name}" in fleet.tool("restore", reader.directory, fleet.work + "/stale", fails=True), "no host is named")
-    expect("one place" in first.ask("backtrack", "--to", "latest", "--yes", fails=True), "a backtrack is not refused")
+    expect("same --backup-to" in first.ask("backtrack", "--to", "latest", "--yes", fails=True), "a backtrack is not refused")
 
 
 def large(fleet, ledger):

@@ -95,7 +95,7 @@ def failover(fleet, regions, ledger, is_cut_off_first):
     for region in others if is_cut_off_first else []:
         region.up()
     fleet.until("the others hear each other", lambda: sum(one["state"] == "silent" for one in ask(others[0], "status")["regions"]) == 1)
-    expect("Lost is" in fleet.tool("global", "failover", others[0].directory, fails=True), "a failover does not say what it loses")
+    expect("A failover loses" in fleet.tool("global", "failover", others[0].directory, fails=True), "a failover does not say what it loses")
     change = ask(others[0], "failover", "--allow-data-loss")
     before = {number for number, (_, begin, _) in list(ledger.acknowledged.items()) if begin < killed}
     lost = before - ledger.numbers_on(others[0])

@@ -56,8 +56,8 @@ import Testing
   @Test func aNameThatIsInUseIsRefused() async throws {
     try await TestMachines.with { machines in
       let first = try await machines.writingHost("one")
-      #expect(await refusal { _ = try await machines.host("one") }.contains("is called 'one'"))
-      #expect(await refusal { _ = try await machines.host("no name") }.contains("no name for a host"))
+      #expect(await refusal { _ = try await machines.host("one") }.contains("already named 'one'"))
+      #expect(await refusal { _ = try await machines.host("no name") }.contains("not a valid host name"))
       try await first.cluster.insert(1)
       #expect(await first.cluster.failoverReports.isEmpty)
     }

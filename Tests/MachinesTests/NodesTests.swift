@@ -53,8 +53,9 @@ import Testing
       await machines.stopNode(2)
       try await machines.startNode(2, disk: "empty")
       try await eventually("both ends say what has happened") {
-        await cluster.status().nodes.count { !$0.isRunning && $0.trouble?.contains("with an empty disk") == true } == 2
-          && machines.events.withLock { $0.contains { $0.contains("--replace makes new nodes") } }
+        await cluster.status().nodes.count { !$0.isRunning && $0.trouble?.contains("with an empty directory") == true }
+          == 2
+          && machines.events.withLock { $0.contains { $0.contains("--replace creates new nodes") } }
       }
       #expect(machines.server(2)?.cluster == nil)
       try await cluster.insert(2)

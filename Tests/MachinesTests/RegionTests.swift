@@ -83,7 +83,7 @@ import Testing
         #expect(change.to == region && change.loss == nil && database.primary == region)
         #expect(try await ids(on: database.writer) == Array(0...id))
       }
-      #expect(await refusal { try await database.switchover(to: "ap") }.contains("the primary already"))
+      #expect(await refusal { try await database.switchover(to: "ap") }.contains("already the primary"))
       #expect(await refusal { try await database.switchover(to: "moon") }.contains("there is no Region 'moon'"))
       await database.stop()
       let again = try await GlobalDatabase.start(configuration)
@@ -104,7 +104,7 @@ import Testing
       try database.setIsolated("eu", true)
       try await eu.insert(2)
       #expect(
-        await refusal { try await database.failover(allowingLoss: false) }.contains("Lost is what eu has committed"))
+        await refusal { try await database.failover(allowingLoss: false) }.contains("loses what eu committed"))
       #expect(try await database.failover(allowingLoss: true).to == "us")
       try await database.writer.execute("INSERT INTO t (id) VALUES (3)")
       try database.setIsolated("eu", false)

@@ -31,6 +31,15 @@ import Testing
     #expect(try Hello(Self.sample[0]) == Hello(versions: 1...1, lane: .bulk, cluster: "orders"))
   }
 
+  @Test("A greeting carries the release after the fields that release 0.2.0 reads, and may grow further")
+  func greetingWithARelease() throws {
+    let hello = Hello(versions: 1...1, lane: .bulk, cluster: "orders", release: "0.3.0+1.abc")
+    var frame = hello.frame
+    #expect(frame.body == Self.sample[0].body + [11] + Array("0.3.0+1.abc".utf8))
+    frame.body += [1, 2, 3]
+    #expect(try Hello(frame) == hello && Hello(Self.sample[0]).release == nil)
+  }
+
   @Test("A stream that was changed gives the frames before the change, and none that nobody has sent")
   func fuzzed() {
     var (random, failures) = (DeterministicGenerator(seed: 1), 0)

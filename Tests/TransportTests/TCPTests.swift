@@ -80,16 +80,16 @@ private final class Tally: MessageReceiver {
 
   @Test(
     "Who does not belong is refused with the reason",
-    arguments: ["TLS has failed", "cluster 'orders'", "versions 1 to 1", "TLS"])
+    arguments: ["TLS failed", "cluster 'orders'", "format levels 1 to 1", "TLS"])
   func refusals(reason: String) throws {
     try TestNetwork.with(encrypted: true) { network in
       let (far, tally) = (try TCPTransport(network.options()), Tally())
       far.register(node, tally)
       let address = try #require(far.address)
       let near = try network.host(dialling: address) { options in
-        if reason == "TLS has failed" { options.security = try network.options(.host, authority: "other").security }
+        if reason == "TLS failed" { options.security = try network.options(.host, authority: "other").security }
         if reason.hasPrefix("cluster") { options.cluster = "shop" }
-        if reason.hasPrefix("versions") { options.versions = 2...3 }
+        if reason.hasPrefix("format levels") { options.versions = 2...3 }
         if reason == "TLS" { options.security = .loopback }
       }
       try eventually("it is refused") {
@@ -98,6 +98,54 @@ private final class Tally: MessageReceiver {
           ?? false
       }
       #expect(tally.count == 0)
+      try arrives(from: try network.host(dialling: address) { $0.versions = 1...2 }, at: tally)
+    }
+  }
+
+  @Test("A message kind without a format level is not sent, and is counted if a peer sends it anyway")
+  func unknownMessageKinds() throws {
+    try TestNetwork.with(encrypted: false) { network in
+      let (far, tally, sender) = (try TCPTransport(network.options()), Tally(), PeerID.instance(1))
+      far.register(node, tally)
+      let address = try #require(far.address)
+      let near = try network.host(dialling: address)
+      let header = MessageHeader(volume: VolumeID(1), sender: sender, volumeEpoch: .zero)
+      var unknown = Message.begin(kind: 200, header, capacity: 0)
+      Message.seal(&unknown)
+      try arrives(Message.prepare.encoded(header), from: near, at: tally)
+      #expect(near.remoteProcesses[node] == RemoteProcess(release: ProcessStatus.currentRelease))
+      #expect(!near.send(unknown, to: node, isBulk: false))
+
+      // This peer greets as release 0.2.0 does.
+      let socket = try address.open(listening: false, .loopback)
+      defer { close(socket) }
+      let frames = [
+        Hello(versions: 1...1, lane: .express, cluster: "orders").frame, Frame(kind: .register, peer: sender),
+        Frame(kind: .message, peer: node, body: Message.prepare.encoded(header)),
+        Frame(kind: .message, peer: node, body: unknown),
+      ]
+      let bytes: [UInt8] = frames.reduce(into: []) { $1.encode(into: &$0) }
+      try #require(write(socket, bytes, bytes.count) == bytes.count)
+      try eventually("the message is counted") {
+        far.remoteProcesses[sender] == RemoteProcess(release: "0.2.0", unknownMessages: 1)
+      }
+    }
+  }
+
+  @Test("Raising the format level disconnects and refuses the processes that do not support it")
+  func raisedFormatLevel() throws {
+    try TestNetwork.with(encrypted: false) { network in
+      var options = try network.options()
+      options.versions = 1...2
+      let (far, tally) = (try TCPTransport(options), Tally())
+      far.register(node, tally)
+      let address = try #require(far.address)
+      let old = try network.host(dialling: address) { $0.versions = 1...1 }
+      try arrives(from: old, at: tally)
+      far.raiseFormatLevel(to: 2)
+      try eventually("the older process is refused") {
+        old.trouble(with: address)?.detail.contains("format levels 2 to 2") == true && old.peers().isEmpty
+      }
       try arrives(from: try network.host(dialling: address) { $0.versions = 1...2 }, at: tally)
     }
   }
@@ -212,7 +260,7 @@ private final class Tally: MessageReceiver {
       let (before, message) = (near.statistics.dropped, [UInt8](repeating: 1, count: 1 << 20))
       for _ in 0..<200 { near.send(message, to: node) }
       #expect(near.statistics.dropped - before > 100)
-      try eventually("it is given up") { near.trouble(with: proxy.address)?.detail.contains("no sign of life") == true }
+      try eventually("it is given up") { near.trouble(with: proxy.address)?.detail.contains("no heartbeat") == true }
       #expect(near.isListening(node))
       proxy.play(.none)
       try arrives(from: near, at: tally)

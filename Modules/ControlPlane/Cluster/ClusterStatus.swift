@@ -12,8 +12,12 @@ import BorealisCore
 import BorealisEndpointResolver
 import BorealisStorageNode
 import BorealisVolume
+import BorealisMetadataStore
+import BorealisVolumeHost
 
-/// A cluster at one moment, for people and tools.
+/// A snapshot of a cluster's state, which `borealis status --json` prints.
+///
+/// Later releases add only optional fields. A status from an earlier release has nil in the fields that it lacks.
 public struct ClusterStatus: Sendable, Codable, Hashable {
   /// An instance.
   public struct Instance: Sendable, Codable, Hashable {
@@ -25,46 +29,50 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var state: String
     /// The zone that it runs in.
     public var zone: String
-    /// Its class or range; what it has at the moment where its scaler has no name.
+    /// The instance class or capacity range, or the current capacity if the scaler has no name.
     public var size: String
     /// Memory in bytes.
     public var memoryBytes: UInt64
-    /// Its promotion tier.
+    /// The promotion tier.
+    ///
+    /// A failover promotes an instance of the lowest tier first.
     public var tier: Int
-    /// Connections open, and how many there may be.
+    /// The number of open connections.
     public var connections: Int
-    /// How many connections there may be.
+    /// The maximum number of connections.
     public var connectionsMax: Int
     /// Transactions committed since it started.
     public var commits: UInt64
-    /// Nanoseconds that those took until they were durable, added up.
+    /// The total latency of those commits in nanoseconds.
+    ///
+    /// Divide it by `commits` for the mean.
     public var commitNanoseconds: UInt64
     /// Queries answered since it started.
     public var queries: UInt64
-    /// LSNs that a reader is behind; nil for the writer.
+    /// The replica lag in log records; nil for the writer.
     public var lagRecords: UInt64?
-    /// Milliseconds that a reader is behind; nil for the writer.
+    /// The replica lag in milliseconds; nil for the writer.
     public var lagMilliseconds: Double?
-    /// The lowest LSN at which a reader looks at the volume: what storage has to keep for it; nil for the writer.
+    /// The oldest LSN that a reader still reads at, for which storage keeps page versions; nil for the writer.
     public var readPoint: UInt64?
-    /// LSNs between that and the volume's VDL, whose garbage storage cannot collect; nil for the writer.
+    /// The number of log records from `readPoint` to the VDL, which cannot be garbage-collected; nil for the writer.
     public var readPointRecords: UInt64?
-    /// Where its server listens, `host:port`; nil for an engine in the process.
+    /// The `host:port` address of the database server; nil for an embedded engine.
     public var address: String?
-    /// What it has and uses; nil from a cluster of a version that measures nothing.
+    /// The capacity and resource usage; nil from a release that does not measure them.
     public var load: Load?
-    /// True where the reader scaler has added it; else nil.
+    /// True if the reader scaler added the instance; otherwise nil.
     public var isScaled: Bool?
     /// The host that runs it; nil unless the cluster has several.
     public var host: String?
   }
-  /// What an instance has and uses.
+  /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {
     /// Its size in Aurora capacity units.
     public var acu: Double
-    /// The most that its scaler gives.
+    /// The maximum size that its scaler allows, in Aurora capacity units.
     public var acuMax: Double
-    /// The processors that it used in the last second.
+    /// The CPU usage during the last second, where 1.0 is one fully used CPU.
     public var processors: Double
     /// Bytes of its engine and of the pages in its cache.
     public var memoryUsedBytes: UInt64
@@ -83,17 +91,18 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var segments: Int
     /// Bytes of pages and log of its segments.
     public var usedBytes: UInt64
-    /// The most LSNs by which one of its segments is behind its group.
+    /// The lag of its slowest segment behind the most complete copy, in log records.
     public var lagRecords: UInt64
-    /// Damaged places that it has found on its disk since the cluster was started, by reads and by looking through all
-    /// of it.
+    /// The number of corruptions that reads and scrubbing have found on its disk; nil if the node is not running.
     public var damageFound: UInt64?
-    /// How many of those were mended from its peers.
+    /// The number of those that were repaired from other nodes; nil if the node is not running.
     public var damageRepaired: UInt64?
-    /// Why it does not run, or what is wrong with it, for people; nil where nothing is known to be.
+    /// A description of the node's problem, such as why it is down; nil if none is known.
     public var trouble: String?
-    /// Where its process listens, `host:port`; nil for a node of this process.
+    /// The `host:port` address of the node's process; nil for a node in this process.
     public var address: String?
+    /// The number of messages that the node has rejected as malformed since it started; nil if it is not running.
+    public var messagesMalformed: UInt64?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -101,17 +110,17 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var name: String
     /// The instances that new connections go to now.
     public var members: [String]
-    /// Where clients connect to it, `host:port`; nil where nothing listens for it.
+    /// The `host:port` address that clients connect to; nil if the endpoint has no listener.
     public var address: String?
-    /// Connections made there since it listens; nil where nobody counts them.
+    /// The number of connections accepted since the listener started; nil if they are not counted.
     public var accepted: UInt64?
-    /// Connections there that are open now; nil where nobody counts them, as where the kernel leads clients.
+    /// The number of open connections; nil if they are not counted, as with kernel forwarding.
     public var open: Int?
-    /// Of a custom endpoint: the roles that it takes, `reader` or `any`.
+    /// The type of a custom endpoint, `reader` or `any`; nil for other endpoints.
     public var kind: CustomEndpoint.Kind?
-    /// Of a custom endpoint that is a list: its instances.
+    /// The static member list of a custom endpoint; nil if it has none.
     public var staticMembers: [String]?
-    /// Of a custom endpoint that takes all others: the instances that it leaves out.
+    /// The exclusion list of a custom endpoint; nil if it has none.
     public var excludedMembers: [String]?
   }
   /// The cluster's name.
@@ -124,7 +133,7 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var epoch: UInt64
   /// Volume durable LSN.
   public var vdl: UInt64
-  /// Protection groups.
+  /// The number of protection groups.
   public var groups: Int
   /// Instances, the writer first.
   public var instances: [Instance]
@@ -132,15 +141,15 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var nodes: [Node]
   /// Endpoints.
   public var endpoints: [Endpoint]
-  /// The file by which clients verify the instances' certificates (`sslrootcert`); nil where there are none.
+  /// The path of the CA certificate with which clients verify the instances (`sslrootcert`); nil without TLS.
   public var certificateAuthority: String?
   /// Failovers since the cluster was started.
   public var failovers: [FailoverReport]
-  /// What is under way, and instances that wait for something, each with since when; nil where there is nothing.
+  /// The operations in progress and the instances that are waiting, with their start times; nil if there are none.
   public var underWay: [String]?
   /// The backup; nil before the first writer.
   public var backup: BackupStatus?
-  /// Bytes of the databases that the writer has open; nil where its engine does not tell.
+  /// The size in bytes of the databases that the writer has open; nil if the engine does not report it.
   public var dataBytes: UInt64?
   /// Bytes of `dataBytes` that are free pages.
   ///
@@ -148,26 +157,39 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var freeDataBytes: UInt64?
   /// How storage and I/O would be billed.
   public var storageTier: Storage.Tier?
-  /// How readers are scaled, and why none is added where one is wanted; nil where they are not.
+  /// The reader auto scaling policy, and the reason if it cannot add a reader; nil if auto scaling is off.
   public var readerScaling: String?
-  /// What it has used since it was started, of the things that are billed.
+  /// The billable usage since the cluster was started.
   public var usage: Usage?
-  /// What is wrong with other hosts, the controls or their store, for people; nil where nothing is known to be.
+  /// Problems with other hosts, the failover controllers or the cluster store, and dropped messages; nil if none.
   public var hostTroubles: [String]?
+  /// The release of the process that produced this status; nil from release 0.2.0.
+  public var release: String?
+  /// The active format level; nil from release 0.2.0, whose level is 1.
+  public var formatLevel: Int?
+  /// The reachable processes of a cluster on several machines; nil for a cluster in one process.
+  ///
+  /// `Cluster.status()` lists the node processes. `ClusterHost.status()` adds hosts, applications and controllers.
+  public var processes: [ProcessStatus]?
 }
 
 extension Cluster {
-  /// Says where clients connect to an endpoint (`cluster`, `reader`, or a name), for `status()`: a router knows.
+  /// Sets the address that `status()` shows for an endpoint (`cluster`, `reader`, or a name).
+  ///
+  /// A router calls this.
   public nonisolated func setAddress(_ address: EngineAddress?, ofEndpoint name: String) {
     directory.setAddress(address, of: name)
   }
   /// What the writer has done to the volume since it opened it; nil while there is none.
   package var volumeStatistics: VolumeWriterStatistics? { volume?.statistics }
-  /// The cluster now.
+  /// Returns the current state of the cluster.
+  ///
+  /// In a multi-host deployment, it lists only this host's instances.
   public func status() -> ClusterStatus {
     let volume = volume
     let (vdl, groups) = (volume?.vdl ?? hosts?.writer?.vdl ?? .zero, volume?.groups ?? [])
     let writer = members.first { $0.role == .writer }.map { report(of: $0).statistics }
+    let remote = (fleet.remote as? any ProcessReporting)?.processSummary
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
@@ -175,12 +197,15 @@ extension Cluster {
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
-      storageTier: configuration.storage.tier, readerScaling: describeReaderScaling(), usage: usage)
+      storageTier: configuration.storage.tier, readerScaling: describeReaderScaling(), usage: usage,
+      hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
+      formatLevel: host.openedVolume?.metadata.formatLevel ?? remote?.formatLevel ?? FormatLevel.first,
+      processes: remote?.processes)
   }
   private func describeReaderScaling() -> String? {
     guard let scaler = readerScaling.scaler else { return nil }
     return (BuiltInScalers.name(of: scaler) ?? "\(scaler.bounds.lowerBound)-\(scaler.bounds.upperBound)")
-      + (readerScaling.refusal.map { "; none is added: \($0)" } ?? "")
+      + (readerScaling.refusal.map { "; cannot add a reader: \($0)" } ?? "")
   }
   private func describeLoad(_ member: Member) -> ClusterStatus.Load {
     let load = load(of: member, at: SystemClock.now)
@@ -224,7 +249,8 @@ extension Cluster {
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
         usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
-        trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address)
+        trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address,
+        messagesMalformed: statistics?.messagesMalformed)
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.
@@ -237,7 +263,7 @@ extension Cluster {
       return !counted.contains(place.node)
         && (group.index(of: place.node) != nil || counted.isEmpty || !present.isSuperset(of: counted))
     }
-    return lacking == 0 ? nil : "it is no copy yet: \(lacking) of \(groups.count) segments are still to be copied"
+    return lacking == 0 ? nil : "rebuilding: \(lacking) of \(groups.count) segments remain to be copied"
   }
   private func describeEndpoints() -> [ClusterStatus.Endpoint] {
     let all = [Endpoint.cluster, .reader] + directory.customEndpoints.map { Endpoint.custom($0) }

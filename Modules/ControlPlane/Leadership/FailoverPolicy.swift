@@ -14,6 +14,21 @@ public struct FailoverPolicy: Sendable {
     case cutOff = "the writer's host reaches no write quorum of storage nodes"
     case failed = "the appointed host has no writer"
     case forgotten = "the store has forgotten the appointment"
+
+    /// The text for events.
+    ///
+    /// The raw values are part of the simulator's digests, and so cannot change.
+    package var message: String {
+      switch self {
+      case .first: "the cluster had no writer yet"
+      case .ended: "the writer's process ended"
+      case .silent: "the writer's host is unreachable"
+      case .unreachable: "the writer's host has been unreachable from this failover controller for 30 s"
+      case .cutOff: "the writer's host cannot reach a write quorum of storage nodes"
+      case .failed: "the assigned host could not start the writer"
+      case .forgotten: "the cluster store lost the writer assignment"
+      }
+    }
   }
   /// A compare-and-swap that is to be tried.
   public struct Proposal: Hashable, Sendable {

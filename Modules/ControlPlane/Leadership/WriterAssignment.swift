@@ -53,6 +53,20 @@ public struct HostState: Hashable, Sendable, Codable {
 
   /// A host that has just started.
   public init(name: String) { self.name = name }
+
+  /// Decodes the state of a host of any release.
+  ///
+  /// Only the name is required. Missing fields and unknown duties get values that do not cause a failover.
+  public init(from decoder: any Decoder) throws {
+    let fields = try decoder.container(keyedBy: CodingKeys.self)
+    name = try fields.decode(String.self, forKey: .name)
+    appointment = try fields.decodeIfPresent(WriterAssignment.self, forKey: .appointment)
+    duty = try fields.decodeIfPresent(String.self, forKey: .duty).flatMap(Duty.init(rawValue:)) ?? .changes
+    isCandidate = try fields.decodeIfPresent(Bool.self, forKey: .isCandidate) ?? true
+    reachesQuorum = try fields.decodeIfPresent(Bool.self, forKey: .reachesQuorum) ?? true
+    hearsWriter = try fields.decodeIfPresent(Bool.self, forKey: .hearsWriter) ?? false
+    tier = try fields.decodeIfPresent(Int.self, forKey: .tier) ?? 1
+  }
 }
 
 /// The former name of `WriterAssignment`.

@@ -32,23 +32,36 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
       case following
       /// It has all pages of some earlier moment, and gets nothing from the primary.
       case waiting
-      /// The Region that was asked does not hear it.
+      /// It is unreachable from the Region that was asked.
       case silent
+
+      /// Decodes a state.
+      ///
+      /// A state that only a later release knows is read as `changing`.
+      public init(from decoder: any Decoder) throws {
+        self = State(rawValue: try decoder.singleValueContainer().decode(String.self)) ?? .changing
+      }
     }
     /// Its name.
     public var name: String
-    /// Where it listens.
+    /// The `host:port` address that the Region listens on.
     public var address: String
     /// What it does.
     public var state: State
-    /// How far its volume is durable; a secondary that follows has the primary's commits under the same LSNs.
+    /// The durable LSN of its volume; nil if it is unreachable or incomplete.
+    ///
+    /// A secondary uses the primary's LSNs.
     public var lsn: UInt64?
-    /// A secondary: for how long the primary has had commits that it does not know to be there; nil where unknown.
+    /// The replication lag of a secondary in milliseconds, as measured by the primary; nil if it is unknown.
     public var lagMilliseconds: Double?
-    /// Bytes of changes that the primary has sent to it since its writer has begun.
+    /// The number of bytes replicated to this Region since the primary's writer started.
     public var bytesSent: UInt64 = 0
-    /// What is wrong with it, for people.
+    /// A description of the Region's problems, including dropped messages; nil if there are none.
     public var trouble: String?
+    /// The release that the Region runs; nil if it is unreachable, or if the Region that was asked runs 0.2.0.
+    public var release: String?
+    /// The highest format level that the Region supports; nil whenever `release` is nil.
+    public var highestFormatLevel: Int?
 
     package init(name: String, address: String, state: State) {
       (self.name, self.address, self.state) = (name, address, state)
@@ -62,12 +75,14 @@ public struct GlobalStatus: Hashable, Sendable, Codable {
   public var primary: String?
   /// Counted up with each switchover and failover, from 1.
   public var generation: UInt32 = 0
-  /// The recovery point; nil where there is none.
+  /// The recovery point objective (RPO) in milliseconds; nil if none is set.
   public var recoveryPointMilliseconds: UInt64?
   /// Whether commits wait at the moment, so that the recovery point holds.
   public var areCommitsWaiting = false
   /// The Regions, the primary first.
   public var regions: [Region] = []
+  /// The active format level of the Region that was asked; nil from release 0.2.0, whose level is 1.
+  public var formatLevel: Int?
 
   package init(identifier: String, region: String) { (self.identifier, self.region) = (identifier, region) }
 }
@@ -80,14 +95,14 @@ public struct RegionChange: Hashable, Sendable, Codable, CustomStringConvertible
   public let to: String
   /// The time from the request until the new writer took connections.
   public let milliseconds: UInt64
-  /// What may be lost, for people; nil after a switchover.
+  /// A description of the commits that may have been lost; nil after a switchover.
   public let loss: String?
 
   package init(from: String, to: String, milliseconds: UInt64, loss: String?) {
     (self.from, self.to, self.milliseconds, self.loss) = (from, to, milliseconds, loss)
   }
-  /// For people.
+  /// A summary of the change.
   public var description: String {
-    "\(to) writes in place of \(from), after \(milliseconds) ms. \(loss ?? "Nothing is lost.")"
+    "\(to) replaced \(from) as the primary in \(milliseconds) ms. \(loss ?? "No data was lost.")"
   }
 }

@@ -1,17 +1,17 @@
 import Borealis
 import BorealisTCP
 
-/// Why a process cannot take its part in a cluster on several machines.
+/// The reason why a process cannot start or operate in a cluster on several machines.
 public struct MachinesError: Error, Hashable, Sendable, Codable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable, Codable {
-    /// What it was told makes no sense, or does not fit the cluster.
+    /// An option is invalid, or does not match the cluster.
     case invalidArgument
-    /// It cannot listen, or others do not answer or refuse it.
+    /// The process cannot listen, or its peers are unreachable or refuse the connection.
     case network
-    /// Its directory cannot be used.
+    /// The data directory cannot be used.
     case directory
-    /// Another process has what it wants.
+    /// Another process is using the directory or the cluster.
     case taken
   }
   /// The kind of failure.
@@ -20,12 +20,14 @@ public struct MachinesError: Error, Hashable, Sendable, Codable, CustomStringCon
   public let detail: String
   /// What to do.
   public let advice: String?
+  /// The stored format level if it is higher than this release supports; otherwise nil.
+  public internal(set) var unsupportedFormatLevel: Int?
 
   init(_ code: Code, _ detail: String, advice: String? = nil) {
     (self.code, self.detail, self.advice) = (code, detail, advice)
   }
   init(_ error: TCPError) { self.init(error.code == .invalidAddress ? .invalidArgument : .network, "\(error)") }
-  /// One line for people.
+  /// A one-line message with the detail and the advice.
   public var description: String { detail + (advice.map { "; " + $0 } ?? "") }
 }
 
@@ -33,7 +35,7 @@ extension StorageBackendError {
   init(_ error: MachinesError) {
     self.init(
       error.code == .taken ? .locked : .cannotOpen, operation: "open", file: nil, detail: error.detail,
-      advice: error.advice ?? "check the addresses of the storage nodes, and the bundle of certificates")
+      advice: error.advice ?? "check the addresses of the storage nodes and the certificate bundle")
   }
 }
 

@@ -16,6 +16,12 @@ protocol RPCChannel: Transport {
   func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool
   /// Belongs to a cluster from now on.
   func adopt(cluster: String)
+  /// The active format level.
+  var formatLevel: Int { get }
+  /// Raises the active format level; a lower level is ignored.
+  func raiseFormatLevel(to level: Int)
+  /// The process behind each peer of another process.
+  var remoteProcesses: [PeerID: RemoteProcess] { get }
   /// Has the thread that receives records flush them.
   func flush(through nodes: any Transport)
   /// Ends all connections.

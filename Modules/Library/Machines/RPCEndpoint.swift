@@ -46,6 +46,8 @@ final class RPCEndpoint: MessageReceiver {
     var calls: [UInt64: Call] = [:]
     var work: [Key: Work] = [:]
     var lastNumber: UInt64 = 0
+    /// The number of unreadable messages from each connected peer.
+    var dropped: [PeerID: UInt64] = [:]
     var isClosed = false
   }
   /// The length of a round, and how long an answer is kept that its caller has not taken, in milliseconds.
@@ -64,7 +66,7 @@ final class RPCEndpoint: MessageReceiver {
   init(_ transport: any RPCChannel) {
     self.transport = transport
     transport.register(peer, self)
-    _ = WorkerThread("desk") { [self] in
+    _ = WorkerThread("rpc") { [self] in
       while !isClosed {
         ThreadSignal().wait(milliseconds: Self.round)
         askAfterCalls()
@@ -87,13 +89,39 @@ final class RPCEndpoint: MessageReceiver {
   /// The desks of the processes that it is connected to, or that of the one that it has dialled at an address.
   func others(at address: TCPAddress? = nil) -> [PeerID] { transport.peers(at: address).filter { $0.value >> 62 == 3 } }
 
+  // MARK: Releases
+
+  /// Counts a message that this process cannot read, so that `status` shows the mismatch.
+  func countDropped(from sender: PeerID) {
+    guard transport.isListening(sender) else { return }
+    state.withLock { $0.dropped[sender, default: 0] += 1 }
+  }
+  /// The description of this process for its next report.
+  var processReport: ProcessReport {
+    let (peers, remote) = (others(), transport.remoteProcesses)
+    let counts = state.withLock { state in
+      state.dropped = state.dropped.filter { peers.contains($0.key) }
+      return state.dropped
+    }
+    let dropped = peers.map { peer in
+      ProcessReport.Dropped(
+        peer: peer.value, release: remote[peer]?.release ?? ProcessStatus.currentRelease,
+        count: (counts[peer] ?? 0) + (remote[peer]?.unknownMessages ?? 0))
+    }
+    return ProcessReport(
+      release: ProcessStatus.currentRelease, highestFormatLevel: FormatLevel.supported,
+      dropped: dropped.filter { $0.count > 0 })
+  }
+
   // MARK: Notices
 
   /// Has `listener` called with each notice of a topic, on a connection's thread; it must not block.
   func listen<Notice: Decodable>(to topic: RPCMessage.Topic, _ listener: @escaping @Sendable (PeerID, Notice) -> Void)
   where Notice: SendableMetatype {
     state.withLock { state in
-      state.listeners[topic] = { sender, body in if let notice = Notice(json: body) { listener(sender, notice) } }
+      state.listeners[topic] = { [self] sender, body in
+        if let notice = Notice(json: body) { listener(sender, notice) } else { countDropped(from: sender) }
+      }
     }
   }
   /// Tells all processes that it is connected to; a notice may be lost.
@@ -121,8 +149,11 @@ final class RPCEndpoint: MessageReceiver {
   func serve<Request: Decodable & Sendable, Reply: Encodable & Sendable>(
     _ topic: RPCMessage.Topic, _ server: @escaping @Sendable (Request) async -> Reply
   ) {
-    serve(topic) { _, body in
-      guard let request = Request(json: body) else { return [] }
+    serve(topic) { [self] caller, body in
+      guard let request = Request(json: body) else {
+        countDropped(from: caller)
+        return []
+      }
       return await server(request).json
     }
   }
@@ -165,7 +196,13 @@ final class RPCEndpoint: MessageReceiver {
     _ other: PeerID, _ topic: RPCMessage.Topic, _ request: some Encodable, patience: UInt64 = 5000,
     while isWanted: @escaping @Sendable () -> Bool = { true }
   ) async -> Reply? {
-    (try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted)).flatMap(Reply.init(json:))
+    guard let bytes = try? await call(other, topic, bytes: request.json, patience: patience, while: isWanted) else {
+      return nil
+    }
+    let reply = Reply(json: bytes)
+    // An empty reply means that the peer could not read the request, which the peer counts.
+    if reply == nil, !bytes.isEmpty { countDropped(from: other) }
+    return reply
   }
 
   /// Sends a request, or keeps it for the next round where there is a connection without room.
@@ -210,11 +247,15 @@ final class RPCEndpoint: MessageReceiver {
 
   @discardableResult
   private func send(_ message: RPCMessage, to other: PeerID) -> Bool {
-    // Rows and pages must not stand before signs of life; all messages of one call share a lane, and so stay in order.
-    transport.send(message.encoded, to: other, isBulk: message.topic == .sql || message.topic == .replication)
+    guard message.isAllowed(at: transport.formatLevel) else { return false }
+    // Rows and pages must not delay heartbeats. All messages of one call share a lane, and so stay in order.
+    return transport.send(message.encoded, to: other, isBulk: message.topic == .sql || message.topic == .replication)
   }
   func receive(_ bytes: [UInt8]) {
-    guard let message = RPCMessage(bytes) else { return }
+    guard let message = RPCMessage(bytes) else {
+      if let sender = RPCMessage.sender(of: bytes) { countDropped(from: sender) }
+      return
+    }
     let key = Key(caller: message.sender, number: message.number)
     switch message.kind {
     case .notice:

@@ -37,6 +37,18 @@ struct RPCMessage: Hashable, Sendable {
   func answer(_ kind: Kind, from sender: PeerID) -> RPCMessage {
     RPCMessage(kind: kind, topic: topic, sender: sender, number: number)
   }
+  /// Whether the message, and the SQL step or replication message in its body, may be sent at a format level.
+  func isAllowed(at level: Int) -> Bool {
+    guard Format.rpcMessage.allows(Self.version, at: level), Format.rpcKind.allows(kind.rawValue, at: level),
+      Format.rpcTopic.allows(topic.rawValue, at: level)
+    else { return false }
+    return switch (kind, topic) {
+    case (.request, .sql) where !body.isEmpty: Format.sqlStep.allows(body[0], at: level)
+    case (.notice, .replication) where body.count > 1:
+      Format.regionMessage.allows(body[0], at: level) && Format.replicationKind.allows(body[1], at: level)
+    default: true
+    }
+  }
   var encoded: [UInt8] {
     var bytes = [Self.version, kind.rawValue, topic.rawValue]
     bytes.reserveCapacity(Self.headerBytes + body.count)
@@ -48,16 +60,22 @@ struct RPCMessage: Hashable, Sendable {
 }
 
 extension RPCMessage {
+  /// The sender of a message that may otherwise be unreadable.
+  ///
+  /// Every version keeps the sender at this offset.
+  static func sender(of bytes: [UInt8]) -> PeerID? {
+    bytes.count >= headerBytes ? PeerID(rawValue: number(in: bytes, at: 3)) : nil
+  }
+  private static func number(in bytes: [UInt8], at offset: Int) -> UInt64 {
+    UInt64(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self) })
+  }
   /// Reads a message; nil where it is of a later version, or is none.
   init?(_ bytes: [UInt8]) {
-    guard bytes.count >= Self.headerBytes, bytes[0] == Self.version, let kind = Kind(rawValue: bytes[1]),
+    guard let sender = Self.sender(of: bytes), bytes[0] == Self.version, let kind = Kind(rawValue: bytes[1]),
       let topic = Topic(rawValue: bytes[2])
     else { return nil }
-    func number(at offset: Int) -> UInt64 {
-      UInt64(littleEndian: bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: UInt64.self) })
-    }
     self.init(
-      kind: kind, topic: topic, sender: PeerID(rawValue: number(at: 3)), number: number(at: 11),
+      kind: kind, topic: topic, sender: sender, number: Self.number(in: bytes, at: 11),
       body: Array(bytes[Self.headerBytes...]))
   }
 }

@@ -1,14 +1,17 @@
 import BorealisCore
+import BorealisWire
 
-/// A few facts as text: lines of `name value`, of which the first is `version 1`, and the last one `crc32c` in
-/// hexadecimal over all bytes before that line.
+/// A few facts as text: lines of `name value`, of which the first is `version` with the format level, and the last one
+/// `crc32c` in hexadecimal over all bytes before that line.
 package struct CheckedRecord: Sendable {
   private var fields: [(name: String, value: String)]
   /// Where it was read, for errors.
   private var place = ""
 
   /// Makes a record; names have no blanks, and neither names nor values have line feeds.
-  package init(_ fields: [(name: String, value: String)]) { self.fields = [("version", "1")] + fields }
+  package init(_ fields: [(name: String, value: String)], formatLevel: Int = 1) {
+    self.fields = [("version", "\(formatLevel)")] + fields
+  }
 
   /// Reads a record that was found at `place`.
   ///
@@ -27,7 +30,14 @@ package struct CheckedRecord: Sendable {
       let parts = line.split(separator: " ", maxSplits: 1)
       return parts.count == 2 ? (String(parts[0]), String(parts[1])) : nil
     }
-    guard try number("version") == 1 else { throw MetadataStoreError(.corrupt, "\(place) is of a later version") }
+    let level = Int(clamping: try number("version"))
+    guard level >= FormatLevel.first else { throw MetadataStoreError(.corrupt, "\(place) has no valid 'version'") }
+    guard level <= FormatLevel.supported else {
+      let (detail, advice) = FormatLevel.refusal(of: level, at: place)
+      var error = MetadataStoreError(.corrupt, detail, advice: advice)
+      error.unsupportedFormatLevel = level
+      throw error
+    }
   }
 
   /// The value of a field; nil where there is none.
@@ -58,6 +68,7 @@ extension VolumeMetadata {
       groupPages: Int(clamping: try record.number("groupPages")), policy: record["policy"] ?? "",
       allocationLimit: try record.number("allocationLimit"))
     isBeingCreated = record["creating"] != nil
+    formatLevel = Int(clamping: try record.number("version"))
   }
 
   /// The metadata as every store writes it.
@@ -67,6 +78,6 @@ extension VolumeMetadata {
       ("extentPages", "\(extentPages)"), ("groupPages", "\(groupPages)"), ("policy", policy),
       ("allocationLimit", "\(allocationLimit)"),
     ]
-    return CheckedRecord(fields + (isBeingCreated ? [("creating", "yes")] : []))
+    return CheckedRecord(fields + (isBeingCreated ? [("creating", "yes")] : []), formatLevel: formatLevel)
   }
 }

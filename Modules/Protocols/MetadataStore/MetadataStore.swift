@@ -18,6 +18,10 @@ public struct VolumeMetadata: Sendable, Hashable {
   public var allocationLimit: UInt64
   /// Whether its first group has no members yet: nothing was written, and who finds it so creates it anew.
   public var isBeingCreated = false
+  /// The active format level, from 1.
+  ///
+  /// Nothing that needs a higher level is sent or stored for this volume.
+  public var formatLevel = 1
 
   /// Makes metadata.
   public init(
@@ -88,6 +92,10 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   public let detail: String
   /// What to do about it, where that is known.
   public let advice: String?
+  /// The stored format level if it is higher than this release supports; otherwise nil.
+  ///
+  /// The code is then `.corrupt`, but the data is intact, and a later release can open it.
+  public internal(set) var unsupportedFormatLevel: Int?
   /// Makes an error.
   public init(_ code: Code, _ detail: String, advice: String? = nil) {
     self.advice = advice
@@ -97,5 +105,7 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   /// Whether the same call may succeed later.
   public var isRetryable: Bool { code == .unavailable || code == .conflict }
   /// One line for people.
-  public var description: String { "volume metadata: \(code.rawValue): \(detail)" }
+  public var description: String {
+    unsupportedFormatLevel == nil ? "volume metadata: \(code.rawValue): \(detail)" : detail
+  }
 }

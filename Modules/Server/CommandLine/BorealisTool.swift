@@ -1,11 +1,12 @@
 import ArgumentParser
+import Borealis
 import BorealisControl
 
 /// The `borealis` command.
 @main
 struct BorealisTool: AsyncParsableCommand {
-  /// What `borealis --version` and the Debian package say.
-  static let version = "0.2.0"
+  /// The output of `borealis --version`, which is also the version of the Debian package.
+  static let version = ProcessStatus.currentRelease
 
   static let configuration = CommandConfiguration(
     commandName: "borealis",

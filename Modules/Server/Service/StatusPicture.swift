@@ -8,7 +8,8 @@ extension ClusterStatus {
   package var picture: String {
     var lines = [
       "cluster \(identifier)   engine \(engine)   replication \(replication)   epoch \(epoch)   VDL \(vdl)   "
-        + "protection groups \(groups)"
+        + "protection groups \(groups)",
+      "release \(release ?? FormatLevel.firstRelease)   format level \(formatLevel ?? FormatLevel.first)",
     ]
     if let certificateAuthority { lines.append("certificate authority \(certificateAuthority)") }
     lines.append("")
@@ -30,7 +31,7 @@ extension ClusterStatus {
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(
-      ["storage node", "zone", "state", "segments", "used", "behind"] + (areRemote ? ["machine"] : []),
+      ["storage node", "zone", "state", "segments", "used", "lag"] + (areRemote ? ["machine"] : []),
       nodes.map { node in
         [
           node.identifier, node.zone, node.isRunning ? "running" : "DOWN", "\(node.segments)",
@@ -38,26 +39,37 @@ extension ClusterStatus {
         ] + (areRemote ? [node.address ?? ""] : [])
       })
     if let dataBytes, let free = freeDataBytes.map({ min($0, dataBytes) }) {
-      let rest = free > 0 ? ", and \(ByteCount(free)) of free pages" : ""
-      lines.append("  the data take \(ByteCount(dataBytes - free))\(rest); each node has a copy, and its log")
+      let rest = free > 0 ? ", plus \(ByteCount(free)) of free pages" : ""
+      lines.append("  data size \(ByteCount(dataBytes - free))\(rest); each node stores a copy and its log")
     }
     // A sentence is no column.
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
-    lines.append("")
+    for node in nodes {
+      guard let count = node.messagesMalformed, count > 0 else { continue }
+      lines.append("  \(node.identifier): malformed messages rejected: \(count); compare the releases of all processes")
+    }
+    lines += processLines + [""]
     lines += table(
       ["endpoint", "leads to"] + (isServed ? ["address"] : []),
       endpoints.map {
-        [$0.name, $0.members.isEmpty ? "nobody" : $0.members.joined(separator: " ")]
+        [$0.name, $0.members.isEmpty ? "no instances" : $0.members.joined(separator: " ")]
           + (isServed ? [$0.address ?? ""] : [])
       })
     if let backup { lines += [""] + backup.lines }
-    if let underWay { lines += ["", "under way:"] + underWay.map { "  \($0)" } }
+    if let underWay { lines += ["", "in progress:"] + underWay.map { "  \($0)" } }
     if let last = failovers.last {
       lines += [
-        "", failovers.count == 1 ? "one failover:" : "\(failovers.count) failovers, the last one:", last.timeline,
+        "", failovers.count == 1 ? "1 failover:" : "\(failovers.count) failovers; the most recent:", last.timeline,
       ]
     }
     return lines.joined(separator: "\n")
+  }
+  private var processLines: [String] {
+    guard let processes, !processes.isEmpty else { return [] }
+    return [""]
+      + table(
+        ["process", "name", "release", "highest format level"],
+        processes.map { [$0.kind, $0.name, $0.release, "\($0.highestFormatLevel)"] })
   }
   /// What each instance has and uses; the bar is its greatest size.
   private var loadLines: [String] {
@@ -76,8 +88,8 @@ extension ClusterStatus {
       ]
     }
     guard !rows.isEmpty else { return [] }
-    return [""] + table(["load of", "ACU", "processors", "memory", "working set", "█ in use  ░ size"], rows)
-      + (readerScaling.map { ["  readers are scaled: \($0)"] } ?? [])
+    return [""] + table(["instance", "ACU", "CPU", "memory", "working set", "█ in use  ░ size"], rows)
+      + (readerScaling.map { ["  reader auto scaling: \($0)"] } ?? [])
   }
   private func processors(of instance: Instance, _ load: Load) -> Double {
     ((try? BuiltInScalers.capacity(named: instance.size)) as? ProvisionedScaler)?.initial.processors
@@ -106,9 +118,9 @@ package func table(_ header: [String], _ rows: [[String]]) -> [String] {
 
 extension BackupStatus {
   fileprivate var lines: [String] {
-    var lines = ["backup \(place ?? "is switched off")"]
+    var lines = ["backup \(place ?? "disabled")"]
     if place != nil {
-      lines[0] += "   window \(windowSeconds / 86400) d   \(ByteCount(bytes))   backlog \(ByteCount(backlogBytes))"
+      lines[0] += "   retention \(windowSeconds / 86400) d   \(ByteCount(bytes))   backlog \(ByteCount(backlogBytes))"
       if let earliest, let latest {
         lines.append(
           "  restorable \(utc(min(earliest, latest))) to \(utc(latest))" + (gaps > 0 ? ", with \(gaps) gaps" : ""))
@@ -116,9 +128,9 @@ extension BackupStatus {
         lines.append("  nothing is restorable yet")
       }
     }
-    if let fullCopyBytes { lines.append("  a full copy is being written: \(ByteCount(fullCopyBytes)) so far") }
-    if let trouble { lines.append("  it does not go on: \(trouble)") }
-    if let origin { lines.append("  pages that it has not changed come from \(origin)") }
+    if let fullCopyBytes { lines.append("  base backup in progress: \(ByteCount(fullCopyBytes)) written") }
+    if let trouble { lines.append("  the backup is stalled: \(trouble)") }
+    if let origin { lines.append("  unchanged pages are read from \(origin)") }
     if let copiedBytes, let bytesToCopy {
       let part = Int(20 * copiedBytes / max(1, bytesToCopy))
       let bar = String(repeating: "█", count: part) + String(repeating: "░", count: 20 - part)

@@ -1,9 +1,9 @@
 import BorealisSystem
 import CBorealisTCP
 
-/// The certificate authority of one cluster: it makes the bundles by which its processes know each other.
+/// The certificate authority of one cluster, which issues the bundles with which processes authenticate each other.
 ///
-/// Whoever has its file can join the cluster as anything. No process needs that file to run.
+/// The authority's file lets its holder join the cluster in any role, so keep it secret. No process needs it to run.
 public struct ClusterAuthority: Sendable {
   /// What a process may be.
   public enum Role: String, Sendable {
@@ -39,8 +39,12 @@ public struct ClusterAuthority: Sendable {
       let host = try TCPAddress(address.description).host
       names.append((host.contains(":") || host.allSatisfy { $0.isNumber || $0 == "." } ? "IP:" : "DNS:") + host)
     }
-    guard bundle != path else { throw TCPError(.certificates, path, "is the authority itself; give another file") }
-    guard let authority = Files.text(of: path) else { throw TCPError(.certificates, path, "cannot be read") }
+    guard bundle != path else {
+      throw TCPError(.certificates, path, "this file is the certificate authority; write the bundle to another path")
+    }
+    guard let authority = Files.text(of: path) else {
+      throw TCPError(.certificates, path, "the certificate authority cannot be read")
+    }
     let text = try issue("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", by: authority, names)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
   }
@@ -49,7 +53,8 @@ public struct ClusterAuthority: Sendable {
     let list = names.isEmpty ? nil : names.joined(separator: ",")
     guard let text = borealis_tls_issue(authority, name, list, .random(in: 1...UInt64.max), Self.days) else {
       throw TCPError(
-        .certificates, path, "is no authority that can sign (\(String(cString: borealis_tls_reason(nil))))")
+        .certificates, path,
+        "the file is not a valid certificate authority (\(String(cString: borealis_tls_reason(nil))))")
     }
     defer { free(text) }
     return String(cString: text)

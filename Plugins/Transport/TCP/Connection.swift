@@ -2,6 +2,7 @@ import BorealisCore
 import BorealisSystem
 import BorealisTransport
 import BorealisWire
+import CBorealisRelease
 import CBorealisTCP
 
 /// One connection, from its handshake to its end, on a thread of its own: it greets, reads and delivers, sends what
@@ -35,11 +36,11 @@ struct Connection {
       let outlet = Outlet(socket, tls: tls, limit: exchange.options.outboxBytes)
     else {
       close(socket)
-      return (TCPError(.unreachable, subject, "this process has no open files or no memory left"), false)
+      return (TCPError(.unreachable, subject, "this process is out of file descriptors or memory"), false)
     }
     defer { outlet.close() }
     guard exchange.enter(outlet, dialled: dialled?.address) else {
-      return (TCPError(.unreachable, subject, "the transport takes no connection now"), false)
+      return (TCPError(.unreachable, subject, "the transport is stopped or has too many connections"), false)
     }
     var connection = Connection(socket: socket, outlet: outlet, exchange: exchange, dialled: dialled)
     do throws(FrameError) {
@@ -74,7 +75,7 @@ struct Connection {
       if waits[1].revents != 0 { _ = read(outlet.alarm, buffer.baseAddress, 64) }
       if waits[0].revents & ~Int16(POLLOUT) != 0 {
         let count = recv(socket, buffer.baseAddress, buffer.count, 0)
-        if count == 0 { return "the other end has closed the connection" }
+        if count == 0 { return "the peer closed the connection" }
         if count < 0, errno != EAGAIN, errno != EINTR { return Files.reason() }
         if count > 0 { try take(UnsafeRawBufferPointer(rebasing: buffer[..<count])) }
         // A stranger cannot stay by sending a byte now and then.
@@ -83,7 +84,7 @@ struct Connection {
       guard SystemClock.now >= nextRound else { continue }
       (silentRounds, nextRound) = (silentRounds + 1, SystemClock.now.advanced(byMilliseconds: interval))
       guard silentRounds <= Self.patience else {
-        return "it has given no sign of life for \(Self.patience * interval) ms"
+        return "the peer sent no heartbeat for \(Self.patience * interval) ms"
       }
       if isGreeted { outlet.add(Frame(kind: .ping)) }
     }
@@ -92,9 +93,11 @@ struct Connection {
   private mutating func take(_ bytes: UnsafeRawBufferPointer) throws(FrameError) {
     let name = try outlet.take(bytes, into: &reader, naming: !hasSaidHello)
     if !hasSaidHello, outlet.tls == nil || name != nil {
-      let options = exchange.options
       mayHaveNodes = name?.hasPrefix(ClusterAuthority.Role.node.rawValue + " ") ?? true
-      outlet.add(Hello(versions: options.versions, lane: dialled?.lane ?? .express, cluster: exchange.cluster).frame)
+      let hello = Hello(
+        versions: exchange.versions, lane: dialled?.lane ?? .express, cluster: exchange.cluster,
+        release: String(cString: borealis_release()))
+      outlet.add(hello.frame)
       hasSaidHello = true
     }
     var messages: [Outgoing] = []
@@ -102,13 +105,14 @@ struct Connection {
     defer { if !messages.isEmpty { exchange.deliver(messages) } }
     while let frame = try reader.next() {
       if frame.kind == .refuse {
-        throw FrameError(reason: "it refuses this process: \(Self.printable(frame.body))", isTheirs: true)
+        throw FrameError(reason: "the peer refused the connection: \(Self.printable(frame.body))", isTheirs: true)
       }
       guard isGreeted else {
         try greet(Hello(frame))
         continue
       }
       if frame.kind == .message {
+        if frame.body.isEnvelope(above: FormatLevel.supported) { exchange.countUnknownMessage(at: outlet) }
         messages.append(Outgoing(to: frame.peer, bytes: frame.body))
       } else {
         try heed(frame)
@@ -116,19 +120,22 @@ struct Connection {
     }
     guard !isGreeted else { return }
     bytesOfStranger += bytes.count
-    if bytesOfStranger > Self.strangerBytesMax { throw FrameError(reason: "it sends much, and no greeting") }
+    if bytesOfStranger > Self.strangerBytesMax {
+      throw FrameError(reason: "the peer sent too much data before its greeting")
+    }
   }
 
   private mutating func greet(_ hello: Hello) throws(FrameError) {
-    let (own, theirs) = (exchange.options.versions, hello.versions)
+    let (own, theirs) = (exchange.versions, hello.versions)
     guard own.overlaps(theirs) else {
       throw FrameError(
-        reason: "it speaks versions \(theirs.lowerBound) to \(theirs.upperBound) of the protocol, and this process "
-          + "\(own.lowerBound) to \(own.upperBound); upgrade the older one")
+        reason: "the peer (release \(hello.release ?? FormatLevel.firstRelease)) accepts format levels "
+          + "\(theirs.lowerBound) to \(theirs.upperBound), and this process accepts \(own.lowerBound) to "
+          + "\(own.upperBound); upgrade the older of the two")
     }
-    guard exchange.admit(outlet, lane: dialled?.lane ?? hello.lane, cluster: hello.cluster) else {
+    guard exchange.admit(outlet, lane: dialled?.lane ?? hello.lane, hello) else {
       let name = Self.printable(Array(hello.cluster.utf8))
-      throw FrameError(reason: "it belongs to cluster '\(name)', not to '\(exchange.cluster)'")
+      throw FrameError(reason: "the peer belongs to cluster '\(name)', not to '\(exchange.cluster)'")
     }
     (isGreeted, reader.bodyMax) = (true, Frame.bodyMax)
   }
@@ -137,14 +144,16 @@ struct Connection {
     switch frame.kind {
     case .register:
       guard mayHaveNodes || frame.peer.node == nil else {
-        throw FrameError(reason: "it says that it has \(frame.peer), and its certificate is not that of a storage node")
+        throw FrameError(reason: "the peer announced \(frame.peer), but its certificate is not that of a storage node")
       }
-      guard exchange.learn(frame.peer, at: outlet) else { throw FrameError(reason: "it names too many peers") }
+      guard exchange.learn(frame.peer, at: outlet) else {
+        throw FrameError(reason: "the peer announced too many identities")
+      }
     case .unregister: exchange.forget(frame.peer, at: outlet)
     case .ping:
       if !isReady, let dialled { exchange.note(.connected, of: dialled.address, dialled.lane) }
       isReady = true
-    case .hello, .message, .refuse: throw FrameError(reason: "it has greeted twice")
+    case .hello, .message, .refuse: throw FrameError(reason: "the peer sent a second greeting")
     }
   }
 
@@ -158,7 +167,7 @@ struct Connection {
     for _ in 0..<10 where poll(&wait, 1, 20) == 1 && recv(socket, &rest, rest.count, 0) <= 0 { return }
   }
   /// What the other end has written stays text in a log.
-  private static func printable(_ bytes: [UInt8]) -> String {
+  static func printable(_ bytes: [UInt8]) -> String {
     String(decoding: bytes.map { (32..<127).contains($0) ? $0 : UInt8(ascii: "?") }, as: UTF8.self)
   }
 }

@@ -2,6 +2,7 @@ import BorealisCore
 import BorealisSystem
 import BorealisTransport
 import BorealisWire
+import Synchronization
 
 /// What the threads of one transport share: who is here, and by which connections the others are reached.
 final class Exchange: Sendable {
@@ -14,8 +15,10 @@ final class Exchange: Sendable {
     let outlet: Outlet
     /// The address that was dialled; nil where the other end has dialled.
     let dialled: TCPAddress?
-    /// The cluster that the other end has named.
-    var cluster = ""
+    /// The greeting of the other end; nil until it has arrived.
+    var hello: Hello?
+    /// The number of volume messages of an unknown version or kind that have arrived.
+    var unknownMessages: UInt64 = 0
     /// Its lane; nil until the other end has greeted.
     var lane: Lane?
     var peers: Set<PeerID> = []
@@ -39,6 +42,7 @@ final class Exchange: Sendable {
   /// Flushes the logs of this process's storage nodes on the thread that asks; nil where there are none.
   let flusher = Guarded<(any Transport)?>(nil)
   private let state = Guarded(State())
+  private let level = Atomic(FormatLevel.first)
 
   init(_ options: TCPOptions) throws(TCPError) {
     self.options = options
@@ -61,11 +65,11 @@ final class Exchange: Sendable {
   }
   /// The other end has greeted: it hears of all peers here, and from now on of each change; false where it belongs to
   /// another cluster.
-  func admit(_ outlet: Outlet, lane: Lane, cluster: String) -> Bool {
+  func admit(_ outlet: Outlet, lane: Lane, _ hello: Hello) -> Bool {
     state.withLock { state in
-      guard Self.fit(cluster, state.cluster) else { return false }
+      guard Self.fit(hello.cluster, state.cluster) else { return false }
       for i in state.lines.indices where state.lines[i].outlet === outlet {
-        (state.lines[i].lane, state.lines[i].cluster) = (lane, cluster)
+        (state.lines[i].lane, state.lines[i].hello) = (lane, hello)
       }
       for peer in state.registered { outlet.add(Frame(kind: .register, peer: peer)) }
       outlet.add(Frame(kind: .ping))
@@ -80,8 +84,35 @@ final class Exchange: Sendable {
   func adopt(_ cluster: String) {
     state.withLock { state in
       state.cluster = cluster
-      for line in state.lines where !Self.fit(line.cluster, cluster) { line.outlet.cut() }
+      for line in state.lines where !Self.fit(line.hello?.cluster ?? "", cluster) { line.outlet.cut() }
     }
+  }
+  /// The active format level.
+  var formatLevel: Int { level.load(ordering: .relaxed) }
+  /// The format levels that the greeting offers.
+  var versions: ClosedRange<UInt16> {
+    max(
+      options.versions.lowerBound, min(UInt16(clamping: formatLevel), options.versions.upperBound))...options.versions
+      .upperBound
+  }
+  /// Raises the active format level, and closes the connections of processes that do not support it.
+  func raiseFormatLevel(to new: Int) {
+    guard new > formatLevel, new <= options.versions.upperBound else { return }
+    state.withLock { state in
+      level.max(new, ordering: .relaxed)
+      for line in state.lines where line.hello.map({ $0.versions.upperBound < new }) == true { line.outlet.cut() }
+    }
+  }
+  func countUnknownMessage(at outlet: Outlet) { change(outlet) { line, _ in line.unknownMessages += 1 } }
+  var remoteProcesses: [PeerID: RemoteProcess] {
+    var found: [PeerID: RemoteProcess] = [:]
+    for line in state.withLock({ $0.lines }) {
+      let release = line.hello?.release ?? FormatLevel.firstRelease
+      for peer in line.peers {
+        found[peer, default: RemoteProcess(release: release)].unknownMessages += line.unknownMessages
+      }
+    }
+    return found
   }
   func leave(_ outlet: Outlet) { state.withLock { $0.lines.removeAll { $0.outlet === outlet } } }
   /// False where the other end has too many.

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisWire
 
 /// One unit of what travels on a connection; `Documentation/Internals/Network.md` has the bytes.
 struct Frame: Hashable, Sendable {
@@ -67,16 +68,17 @@ struct FrameReader: Sendable {
     }
     let (count, start) = (Int(number(at: 0, UInt32.self)), offset + Frame.headerBytes)
     guard let kind = UInt8(exactly: number(at: 4, UInt32.self)).flatMap(Frame.Kind.init) else {
-      throw FrameError(reason: "it sends what is no frame of Borealis; is that the right port, with the same security?")
+      throw FrameError(
+        reason: "the peer sent an unknown frame; check the port, and that both ends use the same TLS settings")
     }
     guard count <= (kind == .message ? bodyMax : Frame.strangerBodyMax) else {
-      throw FrameError(reason: "it announces a frame of \(count) bytes, which is too long")
+      throw FrameError(reason: "the peer announced a frame of \(count) bytes, which exceeds the limit")
     }
     guard bytes.count - start >= count else { return nil }
     let body = Array(bytes[start..<start + count])
     let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[offset..<start - 4])) }
     guard CRC32C.checksum(body, seed: head) == number(at: 16, UInt32.self) else {
-      throw FrameError(reason: "a frame has come damaged")
+      throw FrameError(reason: "a frame failed its checksum")
     }
     defer { offset = start + count }
     return Frame(kind: kind, peer: PeerID(rawValue: number(at: 8, UInt64.self)), body: body)
@@ -115,32 +117,54 @@ enum EnvelopeKind: UInt8 {
   }
 }
 
-/// What each end says first.
+extension [UInt8] {
+  /// Whether these bytes are a volume message whose version or kind is unknown or needs a level above `level`.
+  func isEnvelope(above level: Int) -> Bool {
+    guard count > 5, self[0] == UInt8(ascii: "B") else { return false }
+    if Format.envelope.allows(self[4], at: level), Format.messageKind.allows(self[5], at: level) { return false }
+    return starts(with: "BRL1".utf8)
+  }
+}
+
+/// The greeting, which each end sends first.
 struct Hello: Hashable, Sendable {
+  /// The active format level of the sender, up to the highest level that it supports.
   var versions: ClosedRange<UInt16>
   var lane: Lane
   var cluster: String
+  /// The sender's release.
+  ///
+  /// Release 0.2.0 sends none, and ignores it.
+  var release: String?
 
   var frame: Frame {
     var body: [UInt8] = []
     body.appendInteger(versions.lowerBound)
     body.appendInteger(versions.upperBound)
     let name = cluster.utf8.prefix(255)
-    return Frame(kind: .hello, body: body + [lane.rawValue, UInt8(name.count)] + name)
+    body += [lane.rawValue, UInt8(name.count)] + name
+    if let release = release?.utf8.prefix(255) { body += [UInt8(release.count)] + release }
+    return Frame(kind: .hello, body: body)
   }
 }
 
 extension Hello {
-  /// Reads a greeting; later versions may say more after the name.
+  /// Reads a greeting; later releases may append further fields.
   init(_ frame: Frame) throws(FrameError) {
     let body = frame.body
     guard frame.kind == .hello, body.count >= 6, body.count >= 6 + Int(body[5]), let lane = Lane(rawValue: body[4])
     else {
-      throw FrameError(reason: "it has not begun with a greeting")
+      throw FrameError(reason: "the peer did not start with a valid greeting")
     }
     let (lowest, highest) = (UInt16(body[0]) | UInt16(body[1]) << 8, UInt16(body[2]) | UInt16(body[3]) << 8)
-    guard lowest <= highest else { throw FrameError(reason: "its greeting names no version") }
+    guard lowest <= highest else {
+      throw FrameError(reason: "the peer's greeting has an invalid range of format levels")
+    }
     self.init(
       versions: lowest...highest, lane: lane, cluster: String(decoding: body[6...].prefix(Int(body[5])), as: UTF8.self))
+    let rest = body[(6 + Int(body[5]))...]
+    if let count = rest.first.map(Int.init), rest.count > count {
+      release = Connection.printable(Array(rest.dropFirst().prefix(count)))
+    }
   }
 }

@@ -1,19 +1,24 @@
 public import BorealisCore
 import BorealisSystem
+import BorealisWire
 import CBorealisTCP
 
-/// A host, by name or number, and a port.
+/// A host name or IP address, and a TCP port.
 public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
-  /// The name, or an address of IPv4 or IPv6.
+  /// A DNS name, an IPv4 address, or an IPv6 address without brackets.
   public let host: String
-  /// The port; to listen, 0 is any that is free.
+  /// The port.
+  ///
+  /// For a listener, 0 selects a free port.
   public let port: UInt16
 
-  /// Makes an address.
+  /// Creates an address without validating the host.
   public init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
-  /// Reads `host:port` or `[address of IPv6]:port`; without a port it is `standardPort`.
+  /// Parses `host:port` or `[IPv6 address]:port`.
   ///
-  /// - Throws: `.invalidAddress`.
+  /// The default port is `standardPort`.
+  ///
+  /// - Throws: `.invalidAddress` unless the host has 1 to 253 valid ASCII characters and the port is 0 to 65535.
   public init(_ written: String) throws(TCPError) {
     var (host, port) = (written[...].drop { $0 == " " }, Self.standardPort as UInt16?)
     while host.last == " " { host.removeLast() }
@@ -25,12 +30,12 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
     let signs = isBracketed ? ".-_:%" : ".-_"
     guard let port, (1...253).contains(host.utf8.count),
       host.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || signs.contains($0)) })
-    else { throw TCPError(.invalidAddress, "'\(written)'", "is no address; write HOST:PORT, as in db1:7400") }
+    else { throw TCPError(.invalidAddress, "'\(written)'", "invalid address; use HOST:PORT, for example db1:7400") }
     self.init(host: host.lowercased(), port: port)
   }
-  /// The port of storage nodes, unless another one is named.
+  /// The default port of storage nodes, 7400.
   public static let standardPort: UInt16 = 7400
-  /// `host:port`, with brackets around an address of IPv6.
+  /// `host:port`, with brackets around an IPv6 address.
   public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
   /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
@@ -57,72 +62,78 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
     let socket = borealis_tcp_open(host, "\(port)", listening ? 1 : 0, security == .loopback ? 1 : 0, 2000)
     guard socket < 0 else { return socket }
     switch Int(-socket) {
-    case BOREALIS_TCP_UNKNOWN_HOST: throw TCPError(.unreachable, self, "no host has this name")
+    case BOREALIS_TCP_UNKNOWN_HOST: throw TCPError(.unreachable, self, "the host name cannot be resolved")
     case BOREALIS_TCP_NOT_LOOPBACK:
       throw TCPError(
         .refused, self,
-        "is no address of this machine's loopback; give a bundle of certificates, or choose to be insecure")
+        "an address other than the loopback needs TLS; pass a certificate bundle (--bundle), or disable TLS (--insecure)"
+      )
     case _ where listening: throw TCPError(.cannotListen, self, "\(Files.reason(-socket)); choose another address")
     default: throw TCPError(-socket == ECONNREFUSED ? .nobodyListens : .unreachable, self, Files.reason(-socket))
     }
   }
 }
 
-/// What a `TCPTransport` listens on, whom it dials, and how it knows them.
+/// The listening address, the routes and the authentication of a `TCPTransport`.
 public struct TCPOptions: Sendable {
-  /// Who may talk to it.
+  /// How connections are authenticated and encrypted.
+  ///
+  /// Both ends of a connection must agree on whether they use TLS.
   public enum Security: Hashable, Sendable {
-    /// Any process of this machine, without encryption.
+    /// No authentication or encryption. Only loopback addresses are allowed, so any local process can connect.
     case loopback
-    /// Anybody who reaches it, without encryption: they can read and change all data.
+    /// No authentication or encryption, on any address. Any client that reaches the port can read and change all data.
     case insecure
-    /// Whoever has a certificate of the authority in this file, which `ClusterAuthority` makes; by TLS 1.3.
+    /// Mutual TLS 1.3. `bundle` is the path of a file from `ClusterAuthority`; peers need one from the same authority.
     case mutualTLS(bundle: String)
   }
-  /// The cluster's name, up to 255 bytes; processes of another one are refused.
+  /// The cluster's name, of which the first 255 bytes are compared.
   ///
-  /// A process that belongs to no cluster yet gives an empty one, and talks to those of any.
+  /// Connections from other clusters are refused.
+  ///
+  /// A process with an empty name accepts connections from any cluster.
   public var cluster: String
-  /// Who may talk to it.
+  /// How connections are authenticated and encrypted.
   public var security: Security
-  /// Where others dial it; nil: it only dials.
+  /// The address to listen on, or nil for a transport that only makes outgoing connections.
   ///
-  /// With `.mutualTLS`, a name for 127.0.1.1, as Debian makes of a machine's own, means all addresses.
+  /// With `.mutualTLS`, a name that resolves to 127.0.1.1, as a machine's own name does on Debian, means all addresses.
   public var listening: TCPAddress?
-  /// Where peers of other processes are found; each address is dialled at once, and whenever it was lost.
+  /// The addresses of peers in other processes.
   ///
-  /// Peers of processes that dial this one need no entry.
+  /// The transport connects to each address immediately, and reconnects with a backoff of 10 ms to 1 s. Peers that
+  /// connect to this process need no entry.
   public var routes: [PeerID: TCPAddress] = [:]
-  /// Bytes that may wait for one connection; beyond them messages are dropped.
+  /// The size of each connection's send queue in bytes, 16 MiB by default.
   ///
-  /// One of any size is taken where none waits.
+  /// Messages that do not fit are dropped and counted. An empty queue accepts any message of up to 64 MiB.
   public var outboxBytes = 16 << 20
-  /// The versions of the protocol that it speaks.
-  package var versions: ClosedRange<UInt16> = 1...1
+  /// The format levels that the transport supports.
+  package var versions = UInt16(FormatLevel.first)...UInt16(FormatLevel.supported)
   /// Time between two signs of life on a connection, in milliseconds.
   ///
   /// After five of them without any it is given up, and so is one that has not greeted by then.
   package var pingMilliseconds: UInt64 = 1000
 
-  /// Describes a transport that neither listens nor dials yet.
+  /// Creates options with no listening address and no routes.
   public init(cluster: String, security: Security = .loopback) { (self.cluster, self.security) = (cluster, security) }
 }
 
-/// Why a transport cannot begin, or has no connection to an address.
+/// The reason why a transport cannot start, or has no connection to an address.
 public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Hashable, Sendable {
     /// The address is in use, or not this machine's.
     case cannotListen
-    /// The host says that no process is at that port.
+    /// The connection was refused because no process listens on the port.
     case nobodyListens
-    /// The host gives no answer, or the connection was lost.
+    /// The machine does not respond, or the connection was lost.
     case unreachable
-    /// One end does not take the other: for its certificate, its cluster, its version, or bytes that make no sense.
+    /// One end rejected the other because of its certificate, its cluster, its format level, or invalid data.
     case refused
     /// A file of keys and certificates cannot be read or written.
     case certificates
-    /// What was written is no address.
+    /// The text is not a valid address.
     case invalidAddress
   }
   /// The kind of failure.
@@ -135,6 +146,6 @@ public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
   package init(_ code: Code, _ subject: some CustomStringConvertible, _ detail: String) {
     (self.code, self.subject, self.detail) = (code, "\(subject)", detail)
   }
-  /// One line for people.
+  /// A one-line message.
   public var description: String { "\(subject): \(detail)" }
 }

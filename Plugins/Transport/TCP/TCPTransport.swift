@@ -5,6 +5,14 @@ import BorealisSystem
 import CBorealisTCP
 import Synchronization
 
+/// What a transport knows about the process behind a peer.
+package struct RemoteProcess: Hashable, Sendable {
+  /// The release in its greeting.
+  package var release: String
+  /// The number of its volume messages, on the open connections, whose version or kind is unknown here.
+  package var unknownMessages: UInt64 = 0
+}
+
 /// Carries messages between processes over TCP, with mutual TLS 1.3 where they leave the machine.
 ///
 ///     var options = TCPOptions(cluster: "orders", security: .mutualTLS(bundle: "/etc/borealis/db1.pem"))
@@ -65,6 +73,14 @@ public final class TCPTransport: Transport {
   }
   /// Belongs to a cluster from now on, and ends the connections of others.
   package func adopt(cluster: String) { exchange.adopt(cluster) }
+  /// The active format level.
+  ///
+  /// Volume messages that need a higher level are not sent.
+  package var formatLevel: Int { exchange.formatLevel }
+  /// Raises the active format level, and refuses processes that do not support it from now on.
+  package func raiseFormatLevel(to level: Int) { exchange.raiseFormatLevel(to: level) }
+  /// The process behind each connected peer.
+  package var remoteProcesses: [PeerID: RemoteProcess] { exchange.remoteProcesses }
   /// Has the thread that receives records flush them, where `nodes`, the transport of this process's nodes, can.
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
@@ -113,7 +129,7 @@ public final class TCPTransport: Transport {
     bytesSent.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
   }
   private func enqueue(_ bytes: [UInt8], for peer: PeerID, on lane: Lane? = nil) -> Outlet? {
-    if let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes)),
+    if !bytes.isEnvelope(above: exchange.formatLevel), let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes)),
       outlet.add(Frame(kind: .message, peer: peer, body: bytes))
     {
       return outlet

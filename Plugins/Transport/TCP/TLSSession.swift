@@ -7,11 +7,13 @@ final class TLSContext: @unchecked Sendable {
   fileprivate let context: OpaquePointer
 
   init(bundle: String) throws(TCPError) {
-    guard access(bundle, R_OK) == 0 else { throw TCPError(.certificates, bundle, "cannot be read: \(Files.reason())") }
+    guard access(bundle, R_OK) == 0 else {
+      throw TCPError(.certificates, bundle, "the bundle cannot be read: \(Files.reason())")
+    }
     guard let context = borealis_tls_context(bundle) else {
       throw TCPError(
         .certificates, bundle,
-        "is no bundle of a key, its certificate and an authority (\(String(cString: borealis_tls_reason(nil)))); copy it again"
+        "the file does not contain a key, its certificate and a certificate authority (\(String(cString: borealis_tls_reason(nil)))); copy it again"
       )
     }
     self.context = context
@@ -58,7 +60,7 @@ final class TLSSession: @unchecked Sendable {
         if SSL_get_error(session, count) == SSL_ERROR_WANT_READ { return }
         throw FrameError(
           reason:
-            "TLS has failed (\(String(cString: borealis_tls_reason(session)))); both ends need a bundle of one authority"
+            "TLS failed (\(String(cString: borealis_tls_reason(session)))); both ends need bundles from the same certificate authority"
         )
       }
       reader.add(UnsafeRawBufferPointer(rebasing: part[..<Int(count)]))

@@ -7,7 +7,10 @@ extension ClusterHost {
   /// After so many milliseconds without a word of any control, the status says so.
   private static let controlSilence: UInt64 = 3000
 
-  /// The cluster now, with the instances of all hosts that answer, and the volume as the writer's host has it.
+  /// Returns the status of the whole cluster.
+  ///
+  /// It contains the instances of every host that responds within one second, and the volume as the writer's host sees
+  /// it. Unreachable hosts and other problems are listed in `hostTroubles`.
   public func status() async -> ClusterStatus {
     var status = await cluster.status()
     let (now, others) = (SystemClock.now, watch.hosts.filter { $0.report.state.name != name })
@@ -16,16 +19,17 @@ extension ClusterHost {
     }
     var troubles = [storeTrouble].compactMap(\.self)
     if now > controlHeardAt.advanced(byMilliseconds: Self.controlSilence), keys != nil {
-      troubles.append("no control is heard, so nobody would replace a lost writer: start `borealis control`")
+      troubles.append(
+        "no failover controller is reachable, so automatic failover is unavailable; start `borealis controller`")
     }
-    if appointment == nil { troubles.append("no host is appointed to write yet") }
+    if appointment == nil { troubles.append("no host has been assigned the writer yet") }
     for other in others {
       let (host, silence) = (other.report.state.name, now.nanoseconds(since: other.at))
       guard silence < FailureDetector.silence,
         case .status(let theirs)? = try? await ask(other.peer, .status, patience: 1000)
       else {
         if other.report.state.isCandidate {
-          troubles.append("host \(host) has not been heard for \(silence / 1_000_000_000) s")
+          troubles.append("host \(host) has been unreachable for \(silence / 1_000_000_000) s")
         }
         continue
       }
@@ -44,27 +48,54 @@ extension ClusterHost {
         guard let node = theirs.nodes.first(where: { $0.identifier == status.nodes[i].identifier }) else { continue }
         status.nodes[i].segments = node.segments
         status.nodes[i].trouble =
-          status.nodes[i].trouble ?? node.trouble.map { node.isRunning ? $0 : "for host \(host), \($0)" }
+          status.nodes[i].trouble ?? node.trouble.map { node.isRunning ? $0 : "reported by host \(host): \($0)" }
       }
     }
     status.instances.sort {
       ($0.role == "writer" ? 0 : 1, $0.identifier) < ($1.role == "writer" ? 0 : 1, $1.identifier)
     }
     status.failovers.sort { $0.newEpoch < $1.newEpoch }
+    let processes = processes
+    status.processes = processes.map(\.status)
+    troubles += processes.flatMap { $0.problems(among: processes) }
     status.hostTroubles = troubles.isEmpty ? nil : troubles
     return status
   }
+  /// The connected processes of the cluster, including this one: nodes, hosts and applications, and controllers.
+  private var processes: [KnownProcess] {
+    let desk = link.desk
+    let (own, controllers) = state.withLock { ($0.report, $0.controllers) }
+    let others = watch.hosts.filter { $0.report.state.name != name && desk.transport.isListening($0.peer) }
+    let hosts = ([(desk.peer, own)] + others.map { ($0.peer, $0.report) }).map { peer, report in
+      KnownProcess(
+        report.state.isCandidate ? "host" : "application", report.state.name, peer: peer,
+        peer == desk.peer ? desk.processReport : report.process)
+    }
+    let watching = controllers.filter { desk.transport.isListening($0.key) }.map {
+      KnownProcess("controller", $0.value.machine ?? "", peer: $0.key, $0.value.process)
+    }
+    let byName = { (one: KnownProcess, other: KnownProcess) in
+      (one.status.name, one.peer.value) < (other.status.name, other.peer.value)
+    }
+    return link.processes + hosts.sorted(by: byName) + watching.sorted(by: byName)
+  }
 
-  /// Moves the writer to an instance of any host: transactions under way end first, as far as they do in time.
+  /// Performs a planned failover to an instance on any host.
   ///
-  /// - Parameter target: who shall write; nil: the best tier of another host, or of the same one where there is none.
-  /// - Returns: what happened, once the new writer takes connections.
-  /// - Throws: `.refused` where there is no writer or no successor, or the store does not answer; `.notFound`;
-  ///   `.failed`.
+  /// No acknowledged commit is lost.
+  ///
+  /// Transactions in progress get a limited time to finish, and are rolled back after that.
+  ///
+  /// - Parameter target: The instance to promote. If it is nil, the instance with the best promotion tier on another
+  ///   host is chosen, or one on the writer's host if no other host is eligible.
+  /// - Returns: The failover's report, after the new writer has started to accept connections.
+  /// - Throws: `.refused` if there is no writer or no eligible successor, or if the cluster store is unreachable;
+  ///   `.notFound` if the target does not exist; `.failed` if the failover started but did not complete.
   @discardableResult
   public func failover(to target: InstanceIdentifier? = nil) async throws(ManagementError) -> FailoverReport {
     guard case .failover(let report) = try await onWritersHost(.failover(to: target?.name)) else {
-      throw ManagementError(.failed, "the hosts are of different versions")
+      throw ManagementError(
+        .failed, "the writer's host sent an unexpected reply; compare the releases in `borealis status`")
     }
     return report
   }
@@ -90,7 +121,7 @@ extension ClusterHost {
     let appointed = state.withLock { $0.roll.appointment?.host }
     if appointed == name { return try await carryOut(request) }
     guard let other = watch.hosts.first(where: { $0.report.state.name == appointed }) else {
-      throw ManagementError(.refused, "no host has the writer at the moment; `status` shows why")
+      throw ManagementError(.refused, "the cluster currently has no writer; `borealis status` shows why")
     }
     return try await ask(other.peer, request)
   }
@@ -106,7 +137,8 @@ extension ClusterHost {
     case .managed(let reply): return reply
     case .failed(let error): throw error
     case .secrets, .performed, nil:
-      throw ManagementError(.failed, "the other host has not answered; `status` shows what was done")
+      throw ManagementError(
+        .failed, "the other host did not respond; check `borealis status` to see whether the request took effect")
     }
   }
 
@@ -118,7 +150,7 @@ extension ClusterHost {
     case .perform(let operation): return await answer(operation: operation)
     case .lastFailover:
       guard let report = await cluster.failoverReports.last else {
-        return .failed(ManagementError(.failed, "the writer has moved, and its new host has no report of that"))
+        return .failed(ManagementError(.failed, "the writer has moved, but its new host has no failover report"))
       }
       return .managed(.failover(report))
     case .manage(let request):
@@ -134,7 +166,8 @@ extension ClusterHost {
     case .failover(let target): if let report = try await handOver(to: target) { return .failover(report) }
     case .backtrack where cluster.configuration.backup.place == nil:
       throw ManagementError(
-        .refused, "after a backtrack all hosts read pages from the backup: give them one place for it that all reach")
+        .refused,
+        "a backtrack needs a backup that all hosts can read; start every host with the same --backup-to destination")
     default: break
     }
     return try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
@@ -145,7 +178,10 @@ extension ClusterHost {
     guard let keys, let next = try successor(target) else { return nil }
     guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }),
       current.host == name
-    else { throw ManagementError(.refused, "the writer is being replaced already; try again when `status` shows one") }
+    else {
+      throw ManagementError(
+        .refused, "a failover is already in progress; try again when `borealis status` shows a writer")
+    }
     let askedAt = SystemClock.wallClock
     await cluster.prepareHandover()
     let new = WriterAssignment(
@@ -156,8 +192,8 @@ extension ClusterHost {
         if stored.value.map({ $0 <= current }) ?? true, try keys.appoint(new, after: stored.text) { return }
         // A swap whose answer was lost may have happened.
         if try keys.appointment().value == new { return }
-      } catch { throw ManagementError(.refused, "\(error.detail); a failover needs it") }
-      throw ManagementError(.refused, "another host was appointed meanwhile")
+      } catch { throw ManagementError(.refused, "\(error.detail); a failover needs the cluster store") }
+      throw ManagementError(.refused, "the writer was assigned to another host in the meantime")
     })
     state.withLock { $0.roll.learn(new, now: SystemClock.now) }
     changed.raise()
@@ -168,7 +204,10 @@ extension ClusterHost {
       guard state.withLock({ $0.roll.appointment }) == new, link.desk.transport.isListening(next.peer),
         !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
         (try? await Task.sleep(for: .milliseconds(10))) != nil
-      else { throw ManagementError(.failed, "host \(new.host) has got no writer; the controls appoint another one") }
+      else {
+        throw ManagementError(
+          .failed, "host \(new.host) could not start the writer; a failover controller will choose another host")
+      }
     }
     guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else {
       return nil
@@ -190,7 +229,9 @@ extension ClusterHost {
     guard let other = host(of: target) else { return nil }
     guard able.contains(other.report.state.name) else {
       throw ManagementError(
-        .refused, "the host of '\(target)' cannot write: it is silent, only reads, or reaches too few storage nodes")
+        .refused,
+        "the host of '\(target)' cannot run the writer: it is unreachable, is read-only, or reaches too few storage nodes"
+      )
     }
     return other
   }

@@ -3,35 +3,42 @@ public import BorealisTCP
 import BorealisLeadership
 import BorealisSystem
 
-/// One of several processes that run the instances of a cluster, each on its machine: what `borealis host` does.
+/// Runs one machine's database instances in a multi-host deployment, as `borealis host` does.
 ///
 ///     var options = ClusterHost.Options("db1", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
 ///     options.failover = ClusterHost.FailoverOptions(listening: "db1:7401", store: try EtcdStore(endpoints: etcds))
 ///     let host = try await ClusterHost.start(ClusterConfiguration("orders") { Writer() }, options)
 ///     try await host.cluster.writer.execute("…")    // wherever the writer is
 ///
-/// Its instances read the shared volume. While this host has the writer role, one of them is the writer.
-/// The endpoints of `cluster` lead to the instances of all hosts, and the reader endpoint prefers those of this one.
+/// The instances read the shared volume. While a `FailoverController` assigns the writer to this host, one of them is
+/// the writer. The endpoints of `cluster` route to the instances of all hosts, and the reader endpoint prefers local
+/// instances. If two hosts both believe that they have the writer, the volume epoch lets only one of them commit.
 public final class ClusterHost: Sendable {
-  /// What a host needs to run the writer.
+  /// The options that make a host eligible to run the writer.
   public struct FailoverOptions: Sendable {
-    /// Where it listens, `host:port`; the other hosts dial exactly this.
+    /// The `host:port` address to listen on.
+    ///
+    /// Other hosts connect to it, so it must not be a wildcard address.
     public var listening: String
-    /// The store that all hosts and controls of the cluster use.
+    /// The store that all hosts and failover controllers of the cluster share.
     public var store: any ClusterStore
 
-    /// Describes a candidacy.
+    /// Creates failover options.
     public init(listening: String, store: any ClusterStore) { (self.listening, self.store) = (listening, store) }
   }
-  /// Who it is, and where the cluster is.
+  /// The identity of a host, and the location of its cluster.
   public struct Options: Sendable {
-    /// Its name, by the rules of identifiers, which no other host of the cluster has; its instances are named after it.
+    /// The host's name: a valid identifier that is unique in the cluster.
+    ///
+    /// The names of its instances contain it.
     public var name: String
-    /// The machines of the storage nodes, `host:port`.
+    /// The `host:port` address of every machine that runs storage nodes, each listed once.
     public var nodes: [String]
-    /// Who this process is to the others.
+    /// The TLS identity that this process presents to its peers.
     public var security: TCPOptions.Security
-    /// Nil: it only reads, and no other host's clients are led to it.
+    /// The options for running the writer.
+    ///
+    /// If nil, the host only reads, and other hosts do not route clients to it.
     public var failover: FailoverOptions?
     /// The former name of `failover`.
     @available(*, deprecated, renamed: "failover")
@@ -42,7 +49,9 @@ public final class ClusterHost: Sendable {
     /// Is told of the storage nodes before any instance starts.
     package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
 
-    /// Describes a host that only reads.
+    /// Creates the options of a read-only host.
+    ///
+    /// Set `failover` to make it eligible to run the writer.
     public init(_ name: String, nodes: [String], security: TCPOptions.Security = .loopback) {
       (self.name, self.nodes, self.security) = (name, nodes, security)
     }
@@ -55,6 +64,8 @@ public final class ClusterHost: Sendable {
     var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
     var storeTrouble: String?
     var controlHeardAt = SystemClock.now
+    /// The last report of each failover controller that is connected.
+    var controllers: [PeerID: ControlReport] = [:]
     var toldReason: WriterAssignment?
   }
   /// Time between two reports, and between two reads of the store, in milliseconds.
@@ -86,25 +97,29 @@ public final class ClusterHost: Sendable {
     watch = HostWatch(link) { [sql] sender, report in sql.claim(report.sessions, of: sender) }
   }
 
-  /// Starts a host; it returns before there is a writer, for which its endpoints wait.
+  /// Starts a host.
   ///
-  /// The first host to be appointed creates the volume on empty machines.
+  /// The call does not wait for a writer; connections to the endpoints do.
+  ///
+  /// If the storage nodes are empty, the first host that is assigned the writer creates the volume.
   ///
   /// - Parameters:
-  ///   - configuration: the cluster's name, engine and replication, alike on all hosts, and the instances of this one.
-  ///     Its storage's place does not count. For one backup of all hosts it has to name a place that all reach.
-  ///   - options: who it is.
-  ///   - start: is told how the start goes.
-  /// - Throws: `.storage` where the machines do not answer, or hold another cluster; `.refused` for a name in use.
+  ///   - configuration: This host's instances, and the cluster's name, engine and replication policy, which must be
+  ///     the same on all hosts. The storage location is ignored. For one continuous backup, give all hosts the same
+  ///     backup destination.
+  ///   - options: The host's identity and the addresses of the storage nodes.
+  ///   - start: Receives progress reports.
+  /// - Throws: `.storage` if the storage nodes do not respond within 20 seconds or belong to another cluster;
+  ///   `.refused` if the name is invalid or in use, or if the listening address is a wildcard.
   public static func start(
     _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
   ) async throws(ClusterError) -> ClusterHost {
     if let problem = IdentifierRules.problem(of: options.name) {
-      throw .refused("'\(options.name)' is no name for a host: \(problem)")
+      throw .refused("'\(options.name)' is not a valid host name: it \(problem)")
     }
     if let listening = options.failover?.listening, ["0.0.0.0", "::"].contains((try? TCPAddress(listening))?.host) {
       throw .refused(
-        "the other hosts dial what a host listens on: give an address of this machine, and not \(listening)")
+        "other hosts cannot connect to the wildcard address \(listening); listen on a specific address of this machine")
     }
     let identifier = configuration.identifier
     let link = try await onThread(throwing: { () throws(ClusterError) in
@@ -152,7 +167,7 @@ public final class ClusterHost: Sendable {
     let desk = link.desk
     desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
     desk.serve(.host) { [self] (request: HostRequest) in await answer(request) }
-    desk.listen(to: .controlReport) { [self] (_, report: ControlReport) in hear(report) }
+    desk.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
     // Those who run tell of themselves within a moment, and the name must not be one of theirs.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
       state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
@@ -160,7 +175,7 @@ public final class ClusterHost: Sendable {
     }
     guard !hasTwin else {
       await cluster.stop()
-      throw .refused("another host of the cluster is called '\(name)'; give this one another name")
+      throw .refused("another host of the cluster is already named '\(name)'; choose a different name")
     }
     _ = WorkerThread("host report") { [self] in sendReports() }
     if let keys {
@@ -174,7 +189,9 @@ public final class ClusterHost: Sendable {
       for remote in state.withLock({ $0.remotes }) { remote.terminate() }
     }
   }
-  /// Ends its instances in good order; where it has the writer, the controls appoint another host.
+  /// Stops the host's instances gracefully.
+  ///
+  /// If it runs the writer, a failover controller chooses another host.
   public func stop() async { await cluster.stop() }
 
   /// Whether a process of the same name runs that has begun earlier.
@@ -186,8 +203,11 @@ public final class ClusterHost: Sendable {
         && link.desk.transport.isListening($0.peer)
     }
   }
-  private func hear(_ report: ControlReport) {
+  private func hear(_ report: ControlReport, from sender: PeerID) {
+    let connected = link.desk.others()
     let isNews = state.withLock { state in
+      state.controllers = state.controllers.filter { connected.contains($0.key) }
+      state.controllers[sender] = report
       state.controlHeardAt = SystemClock.now
       state.roll.learn(report.appointment, now: SystemClock.now)
       guard report.reason != nil, state.toldReason != report.appointment, report.appointment == state.roll.appointment
@@ -196,7 +216,8 @@ public final class ClusterHost: Sendable {
       return true
     }
     guard isNews, let appointment = report.appointment, let reason = report.reason else { return }
-    cluster.tell("host \(appointment.host) is to write: \(reason)", appointment.term > 1 ? .warning : .info)
+    cluster.tell(
+      "the writer is assigned to host \(appointment.host): \(reason)", appointment.term > 1 ? .warning : .info)
   }
 
   /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.
@@ -204,11 +225,12 @@ public final class ClusterHost: Sendable {
     var (next, rounds) = (Instant.zero, 0)
     while !link.desk.isClosed {
       let now = SystemClock.now
-      let reachesQuorum = reachesQuorum
+      let (reachesQuorum, process) = (reachesQuorum, link.desk.processReport)
       let report = state.withLock { state in
         state.roll.tick(now: now)
         watch.feed(&state.roll, except: name, now: now)
         state.report.number += 1
+        state.report.process = process
         state.report.state.reachesQuorum = reachesQuorum
         state.roll.hear(state.report.state, now: now)
         state.report.state.hearsWriter = state.roll.hearsWriter(now: now)
@@ -247,28 +269,30 @@ public final class ClusterHost: Sendable {
     do throws(MetadataStoreError) {
       let stored = try keys.appointment().value
       state.withLock { $0.roll.learn(stored, now: SystemClock.now) }
-    } catch { trouble = "\(error.detail): what runs goes on; failovers wait" }
+    } catch { trouble = "\(error.detail); the cluster keeps running, but failover is unavailable" }
     let wasAway = state.withLock { [trouble] state in
       defer { state.storeTrouble = trouble }
       return state.storeTrouble != nil
     }
-    if wasAway != (trouble != nil) { cluster.tell(trouble ?? "the store answers again", wasAway ? .info : .warning) }
+    if wasAway != (trouble != nil) {
+      cluster.tell(trouble ?? "the cluster store is reachable again", wasAway ? .info : .warning)
+    }
     if thenWait { ThreadSignal().wait(milliseconds: Self.reading) }
     return trouble
   }
 }
 
 extension Cluster {
-  /// Joins a cluster that hosts run: this process gets readers of its own on the shared volume.
+  /// Joins a multi-host cluster with a read replica that runs in this process.
   ///
   ///     let orders = try await Cluster.join("orders", nodes: ["db1:7400", "db2:7400", "db3:7400"], security: tls)
   ///     try await orders.writer.execute("…")              // on the writer's host
   ///     for try await row in orders.reader.query("…") {}  // here, and it shows that commit
   ///
-  /// For SQLite, with the default replication; `ClusterHost` takes any configuration. It returns when its readers take
-  /// connections, and `stop()` leaves the cluster.
+  /// The cluster must use SQLite and the default replication policy; use `ClusterHost` for other configurations. The
+  /// call returns when the reader accepts connections. Call `stop()` to leave the cluster.
   ///
-  /// - Throws: `.storage` where the machines do not answer, `.refused` where no host writes within half a minute.
+  /// - Throws: `.storage` if the storage nodes are unreachable; `.refused` if there is no writer within 30 seconds.
   public static func join(
     _ identifier: String, nodes: [String], security: TCPOptions.Security = .loopback,
     _ capacity: any CapacityScaler = .provisioned(.localSmall)
@@ -282,7 +306,7 @@ extension Cluster {
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(10))) != nil else {
         let last = host.cluster.recentEvents.last { $0.level != .info }.map { ": \($0)" } ?? ""
         await host.stop()
-        throw .refused("no host of '\(identifier)' has had a writer to follow; is `borealis host` running?\(last)")
+        throw .refused("cluster '\(identifier)' had no writer for 30 s; check that `borealis host` is running\(last)")
       }
     }
     return host.cluster

@@ -3,10 +3,13 @@ public import BorealisTCP
 import BorealisLeadership
 import BorealisSystem
 
-/// Watches the hosts of a cluster, and appoints another one when the writer's is lost: what `borealis control` does.
+/// Monitors the hosts of a cluster and performs automatic failover, as `borealis controller` does.
 ///
-/// Run one on each machine. They need not agree or elect one of them: the store lets one appointment through for each
-/// term. Without any, or without the store, everything that runs goes on, and only failovers between hosts wait.
+/// The controller assigns the writer to another host when the writer's process ends, when its host has been unreachable
+/// for at least 1.2 seconds, or when its host has had no writer or no write quorum for 3 seconds.
+///
+/// Run one controller on each machine. They elect no leader, because the cluster store accepts only one assignment for
+/// each term. Without a controller or without the store, the cluster keeps running, but cannot fail over between hosts.
 public final class FailoverController: Sendable {
   private struct State: Sendable {
     var arbiter = FailoverPolicy(now: SystemClock.now)
@@ -24,28 +27,30 @@ public final class FailoverController: Sendable {
   private let state = Guarded(State())
   private let proposed = ThreadSignal()
 
-  /// Begins to watch; it waits for nobody.
+  /// Starts monitoring in the background, without waiting for any connection.
   ///
   /// - Parameters:
-  ///   - cluster: the cluster's name.
-  ///   - nodes: the machines of its storage nodes, which know the hosts.
-  ///   - store: the one that all hosts and controls of the cluster use.
-  ///   - security: who this process is to the others.
-  ///   - onEvent: takes what happens, for people; called on any thread, and must not block.
-  /// - Throws: `.invalidArgument`, `.network` for a bundle that cannot be read.
+  ///   - cluster: The cluster's name.
+  ///   - nodes: The `host:port` address of every machine with storage nodes. The controller finds the hosts there.
+  ///   - store: The store that all hosts and failover controllers of the cluster share.
+  ///   - security: The TLS identity that this process presents to its peers.
+  ///   - onEvent: Receives log messages. It is called on any thread and must not block.
+  /// - Throws: `.invalidArgument` for an invalid name or address; `.network` if the bundle cannot be read.
   public init(
     _ cluster: String, nodes: [String], store: any ClusterStore, security: TCPOptions.Security = .loopback,
     onEvent: @escaping @Sendable (LogLevel, String) -> Void = { _, _ in }
   ) throws(MachinesError) {
     if let problem = IdentifierRules.problem(of: cluster) {
-      throw MachinesError(.invalidArgument, "'\(cluster)' is no name of a cluster: \(problem)")
+      throw MachinesError(.invalidArgument, "'\(cluster)' is not a valid cluster name: it \(problem)")
     }
     link = try NodeLink(cluster: cluster, nodes, security)
     (watch, keys, self.onEvent) = (HostWatch(link), ClusterKeys(store, cluster: cluster), onEvent)
     _ = WorkerThread("control") { [self] in decide() }
     _ = WorkerThread("control store") { [self] in useStore() }
   }
-  /// Ends it; an appointment that is on its way to the store may still arrive.
+  /// Stops monitoring.
+  ///
+  /// A writer assignment that was already sent to the store may still take effect.
   public func stop() {
     link.desk.close()
     proposed.raise()
@@ -66,7 +71,7 @@ public final class FailoverController: Sendable {
         report()
         let refusals = link.addresses.compactMap(link.desk.transport.trouble).filter { $0.code == .refused }
         let lines =
-          ["it hears \(hosts.isEmpty ? "no host" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
+          ["reachable hosts: \(hosts.isEmpty ? "none" : hosts.joined(separator: ", "))"] + refusals.map(\.description)
         for (i, line) in lines.enumerated() where !told.contains(line) { onEvent(i == 0 ? .info : .warning, line) }
         told = lines
       }
@@ -75,9 +80,16 @@ public final class FailoverController: Sendable {
   }
   private func report() {
     let (appointment, made) = state.withLock { ($0.arbiter.roll.appointment, $0.made) }
-    let reason = made?.appointment == appointment ? made?.reason.rawValue : nil
-    link.desk.tell(.controlReport, ControlReport(appointment: appointment, reason: reason))
+    let reason = made?.appointment == appointment ? made?.reason.message : nil
+    link.desk.tell(
+      .controlReport,
+      ControlReport(appointment: appointment, reason: reason, machine: Self.machine, process: link.desk.processReport))
   }
+  private static let machine: String = {
+    var name = [CChar](repeating: 0, count: 256)
+    gethostname(&name, 255)
+    return String(decoding: name.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+  }()
 
   /// The store has a thread of its own, since it may not answer for seconds.
   private func useStore() {
@@ -85,7 +97,7 @@ public final class FailoverController: Sendable {
     while !link.desk.isClosed {
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()
-        if isAway { onEvent(.info, "the store answers again") }
+        if isAway { onEvent(.info, "the cluster store is reachable again") }
         isAway = false
         // A proposal counts only where it was made in the knowledge of what the store has.
         let proposal = state.withLock { state in
@@ -95,7 +107,7 @@ public final class FailoverController: Sendable {
         if let proposal, proposal.expected == stored.value { try appoint(proposal, after: stored.text) }
       } catch {
         state.withLock { $0.arbiter.loseStore() }
-        if !isAway { onEvent(.warning, "\(error.detail): the cluster goes on; failovers wait") }
+        if !isAway { onEvent(.warning, "\(error.detail); the cluster keeps running, but failover is unavailable") }
         isAway = true
       }
       proposed.wait(milliseconds: isAway ? 100 : Self.reading)
@@ -111,7 +123,8 @@ public final class FailoverController: Sendable {
     report()
     let (host, term) = (proposal.appointment.host, proposal.appointment.term)
     onEvent(
-      proposal.reason == .first ? .info : .warning, "\(host) is appointed for term \(term): \(proposal.reason.rawValue)"
+      proposal.reason == .first ? .info : .warning,
+      "assigned the writer to host \(host) for term \(term): \(proposal.reason.message)"
     )
   }
 }

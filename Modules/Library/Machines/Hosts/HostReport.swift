@@ -13,17 +13,17 @@ struct HostReport: Hashable, Sendable, Codable {
   struct Instance: Hashable, Sendable, Codable {
     var name: String
     var role: InstanceRole
-    var zone: UInt8
-    var isAvailable: Bool
-    var isDraining: Bool
-    var run: UInt64
+    @Defaulted var zone: UInt8
+    @Defaulted var isAvailable: Bool
+    @Defaulted var isDraining: Bool
+    @Defaulted var run: UInt64
     var address: Address?
-    var connections: Int
+    @Defaulted var connections: Int
   }
   /// Its writer, while that takes connections.
   struct Writer: Hashable, Sendable, Codable {
     var epoch: UInt32
-    var vdl: UInt64
+    @Defaulted var vdl: UInt64
     var address: Address?
   }
   var state: HostState
@@ -33,10 +33,12 @@ struct HostReport: Hashable, Sendable, Codable {
   var startedAt: UInt64
   /// Where it listens; nil for an application that only dials.
   var address: String?
-  var instances: [Instance] = []
+  /// An instance with a role that this release does not know is left out, so no endpoint routes to it.
+  @TolerantList var instances: [Instance] = []
   var writer: Writer?
   /// Its connections to instances of others, which those close when nobody names them any more.
-  var sessions: [UInt64] = []
+  @Defaulted var sessions: [UInt64] = []
+  var process: ProcessReport?
 }
 
 extension HostReport.Instance {
@@ -54,6 +56,9 @@ struct ControlReport: Sendable, Codable {
   var appointment: WriterAssignment?
   /// Why this control has made the appointment; nil where it has not.
   var reason: String?
+  /// The name of the machine that the failover controller runs on.
+  var machine: String?
+  var process: ProcessReport?
 }
 
 /// What a host asks of another one.

@@ -77,7 +77,8 @@ actor HostRoleController {
           await self.noteStore(isAway: trouble != nil)
           if let trouble { return trouble }
         }
-        return host.state.withLock { $0.roll.appointment?.host } == host.name ? nil : "another host is to write"
+        return host.state.withLock { $0.roll.appointment?.host } == host.name
+          ? nil : "the writer is assigned to another host"
       }
       failure = nil
       if let last, let epoch = await cluster.standing.writer?.epoch {
@@ -92,7 +93,7 @@ actor HostRoleController {
             fencedAt: fencedAt, promotedAt: now, endpointMovedAt: now))
       }
     } catch {
-      if failure?.reason != "\(error)" { cluster.tell("this host cannot get a writer yet: \(error)", .error) }
+      if failure?.reason != "\(error)" { cluster.tell("this host cannot start the writer yet: \(error)", .error) }
       failure = (served ?? appointment, "\(error)", SystemClock.now.advanced(byMilliseconds: Self.retrying))
       host.state.withLock { $0.lastWriter = $0.lastWriter ?? last }
       await cluster.standDown(isOrderly: false)
@@ -117,7 +118,7 @@ actor HostRoleController {
       }
     } while await pause(until: deadline)
     hasSoughtSecrets = true
-    cluster.tell("no other host has the secrets of the servers: the superuser gets a new password", .warning)
+    cluster.tell("no other host has the database credentials, so a new superuser password is generated", .warning)
   }
   private func pause(until deadline: Instant) async -> Bool {
     guard SystemClock.now < deadline, !host.link.desk.isClosed else { return false }
@@ -171,14 +172,14 @@ actor HostRoleController {
     tellChanges(offered.first { $0.member.role == .writer && $0.member.isAvailable }?.member.instance, hosts, now)
   }
   private func tellChanges(_ writer: InstanceIdentifier?, _ hosts: [HostWatch.Heard], _ now: Instant) {
-    if let writer, writer != told.writer { cluster.tell("the endpoints lead to writer \(writer)", .info) }
+    if let writer, writer != told.writer { cluster.tell("the endpoints route to writer \(writer)", .info) }
     told.writer = writer
     for other in hosts where other.report.state.isCandidate {
       let name = other.report.state.name
       if now.nanoseconds(since: other.at) >= Self.readerSilence {
-        if told.silent.insert(name).inserted { cluster.tell("host \(name) is not heard", .warning) }
+        if told.silent.insert(name).inserted { cluster.tell("host \(name) is unreachable", .warning) }
       } else if told.silent.remove(name) != nil {
-        cluster.tell("host \(name) is heard again", .info)
+        cluster.tell("host \(name) is reachable again", .info)
       }
     }
   }
@@ -206,7 +207,7 @@ actor HostRoleController {
     let reply: HostReply? = await host.link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
     guard let secrets = host.secrets, case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
     do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
-      cluster.tell("the secrets of the servers cannot be kept here: \(error)", .error)
+      cluster.tell("the database credentials cannot be saved on this host: \(error)", .error)
     }
     return true
   }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisTCP
 
 /// The storage nodes behind a link, for the `StorageFleet` that stands for them.
-struct LinkedNodes: RemoteNodes {
+struct LinkedNodes: RemoteNodes, ProcessReporting {
   private let link: NodeLink
   private(set) var access: VolumeAccess
 
@@ -25,11 +25,18 @@ struct LinkedNodes: RemoteNodes {
   }
   func setRunning(_ isRunning: Bool, _ node: NodeID) throws(StorageBackendError) {
     guard let roster = link.roster, let address = link.address(ofMachine: roster.machine(of: node), in: roster) else {
-      throw StorageBackendError(MachinesError(.network, "the machine of \(node) was never heard"))
+      throw StorageBackendError(
+        MachinesError(.network, "the machine of \(node) has not been reachable since this process started"))
     }
     do { try link.ask(address, .run(node: node.value, isRunning: isRunning)) } catch {
       throw StorageBackendError(error)
     }
+  }
+
+  var processSummary: (formatLevel: Int, processes: [ProcessStatus], problems: [String]) {
+    let nodes = link.processes
+    let all = nodes + [KnownProcess("this process", "", peer: link.desk.peer, link.desk.processReport)]
+    return (link.desk.transport.formatLevel, nodes.map(\.status), all.flatMap { $0.problems(among: all) })
   }
 
   var reports: [NodeReport] {
@@ -47,6 +54,7 @@ struct LinkedNodes: RemoteNodes {
         var statistics = StorageNodeStatistics()
         (statistics.isFull, statistics.pageBytes) = (running.isFull, running.pageBytes)
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
+        statistics.messagesMalformed = running.messagesMalformed
         return statistics
       }
       return NodeReport(
@@ -62,11 +70,11 @@ extension NodeLink {
     guard let roster else { return nil }
     let machine = roster.machine(of: node)
     guard let address = address(ofMachine: machine, in: roster) else {
-      return "\(roster.machines[machine].address): it does not answer"
+      return "\(roster.machines[machine].address): the machine does not respond"
     }
     guard let state = heard()[address]?.state else { return silence(of: address) }
     let what =
-      state.membership == nil ? "has come back empty, and has forgotten what it acknowledged" : "has another disk"
+      state.membership == nil ? "restarted with an empty directory and has lost its data" : "has a different disk"
     return "\(address) \(what): mount its disk, or start `borealis node --replace` there on an empty directory"
   }
 }

@@ -1,5 +1,6 @@
 /// What a machine is to a volume; the file `node.json` in its directory.
 struct Membership: Hashable, Sendable, Codable {
+  /// The active format level.
   var format = 1
   var roster: Roster
   /// Its place among the roster's machines, and the generation that its disk is of.
@@ -25,29 +26,31 @@ struct MachineState: Sendable, Codable {
     var trouble: String?
   }
   struct Running: Sendable, Codable {
-    var promisedEpoch: UInt32
-    var isFull: Bool
-    var pageBytes: UInt64
-    var damageFound: UInt64
-    var damageRepaired: UInt64
-    var segments: [Segment]
+    @Defaulted var promisedEpoch: UInt32
+    @Defaulted var isFull: Bool
+    @Defaulted var pageBytes: UInt64
+    @Defaulted var damageFound: UInt64
+    @Defaulted var damageRepaired: UInt64
+    @Defaulted var messagesMalformed: UInt64
+    @Defaulted var segments: [Segment]
   }
   struct Segment: Sendable, Codable {
     var group: UInt32
-    var scl: UInt64
-    var usedBytes: UInt64
+    @Defaulted var scl: UInt64
+    @Defaulted var usedBytes: UInt64
   }
   var zone: String
   /// Nil while it is empty.
   var membership: Membership?
-  var nodes: [Node] = []
+  @Defaulted var nodes: [Node] = []
   /// Bytes of its disk, and those that are free; nil where that is not known.
   var totalBytes: UInt64?
   var freeBytes: UInt64?
   /// Whether a writer of the volume is connected.
-  var hasWriter = false
+  @Defaulted var hasWriter = false
   /// Where the hosts listen that it has heard lately.
-  var hosts: [String] = []
+  @Defaulted var hosts: [String] = []
+  var process: ProcessReport?
 }
 
 /// What the process of a machine's storage nodes is asked for.

@@ -19,9 +19,9 @@ struct NodeBackedMetadataStore: MetadataStore {
     }
     guard let found, !found.isBeingCreated, found.volume != roster.volumeID else { return found }
     throw MetadataStoreError(
-      .corrupt, "it is that of another volume than the one on the storage nodes",
+      .corrupt, "the metadata belongs to a different volume than the one on the storage nodes",
       advice:
-        "name the right nodes; where the cluster was made anew, delete the old metadata (volume.meta, or its keys in etcd)"
+        "check the node addresses; if the cluster was recreated, delete the old metadata (volume.meta, or its keys in etcd)"
     )
   }
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError) {

@@ -20,11 +20,13 @@ final class NodeDirectory: Sendable {
     } catch { throw MachinesError(.directory, "\(error)") }
     let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard descriptor >= 0 else {
-      throw MachinesError(.directory, "\(path) cannot be opened: \(Files.reason())", advice: "give a directory")
+      throw MachinesError(
+        .directory, "\(path) cannot be opened: \(Files.reason())", advice: "pass the path of a directory")
     }
     guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
       close(descriptor)
-      throw MachinesError(.taken, "another process runs the storage nodes in \(path)", advice: "end that one first")
+      throw MachinesError(
+        .taken, "another process runs the storage nodes in \(path)", advice: "stop that process first")
     }
     lock = Guarded(descriptor)
   }
@@ -35,21 +37,24 @@ final class NodeDirectory: Sendable {
   /// What the machine is; nil where it is empty.
   func load() throws(MachinesError) -> Membership? {
     struct Head: Decodable { var format: Int }
-    let advice = "where the disk is lost, start with an empty directory and --replace"
+    let advice = "if the disk is lost, start with an empty directory and --replace"
     guard Files.exists(file) else {
       guard let name = Files.names(in: path).first(where: { $0.hasPrefix("node-") || $0 == "cluster.json" }) else {
         return nil
       }
       throw MachinesError(
-        .directory, "\(path) has \(name), and no node.json",
-        advice: "give the storage nodes a directory of their own; " + advice)
+        .directory, "\(path) contains \(name) but no node.json",
+        advice: "use a dedicated directory for the storage nodes; " + advice)
     }
     let bytes = Files.bytes(of: file)
-    if let format = Head(json: bytes)?.format, format != 1 {
-      throw MachinesError(.directory, "\(file) has format \(format); this program knows format 1", advice: "upgrade it")
+    if let format = Head(json: bytes)?.format, format > FormatLevel.supported {
+      let (detail, advice) = FormatLevel.refusal(of: format, at: file)
+      var error = MachinesError(.directory, detail, advice: advice)
+      error.unsupportedFormatLevel = format
+      throw error
     }
-    guard let membership = Membership(json: bytes), membership.isSound else {
-      throw MachinesError(.directory, "\(file) is damaged, or cannot be read", advice: advice)
+    guard let membership = Membership(json: bytes), membership.isSound, membership.format >= FormatLevel.first else {
+      throw MachinesError(.directory, "\(file) is damaged or cannot be read", advice: advice)
     }
     return membership
   }

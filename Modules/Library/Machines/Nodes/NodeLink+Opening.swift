@@ -22,7 +22,7 @@ extension NodeLink {
       throw MachinesError(
         .invalidArgument,
         "the storage nodes hold cluster '\(roster.cluster)' with engine \(roster.engine) and replication \(roster.policy)",
-        advice: "give the same here")
+        advice: "use the same engine and replication policy")
     }
     adopt(roster)
     let nodes = LinkedNodes(self, roster, NodeBackedMetadataStore(store, link: self))
@@ -38,7 +38,7 @@ extension NodeLink {
       guard SystemClock.now < deadline else {
         throw MachinesError(
           .taken, "another process runs the cluster on \(addresses.map(\.description).joined(separator: ", "))",
-          advice: "stop that one first")
+          advice: "stop that process first")
       }
       ThreadSignal().wait(milliseconds: 50)
     }
@@ -58,17 +58,17 @@ extension NodeLink {
         throw MachinesError(
           .invalidArgument, "the storage nodes hold no volume",
           advice:
-            "where the cluster is new, start a host first; else mount their disks, or where those are lost, `borealis restore --nodes` fills them from the backup"
+            "for a new cluster, start a host first; otherwise mount the nodes' disks, or run `borealis restore --nodes` if the disks are lost"
         )
       }
       let isRefused = waited >= Self.lateness && troubles.contains { $0.code == .refused }
       guard waited < Self.patience, !isRefused, !desk.isClosed else {
         throw MachinesError(
           .network,
-          "\(heard.count) of \(addresses.count) machines with storage nodes answer"
-            + (heard.isEmpty ? "" : ", and a new volume needs all") + ": "
+          "\(heard.count) of \(addresses.count) machines with storage nodes are reachable"
+            + (heard.isEmpty ? "" : ", but creating a volume needs all of them") + ": "
             + silent.map(silence).joined(separator: "; "),
-          advice: isRefused ? nil : "start `borealis node` there")
+          advice: isRefused ? nil : "start `borealis node` on the unreachable machines")
       }
       ThreadSignal().wait(milliseconds: 10)
     }
@@ -81,14 +81,14 @@ extension NodeLink {
       guard other.volume == roster.volume else {
         throw MachinesError(
           .invalidArgument, "\(members[0].0) and \(address) hold different volumes",
-          advice: "name the machines of one cluster")
+          advice: "list only the machines of one cluster")
       }
       roster.merge(other)
     }
     guard roster.machines.count == addresses.count else {
       throw MachinesError(
         .invalidArgument, "the volume is on \(roster.machines.map(\.address).joined(separator: ", "))",
-        advice: "name each of these machines")
+        advice: "list all of these machines")
     }
     return roster
   }
@@ -106,14 +106,14 @@ extension NodeLink {
     }
     let stored: VolumeMetadata?
     do { stored = try store.load() } catch {
-      throw MachinesError(.network, error.detail, advice: error.advice ?? "a new volume needs it")
+      throw MachinesError(.network, error.detail, advice: error.advice ?? "creating a volume needs the metadata store")
     }
     // Another host may just have created the volume: it is on the machines before it is in the store.
     let begun = try commonRoster(self.heard())
     if let stored, !stored.isBeingCreated, stored.volume != begun?.volumeID {
       throw MachinesError(
-        .directory, "the cluster has had a volume, and its storage nodes are empty",
-        advice: "mount their disks; where those are lost, restore the cluster from its backup")
+        .directory, "the cluster already has a volume, but its storage nodes are empty",
+        advice: "mount their disks; if the disks are lost, restore the cluster from its backup")
     }
     let ordered = addresses.sorted { $0.description < $1.description }
     let zones = ordered.map { ($0.description, heard[$0]?.state.zone ?? "") }
@@ -123,7 +123,8 @@ extension NodeLink {
         membership.machine == machine, machine == 0 || membership.roster.volume == roster.volume
       else {
         throw MachinesError(
-          .taken, "\(address) was given another place meanwhile", advice: "name the machines alike on all hosts")
+          .taken, "another process assigned different storage nodes to \(address)",
+          advice: "use the same node addresses on all hosts")
       }
       roster = membership.roster
       if roster.metadata != nil { break }

@@ -28,7 +28,7 @@ final class NodeLink: Sendable {
   {
     do throws(TCPError) { addresses = try written.map(TCPAddress.init) } catch { throw MachinesError(error) }
     guard !addresses.isEmpty, Set(addresses).count == addresses.count else {
-      throw MachinesError(.invalidArgument, "name the address of each machine with storage nodes, and each once")
+      throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
     desk = try RPCEndpoint(cluster: cluster, security, listening: listening)
     desk.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
@@ -39,6 +39,7 @@ final class NodeLink: Sendable {
     guard told.membership?.isSound != false else { return }
     let known = state.withLock { $0.heard.first { $0.value.peer == sender }?.key }
     guard let address = known ?? addresses.first(where: { desk.others(at: $0).contains(sender) }) else { return }
+    if let level = told.membership?.format { desk.transport.raiseFormatLevel(to: level) }
     state.withLock { state in
       // A report may be overtaken by an answer, and a machine is never empty again within one process.
       guard
@@ -57,16 +58,23 @@ final class NodeLink: Sendable {
       now < $0.value.at.advanced(byMilliseconds: milliseconds) && desk.transport.isListening($0.value.peer)
     }
   }
-  /// Why a machine is not heard.
+  /// The reachable node processes, in the order of their addresses.
+  var processes: [KnownProcess] {
+    let heard = heard()
+    return addresses.compactMap { address in
+      heard[address].map { KnownProcess("node", "\(address)", peer: $0.peer, $0.state.process) }
+    }
+  }
+  /// Why a machine is unreachable.
   func silence(of address: TCPAddress) -> String {
-    desk.transport.trouble(with: address)?.description ?? "\(address): it does not answer"
+    desk.transport.trouble(with: address)?.description ?? "\(address): the machine does not respond"
   }
   /// Asks a machine for something, which is durable there on return; blocks.
   @discardableResult
   func ask(_ address: TCPAddress, _ request: MachineRequest) throws(MachinesError) -> MachineState {
     guard let peer = desk.others(at: address).first,
       let reply: MachineReply = blocking(on: { [desk] in await desk.call(peer, .machine, request) })
-    else { throw MachinesError(.network, silence(of: address), advice: "see to that machine, and try again") }
+    else { throw MachinesError(.network, silence(of: address), advice: "check that machine and try again") }
     hear(reply.state, from: peer)
     if let failure = reply.failure { throw failure }
     return reply.state

@@ -12,8 +12,8 @@ extension NodeServer {
     for voter in voters.values { roster.merge(voter.roster) }
     guard options.replacesLostDisk else {
       throw MachinesError(
-        .directory, "cluster '\(roster.cluster)' has had storage nodes here, and \(options.directory) is empty",
-        advice: "mount their disk and start again; where it is lost, --replace makes new nodes, which copy their data")
+        .directory, "this machine held storage nodes of cluster '\(roster.cluster)', but \(options.directory) is empty",
+        advice: "mount the disk and restart; if the disk is lost, --replace creates new nodes and rebuilds their data")
     }
     let missing = roster.machines.indices.filter { i in
       roster.machines[i].zone == options.zone && !voters.values.contains { $0.machine == i }
@@ -22,12 +22,12 @@ extension NodeServer {
     guard let machine = named ?? (missing.count == 1 ? missing.first : nil) else {
       let known = roster.machines.map { "\($0.address) in zone \($0.zone)" }.joined(separator: ", ")
       throw MachinesError(
-        .invalidArgument, "it is not known which machine of '\(roster.cluster)' this one replaces: \(known)",
-        advice: "give it the zone and the address of the lost one")
+        .invalidArgument, "cannot determine which machine of '\(roster.cluster)' this one replaces: \(known)",
+        advice: "use the zone and the address of the lost machine")
     }
     let needed = roster.machines.count / 2 + 1
     let shortage = MachinesError(
-      .network, "waiting for \(needed) other machines, which have to agree to new nodes here")
+      .network, "waiting for \(needed) other machines to approve the replacement nodes")
     guard Set(voters.values.map(\.machine)).count >= needed else { throw shortage }
     let generation = roster.machines[machine].generation + 1
     let request = MachineRequest.grant(volume: roster.volume, machine: machine, generation: generation)
@@ -37,7 +37,8 @@ extension NodeServer {
     }
     guard Set(granted.values.map(\.machine)).count >= needed else { throw shortage }
     roster.machines[machine].generation = generation
-    try become(Membership(roster: roster, machine: machine, generation: generation))
+    let level = voters.values.map(\.format).max() ?? FormatLevel.first
+    try become(Membership(format: level, roster: roster, machine: machine, generation: generation))
   }
 }
 
@@ -46,10 +47,12 @@ extension Roster {
   mutating func grant(_ generation: Int, to machine: Int, of volume: String) throws(MachinesError) {
     var new = self
     guard volume == self.volume, machines.indices.contains(machine), generation > machines[machine].generation else {
-      throw MachinesError(.taken, "generation \(generation) was granted before")
+      throw MachinesError(.taken, "generation \(generation) has already been granted")
     }
     new.machines[machine].generation = generation
-    guard new.isSound else { throw MachinesError(.invalidArgument, "the machine was replaced too often") }
+    guard new.isSound else {
+      throw MachinesError(.invalidArgument, "the machine has reached the maximum number of replacements")
+    }
     self = new
   }
 }

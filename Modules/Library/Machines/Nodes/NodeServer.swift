@@ -2,30 +2,37 @@ public import Borealis
 public import BorealisTCP
 import BorealisSystem
 
-/// Runs the storage nodes of one machine, for a cluster whose instances run elsewhere: what `borealis node` does.
+/// Runs one machine's storage nodes for a cluster whose instances run in other processes, as `borealis node` does.
 ///
 ///     let server = try NodeServer(NodeServer.Options("/var/lib/borealis", listening: "10.0.0.1:7400", zone: "a"))
 ///
-/// It begins empty. The first cluster that names its address gives it its nodes, and from then on it refuses others.
+/// A new server is empty. The first cluster that lists its address assigns storage nodes to it, and the server refuses
+/// other clusters from then on. A node acknowledges a log record only after the record is durable on its disk.
 public final class NodeServer: Sendable {
-  /// Where it runs, and for whom.
+  /// The directory, address and zone of a server.
   public struct Options: Sendable {
-    /// Its directory, which is made where there is none.
-    public var directory: String
-    /// Where it listens, `host:port`.
-    public var listening: String
-    /// The zone that the machine is in: what fails together.
-    public var zone: String
-    /// Who may talk to it.
-    public var security: TCPOptions.Security
-    /// Whether it takes the place of a lost disk, where it is empty and the other machines know one at its address.
+    /// The data directory.
     ///
-    /// Its nodes then get new numbers, and copy their data from the others.
+    /// It is created if it does not exist, and only one process can use it at a time.
+    public var directory: String
+    /// The `host:port` address to listen on.
+    ///
+    /// Port 0 selects a free port.
+    public var listening: String
+    /// The machine's Availability Zone: a valid identifier, which cannot change after nodes have been assigned.
+    public var zone: String
+    /// How connections are authenticated and encrypted.
+    public var security: TCPOptions.Security
+    /// Whether an empty directory replaces a lost disk of this machine.
+    ///
+    /// A majority of the machines must approve. The nodes then get new numbers and rebuild their data from the others.
     public var replacesLostDisk = false
-    /// Takes what happens, for people; called on any thread, and must not block.
+    /// Receives log messages.
+    ///
+    /// It is called on any thread and must not block.
     public var onEvent: @Sendable (LogLevel, String) -> Void = { _, _ in }
 
-    /// Describes a server.
+    /// Creates server options.
     public init(_ directory: String, listening: String, zone: String, security: TCPOptions.Security = .loopback) {
       (self.directory, self.listening, self.zone, self.security) = (directory, listening, zone, security)
     }
@@ -42,7 +49,7 @@ public final class NodeServer: Sendable {
   private static let (interval, memory): (UInt64, UInt64) = (200, 5000)
   private static let hostsMax = 64
 
-  /// Where it listens, with the port that it was given.
+  /// The address that the server listens on, with the actual port.
   public let address: TCPAddress
   let options: Options
   let desk: RPCEndpoint
@@ -51,19 +58,22 @@ public final class NodeServer: Sendable {
   /// Held by whoever changes the membership, or stops the nodes.
   private let turn = Guarded(())
 
-  /// Starts the nodes that the directory holds, and listens; blocks while they are opened.
+  /// Starts the nodes in the directory and listens.
   ///
-  /// - Throws: `.taken` where another process has the directory, `.directory`, `.network`, `.invalidArgument`.
+  /// The call blocks during their recovery.
+  ///
+  /// - Throws: `.taken` if another process uses the directory; `.directory` if it is damaged or has an unsupported
+  ///   format level; `.network` if the server cannot listen; `.invalidArgument` for an invalid address or zone.
   public init(_ options: Options) throws(MachinesError) {
     if let problem = IdentifierRules.problem(of: options.zone) {
-      throw MachinesError(.invalidArgument, "'\(options.zone)' is no name for a zone: \(problem)")
+      throw MachinesError(.invalidArgument, "'\(options.zone)' is not a valid zone name: it \(problem)")
     }
     self.options = options
     directory = try NodeDirectory(options.directory)
     let membership = try directory.load()
     if let zone = membership.map({ $0.roster.machines[$0.machine].zone }), zone != options.zone {
       throw MachinesError(
-        .invalidArgument, "the nodes in \(options.directory) are those of zone \(zone)", advice: "give that zone")
+        .invalidArgument, "the nodes in \(options.directory) belong to zone \(zone)", advice: "use --zone \(zone)")
     }
     desk = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
     address = desk.transport.address ?? TCPAddress(host: "", port: 0)
@@ -84,13 +94,15 @@ public final class NodeServer: Sendable {
     every("machine report") { [self] in desk.tell(.machineState, report) }
     every("machine roster") { [self] in heedOthers() }
   }
-  /// Ends the nodes as kill -9 would, which loses nothing that they have acknowledged; blocks.
+  /// Stops the nodes immediately and releases the directory.
+  ///
+  /// No acknowledged record is lost. The call blocks.
   public func stop() {
     desk.close()
     turn.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
     directory.release()
   }
-  /// The name of the cluster that it belongs to; nil while it is empty.
+  /// The name of the server's cluster, or nil while the server is empty.
   public var cluster: String? { membership?.roster.cluster }
 
   private var membership: Membership? { state.withLock { $0.membership } }
@@ -126,6 +138,7 @@ public final class NodeServer: Sendable {
         try directory.save(new)
       }
       desk.transport.adopt(cluster: new.roster.cluster)
+      desk.transport.raiseFormatLevel(to: new.format)
       let fleet = try directory.start(new, on: desk.transport)
       desk.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
@@ -134,7 +147,7 @@ public final class NodeServer: Sendable {
         if let address = try? TCPAddress(other.address) { desk.transport.dial(address) }
       }
       let names = fleet.topology.map(\.node.description).joined(separator: ", ")
-      options.onEvent(.info, "it runs \(names) of cluster '\(new.roster.cluster)'")
+      options.onEvent(.info, "running storage nodes \(names) of cluster '\(new.roster.cluster)'")
       for place in fleet.topology {
         if let trouble = trouble(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(trouble)") }
       }
@@ -143,7 +156,9 @@ public final class NodeServer: Sendable {
   /// Changes the roster that it keeps; durable on return.
   private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
-      guard var new = membership, !desk.isClosed else { throw MachinesError(.invalidArgument, "\(address) is empty") }
+      guard var new = membership, !desk.isClosed else {
+        throw MachinesError(.invalidArgument, "\(address) has no storage nodes")
+      }
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
       try directory.save(new)
@@ -162,7 +177,7 @@ public final class NodeServer: Sendable {
       try change { roster in for other in others.values { roster.merge(other.roster) } }
       if membership?.isReplaced == true {
         warn(
-          "another disk has taken the place of this one, whose nodes are of no use any more; --replace on an empty directory brings the machine back"
+          "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, restart with --replace on an empty directory"
         )
       }
     } catch { if !desk.isClosed { warn("\(error)") } }
@@ -177,7 +192,8 @@ public final class NodeServer: Sendable {
       case .assign(let roster, let machine):
         let new = Membership(roster: roster, machine: machine, generation: 0)
         guard new.isSound, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
-          throw MachinesError(.invalidArgument, "\(address) does not fit the place that it was to have")
+          throw MachinesError(
+            .invalidArgument, "\(address) cannot accept the assigned nodes: the zone or the layout does not match")
         }
         try become(new)
       case .learn(let other): try change { $0.merge(other) }
@@ -204,6 +220,7 @@ public final class NodeServer: Sendable {
     // A writer's number is its epoch; those of readers and desks have higher bits.
     let hasWriter = desk.transport.peers(at: nil).contains { $0.value >> 32 == 1 << 31 }
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
+    report.process = desk.processReport
     guard let fleet else { return report }
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)
     report.freeBytes = fleet.topology.compactMap { fleet.host($0.node)?.freeBytes }.min()
@@ -216,7 +233,7 @@ public final class NodeServer: Sendable {
   }
   private func trouble(of node: NodeID, in fleet: StorageFleet) -> String? {
     fleet.startFailure(of: node).map {
-      "\($0.detail). `borealis node --replace` on an empty directory gives the machine new nodes"
+      "\($0.detail); to rebuild this machine's nodes, run `borealis node --replace` on an empty directory"
     }
   }
   private static func describe(_ node: StorageNodeHost) -> MachineState.Running {
@@ -229,6 +246,6 @@ public final class NodeServer: Sendable {
     return MachineState.Running(
       promisedEpoch: node.promisedEpoch?.value ?? 0, isFull: statistics.isFull,
       pageBytes: statistics.pageBytes, damageFound: statistics.damageFound, damageRepaired: statistics.damageRepaired,
-      segments: segments)
+      messagesMalformed: statistics.messagesMalformed, segments: segments)
   }
 }

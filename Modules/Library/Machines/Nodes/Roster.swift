@@ -85,9 +85,9 @@ extension Roster {
     guard names.count == policy.zones else {
       throw MachinesError(
         .invalidArgument,
-        "replication '\(policy.name)' needs \(policy.zones) zones, and the storage nodes are in \(names.count): "
+        "replication '\(policy.name)' needs \(policy.zones) zones, but the storage nodes are in \(names.count): "
           + found.map { "\($0.address) in \($0.zone)" }.joined(separator: ", "),
-        advice: "give each `borealis node` the --zone that it is in, or choose another replication")
+        advice: "pass the correct --zone to each `borealis node`, or choose another replication policy")
     }
     var machines = found.map { Machine(address: $0.address, zone: $0.zone, places: []) }
     for place in 0..<(policy.copies + storage.spares) {
@@ -96,8 +96,8 @@ extension Roster {
     }
     if let idle = machines.first(where: { $0.places.isEmpty }) {
       throw MachinesError(
-        .invalidArgument, "zone \(idle.zone) has more machines than nodes, and \(idle.address) would hold none",
-        advice: "leave it out, or ask for spares")
+        .invalidArgument, "zone \(idle.zone) has more machines than storage nodes, so \(idle.address) would be unused",
+        advice: "omit that machine, or configure spare nodes")
     }
     self.init(
       cluster: storage.owner?.cluster ?? "", volume: hexadecimal(.random(in: 1...UInt64.max), digits: 16),

@@ -2,24 +2,24 @@ public import Borealis
 public import BorealisTCP
 
 extension StorageLocation {
-  /// On other machines, each of which runs `borealis node` or a `NodeServer`.
+  /// Stores the volume on other machines, each of which runs `borealis node` or a `NodeServer`.
   ///
   ///     Storage(.nodes(["db1:7400", "db2:7400", "db3:7400"], security: .mutualTLS(bundle: "app.pem")))
   ///
-  /// The first start needs all of them, empty, and in as many zones as the replication has. A start fails with
-  /// `.locked` while another process runs the cluster. The nodes go on when the cluster stops. The backup is in memory
-  /// unless `Backup(to:)` names a place.
+  /// For the first start, all machines must be reachable and empty, and span as many zones as the replication policy
+  /// uses. A start fails with `.locked` while another process runs the cluster. The nodes keep running when the cluster
+  /// stops. The backup is kept in memory unless `Backup(to:)` sets a destination.
   ///
   /// - Parameters:
-  ///   - addresses: one for each machine, `host:port`, by which the machines reach each other, too.
-  ///   - security: who this process is to them.
-  ///   - metadataStore: where the volume's metadata lives; by default in memory, filled from the machines.
+  ///   - addresses: One `host:port` address for each machine. The machines also use them to reach each other.
+  ///   - security: The TLS identity that this process presents to the machines.
+  ///   - metadataStore: The store of the volume's metadata. By default it is in memory and loaded from the machines.
   public static func nodes(
     _ addresses: [String], security: TCPOptions.Security = .loopback, metadataStore: (any MetadataStore)? = nil
   ) -> StorageLocation {
     nodes(addresses, security: security, metadataStore: metadataStore, mayCreate: true)
   }
-  /// The same with the addresses one by one.
+  /// Stores the volume on other machines, whose addresses are passed as separate arguments.
   public static func nodes(_ addresses: String..., security: TCPOptions.Security = .loopback) -> StorageLocation {
     nodes(addresses, security: security)
   }

@@ -2,7 +2,7 @@ public import Borealis
 import BorealisGlobal
 import BorealisSystem
 
-/// A global database whose Regions all run in this process, with the lines between them that its `Link` describes.
+/// A global database whose Regions all run in this process, connected by the simulated network that `Link` describes.
 ///
 ///     let database = try await GlobalDatabase.start(
 ///       ClusterConfiguration("orders") {
@@ -13,14 +13,17 @@ import BorealisSystem
 ///     try await database.region("us-east-1").reader.rows("…")
 ///     try await database.switchover(to: "us-east-1")
 ///
-/// `RegionHost` runs one Region for each process instead.
+/// Replication between Regions is asynchronous unless a recovery point objective is set. To run each Region in its own
+/// process, use `RegionHost`.
 public final class GlobalDatabase: Sendable {
   /// The names of the Regions, in the order of the configuration.
   public let regions: [String]
-  /// The global writer endpoint: it leads to the primary, and waits while there is none.
+  /// The global writer endpoint.
   ///
-  /// Readers do not wait for its commits unless their consistency is `.global`; they do for those of their own Region's
-  /// writer endpoint.
+  /// It routes to the primary Region, and connections wait while there is none.
+  ///
+  /// Readers wait for commits made through this endpoint only if their consistency is `.global`. They do wait for
+  /// commits made through the writer endpoint of their own Region.
   public var writer: ClusterEndpoint { floating.endpoint }
   private let floating: FloatingEndpoint
   private let clusters: [ClusterConfiguration]
@@ -35,12 +38,15 @@ public final class GlobalDatabase: Sendable {
     (floating, lines) = (FloatingEndpoint(configuration.identifier), MemoryLines(configuration.link))
   }
 
-  /// Starts all Regions; their volumes say which one is the primary, and for new ones that is the first.
+  /// Starts all Regions.
   ///
-  /// It returns when the instances of all take connections, which for a new Region is when it has copied all pages.
+  /// The volumes record which one is the primary; in a new database it is the first Region.
   ///
-  /// - Throws: `.refused` for more than eleven Regions, or names or places that two of them share; what `Cluster.start`
-  ///   throws.
+  /// The call returns when all instances accept connections. A new secondary Region copies all pages before that.
+  ///
+  /// - Throws: `.refused` if there are more than 11 Regions, if two Regions share a name or a storage location, if the
+  ///   link's delay is outside 0 to 1 s or its loss outside 0 to 0.5, or if the recovery point is negative; and the
+  ///   errors of `Cluster.start`.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> GlobalDatabase {
     try check(configuration)
     let database = GlobalDatabase(configuration)
@@ -59,17 +65,18 @@ public final class GlobalDatabase: Sendable {
   private static func check(_ configuration: ClusterConfiguration) throws(ClusterError) {
     let (all, link) = (configuration.regionalClusters, configuration.link)
     guard all.count <= GlobalRecord.membersMax else {
-      throw .refused("a global database has \(GlobalRecord.membersMax) Regions at most, and not \(all.count)")
+      throw .refused(
+        "a global database can have at most \(GlobalRecord.membersMax) Regions, but \(all.count) are configured")
     }
     let places = all.map(\.cluster.storage.place.name).filter { $0 != StorageLocation.inMemory.name }
     guard Set(all.map(\.name)).count == all.count, Set(places).count == places.count else {
-      throw .refused("each Region needs a name and a place for its storage of its own")
+      throw .refused("each Region needs a unique name and its own storage location")
     }
     guard (0...0.5).contains(link.loss), (.zero ... .seconds(1)).contains(link.delay) else {
-      throw .refused("a link has a delay of 0 to 1 s and a loss of 0 to 0.5")
+      throw .refused("a link's delay must be 0 to 1 s, and its loss 0 to 0.5")
     }
     guard configuration.recoveryPoint?.bound ?? .zero >= .zero else {
-      throw .refused("a recovery point is zero or more")
+      throw .refused("the recovery point must not be negative")
     }
   }
   private func begin(_ name: String, mayFound: Bool) async throws(ClusterError) {
@@ -97,7 +104,7 @@ public final class GlobalDatabase: Sendable {
     do { try await leading?.setRecoveryPoint(point?.bound) } catch { throw .refused("\(error)") }
     _ = lead()
   }
-  /// Ends all Regions in good order, the primary first.
+  /// Stops all Regions gracefully, starting with the primary.
   public func stop() async {
     let first = leading
     let all = running.withLock { running in
@@ -115,19 +122,25 @@ public final class GlobalDatabase: Sendable {
   private var hosts: [RegionHost] { running.withLock { $0.hosts } }
   private func index(of name: String) throws(ClusterError) -> Int {
     guard let i = regions.firstIndex(of: name) else {
-      throw .notFound("Region '\(name)'; there are: \(regions.joined(separator: ", "))")
+      throw .notFound("Region '\(name)'; the Regions are: \(regions.joined(separator: ", "))")
     }
     return i
   }
-  /// A Region by name, for what it knows and does by itself.
+  /// Returns a Region by name, for its own view of the database and for operations that it performs.
+  ///
+  /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func host(_ name: String) throws(ClusterError) -> RegionHost {
     _ = try index(of: name)
-    guard let host = hosts.first(where: { $0.name == name }) else { throw .refused("Region '\(name)' is lost") }
+    guard let host = hosts.first(where: { $0.name == name }) else { throw .refused("Region '\(name)' is not running") }
     return host
   }
-  /// A Region's cluster: its readers are its own, and its writer endpoint forwards to the primary.
+  /// Returns a Region's cluster.
   ///
-  /// Ask again after `restore`.
+  /// Its readers are local, and its writer endpoint forwards writes to the primary.
+  ///
+  /// `restore(_:)` creates a new cluster, so call this method again afterwards.
+  ///
+  /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func region(_ name: String) throws(ClusterError) -> Cluster { try host(name).cluster }
 
   /// The Region that knows best: of the latest term of the largest database, the primary where that can be reached.
@@ -142,7 +155,7 @@ public final class GlobalDatabase: Sendable {
     }
     return ranked.max { rank($0) < rank($1) }?.host
   }
-  /// The name of the primary; nil where no Region runs.
+  /// The name of the primary Region, or nil if no Region is running.
   public var primary: String? { leading?.replicator.view.state?.record.primary }
   /// Has the global endpoint follow the primary; false after the end.
   private func lead() -> Bool {
@@ -152,26 +165,36 @@ public final class GlobalDatabase: Sendable {
   }
   private func asked(_ region: String? = nil) throws(ManagementError) -> RegionHost {
     guard let host = hosts.first(where: { $0.name == region }) ?? leading else {
-      throw ManagementError(.refused, "no Region runs")
+      throw ManagementError(.refused, "no Region is running")
     }
     return host
   }
 
-  /// How the Regions are.
+  /// Returns the role, state and replication lag of every Region.
+  ///
+  /// - Throws: `.refused` if no Region is running.
   public func status() throws(ManagementError) -> GlobalStatus { try asked().status }
-  /// As `RegionHost.switchover`; the global endpoint leads to the new primary on return.
+  /// Promotes a secondary Region without data loss, with the defaults and errors of `RegionHost.switchover(to:)`.
+  ///
+  /// When the call returns, `writer` routes to the new primary.
   @discardableResult
   public func switchover(to region: String? = nil) async throws(ManagementError) -> RegionChange {
     defer { _ = lead() }
     return try await asked().switchover(to: region)
   }
-  /// As `RegionHost.failover`; the global endpoint leads to the new primary on return.
+  /// Promotes a secondary Region without waiting for the primary, as `RegionHost.failover(to:allowingLoss:)` does.
+  ///
+  /// Commits that were not replicated are lost. When the call returns, `writer` routes to the new primary.
   @discardableResult
   public func failover(to region: String? = nil, allowingLoss: Bool) async throws(ManagementError) -> RegionChange {
     defer { _ = lead() }
     return try await asked(region).failover(to: region, allowingLoss: allowingLoss)
   }
-  /// Makes a secondary a database of its own; `region` goes on giving its cluster, and the global endpoint ignores it.
+  /// Turns a secondary Region into a standalone database.
+  ///
+  /// `region(_:)` still returns it, and `writer` ignores it.
+  ///
+  /// - Throws: `.notFound` for an unknown name; `.refused` for the primary, or before the initial copy is complete.
   public func detach(_ region: String) async throws(ManagementError) {
     let isNew = detached.withLock { $0.insert(region).inserted }
     do { try await asked(region).detach(region) } catch {
@@ -182,13 +205,21 @@ public final class GlobalDatabase: Sendable {
 
   // MARK: Faults, for tests and drills
 
-  /// Cuts a Region off from all others, or connects it again; it goes on running.
+  /// Partitions a Region from all others, or reconnects it.
+  ///
+  /// The Region keeps running.
+  ///
+  /// - Throws: `.notFound` for an unknown name.
   public func setIsolated(_ region: String, _ isIsolated: Bool) throws(ClusterError) {
     _ = try index(of: region)
     running.withLock { if isIsolated { $0.isolated.insert(region) } else { $0.isolated.remove(region) } }
     lines.setIsolated(region, isIsolated)
   }
-  /// Takes a Region away without a word to the others; a volume in memory is gone with it.
+  /// Simulates the outage of a Region: stops it without notifying the others.
+  ///
+  /// An in-memory volume is lost with it.
+  ///
+  /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is not running.
   public func lose(_ region: String) async throws(ClusterError) {
     let lost = try host(region)
     try setIsolated(region, true)
@@ -196,9 +227,11 @@ public final class GlobalDatabase: Sendable {
     _ = lead()
     await lost.stop()
   }
-  /// Starts a Region again that was lost; it returns once that has a role.
+  /// Restarts a Region after `lose(_:)`, and returns when it has become the primary or a secondary.
+  ///
+  /// - Throws: `.notFound` for an unknown name; `.refused` if the Region is running; and the errors of its start.
   public func restore(_ region: String) async throws(ClusterError) {
-    guard !hosts.contains(where: { $0.name == region }) else { throw .refused("Region '\(region)' runs") }
+    guard !hosts.contains(where: { $0.name == region }) else { throw .refused("Region '\(region)' is already running") }
     try setIsolated(region, false)
     try await begin(region, mayFound: false)
     let restored = try host(region)

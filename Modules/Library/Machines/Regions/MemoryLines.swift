@@ -102,6 +102,10 @@ final class MemoryLines: Sendable {
     func dial(_ other: TCPAddress) {}
     func trouble(with address: TCPAddress) -> TCPError? { nil }
     func adopt(cluster: String) {}
+    // All Regions of one process run the same release.
+    var formatLevel: Int { FormatLevel.supported }
+    func raiseFormatLevel(to level: Int) {}
+    var remoteProcesses: [PeerID: RemoteProcess] { [:] }
     func flush(through nodes: any Transport) {}
     func stop() {}
   }

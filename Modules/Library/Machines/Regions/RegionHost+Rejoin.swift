@@ -26,21 +26,23 @@ extension RegionHost {
 
   /// - Parameter fork: the last LSN of this volume that the new primary has, where that is known.
   private func keepLostCommits(before record: GlobalRecord, after fork: UInt64?) async throws {
-    var text = "\(record.primary) has taken over by a failover, and may lack the last commits of \(name)."
+    var text = "\(record.primary) became the primary in a failover and may lack the last commits of \(name)."
     let snapshot = "diverged-\(record.term.generation)-\(SystemClock.wallClock / 1_000_000)"
     if cluster.configuration.backup.isOn {
-      text += " Snapshot '\(snapshot)' keeps all that \(name) had, up to \(try await cluster.snapshot(snapshot))."
+      text += " Snapshot '\(snapshot)' preserves the data of \(name) up to \(try await cluster.snapshot(snapshot))."
       if let directory = options.directory?.asShellWord() {
         text += " `borealis at \(directory) snapshot:\(snapshot)` reads it; delete the snapshot when you are done."
-        if let fork { text += " `borealis at \(directory) lsn:\(fork)` shows what \(record.primary) began with." }
+        if let fork {
+          text += " `borealis at \(directory) lsn:\(fork)` shows the state from which \(record.primary) started."
+        }
       }
     } else if let directory = options.directory {
       let (point, folder) = (try await copyVolume(as: snapshot, into: directory), "\(directory)/\(snapshot)")
-      text += " \(folder) keeps all that \(name) had, up to \(point)."
+      text += " \(folder) preserves the data of \(name) up to \(point)."
       text +=
         " `borealis at \(folder.asShellWord()) snapshot:\(snapshot)` reads it; remove the folder when you are done."
     } else {
-      text += " Without a backup and without a directory they are gone."
+      text += " These commits are lost, because the Region has neither a backup nor a directory to save them in."
     }
     if let directory = options.directory {
       let line = text + "\n"
@@ -51,7 +53,8 @@ extension RegionHost {
   /// Makes a folder that is a backup with one snapshot; it appears whole or not at all.
   private func copyVolume(as snapshot: String, into directory: String) async throws -> RestorePoint {
     let begun = "\(directory)/diverged.new"
-    cluster.tell("Region \(name) has no backup, and copies its data into \(directory) before it follows", .warning)
+    cluster.tell(
+      "Region \(name) has no backup, so it copies its data into \(directory) before it becomes a secondary", .warning)
     await onThread { Files.removeAll(begun) }
     do {
       let point = try await cluster.snapshot(snapshot, copiedTo: .directory(begun))
@@ -61,8 +64,9 @@ extension RegionHost {
       await onThread { Files.removeAll(begun) }
       throw ManagementError(
         .failed,
-        "its lost commits cannot be kept, so it does not follow: \(error). Make room in \(directory), or start it "
-          + "with --backup-to; to give them up, --follow with a new directory")
+        "the Region cannot become a secondary, because its unreplicated commits cannot be saved: \(error). Free some "
+          + "space in \(directory) or restart with --backup-to. To discard the commits, use --follow with a new directory"
+      )
     }
   }
 }

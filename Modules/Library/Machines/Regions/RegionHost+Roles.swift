@@ -7,36 +7,57 @@ extension RegionHost {
   /// How long a switchover waits for the successor to have all commits, and anybody for a new writer, in milliseconds.
   private static let (catchingUp, starting): (UInt64, UInt64) = (10_000, 300_000)
 
-  /// Makes a secondary the primary, and loses nothing: transactions under way end first, as far as they do in time.
+  /// Promotes a secondary Region to primary.
   ///
-  /// - Parameter region: nil: this one where it is a secondary, and else the most advanced one.
-  /// - Returns: what happened, once the new writer takes connections.
-  /// - Throws: `.refused` where either Region is not heard, or the secondary does not catch up within ten seconds; the
-  ///   primary goes on then.
+  /// No acknowledged commit is lost.
+  ///
+  /// Transactions in progress get a limited time to finish, and are rolled back after that.
+  ///
+  /// - Parameter region: The new primary. If nil, it is this Region if that is a secondary, and otherwise the most
+  ///   up-to-date secondary.
+  /// - Returns: The result, after the new writer has started to accept connections.
+  /// - Throws: `.refused` if either Region is unreachable or the secondary does not catch up within 10 seconds, in
+  ///   which case the primary is unchanged; `.notFound` for an unknown name; `.failed` if no writer starts.
   @discardableResult
   public func switchover(to region: String? = nil) async throws(ManagementError) -> RegionChange {
     try change(in: try await handle(.switchover(to: region)))
   }
-  /// Makes a secondary the primary with the commits that it has; the old one follows when it hears of that.
+  /// Promotes a secondary Region without waiting for the primary.
+  ///
+  /// Commits that were not replicated are lost.
+  ///
+  /// The old primary becomes a secondary when it learns of the failover.
   ///
   /// - Parameters:
-  ///   - region: nil: the most advanced one that is heard.
-  ///   - allowingLoss: without it nothing changes, and the error says what would be lost.
+  ///   - region: The new primary. If nil, it is the most up-to-date secondary that is reachable.
+  ///   - allowingLoss: If false, nothing changes, and the error describes what would be lost.
+  /// - Returns: The result, after the new writer has started to accept connections.
+  /// - Throws: `.refused` if loss is not allowed or the Region is unreachable or incomplete; `.notFound` for an unknown
+  ///   name; `.failed` if the new writer fails to start.
   @discardableResult
   public func failover(to region: String? = nil, allowingLoss: Bool) async throws(ManagementError) -> RegionChange {
     try change(in: try await handle(.failover(to: region, allowsLoss: allowingLoss)))
   }
-  /// Makes a secondary a database of its own with what it has, or has the primary forget one that is not heard.
+  /// Turns a secondary Region into a standalone database, or removes an unreachable one from the global database.
   ///
-  /// - Parameter region: nil: this one.
+  /// - Parameter region: The secondary. If nil, it is this Region.
+  /// - Throws: `.notFound` for an unknown name; `.refused` for the primary, or before the initial copy is complete.
   public func detach(_ region: String? = nil) async throws(ManagementError) { _ = try await handle(.detach(region)) }
-  /// Sets the recovery point, or takes it away; durable on return.
+  /// Sets the recovery point objective (RPO), or removes it if `bound` is nil.
+  ///
+  /// The setting is durable on return.
+  ///
+  /// Commits wait while no secondary is within the bound, which has a resolution of one millisecond. With a bound of
+  /// zero, every commit waits for a secondary.
+  ///
+  /// - Throws: `.refused` if the primary is unreachable.
   public func setRecoveryPoint(_ bound: Duration?) async throws(ManagementError) {
     _ = try await handle(.recoveryPoint(milliseconds: bound?.wholeMilliseconds))
   }
   private func change(in reply: ManagementReply) throws(ManagementError) -> RegionChange {
     guard case .regionChange(let change) = reply else {
-      throw ManagementError(.failed, "the Regions are of different versions")
+      throw ManagementError(
+        .failed, "the other Region sent an unexpected reply; compare the releases in `borealis global status`")
     }
     return change
   }
@@ -47,7 +68,7 @@ extension RegionHost {
     case .global(let request): return try await handle(request)
     case .failover where replicator.view.state?.isPrimary != true:
       throw ManagementError(
-        .refused, "\(name) is a secondary Region; `borealis global switchover` brings the writer here")
+        .refused, "\(name) is a secondary Region; run `borealis global switchover` to make it the primary")
     default: return nil
     }
   }
@@ -70,13 +91,16 @@ extension RegionHost {
     }
   }
   private func joined() throws(ManagementError) -> RegionState {
-    guard let state = replicator.view.state else { throw ManagementError(.refused, "\(name) has not joined yet") }
+    guard let state = replicator.view.state else {
+      throw ManagementError(.refused, "\(name) has not joined the global database yet")
+    }
     return state
   }
   private func check(_ region: String, isIn record: GlobalRecord) throws(ManagementError) {
     guard !record.members.contains(where: { $0.name == region }) else { return }
     throw ManagementError(
-      .notFound, "there is no Region '\(region)'; there are: \(record.members.map(\.name).joined(separator: ", "))")
+      .notFound,
+      "there is no Region '\(region)'; the Regions are: \(record.members.map(\.name).joined(separator: ", "))")
   }
   private func ask(_ region: String, _ request: GlobalRequest, _ record: GlobalRecord) async throws(ManagementError)
     -> ManagementReply
@@ -84,14 +108,15 @@ extension RegionHost {
     guard region != name else { return try await carryOut(request) }
     try check(region, isIn: record)
     guard let other = watch.member(region, of: record) else {
-      let advice = region == record.primary ? "; where it is lost, `borealis global failover` goes on without it" : ""
-      throw ManagementError(.refused, "\(region) is not heard in \(name)\(advice)")
+      let advice = region == record.primary ? "; if it is lost, run `borealis global failover`" : ""
+      throw ManagementError(.refused, "\(region) is unreachable from \(name)\(advice)")
     }
     switch await desk.call(other.peer, .region, RegionRequest.carryOut(request)) as HostReply? {
     case .managed(let reply): return reply
     case .failed(let error): throw error
     case .secrets, .performed, nil:
-      throw ManagementError(.failed, "\(region) has not answered; `global status` shows what was done")
+      throw ManagementError(
+        .failed, "\(region) did not respond; check `borealis global status` to see whether the request took effect")
     }
   }
   func answer(_ request: RegionRequest) async -> HostReply {
@@ -135,7 +160,7 @@ extension RegionHost {
       RegionChange(from: state.record.primary, to: successor, milliseconds: milliseconds, loss: loss))
   }
   private func changeRecord(_ body: @escaping @Sendable (inout GlobalRecord) -> Void) async throws(ManagementError) {
-    guard try joined().isPrimary else { throw ManagementError(.refused, "\(name) is not the primary any more") }
+    guard try joined().isPrimary else { throw ManagementError(.refused, "\(name) is no longer the primary") }
     do { try await replicator.perform { machine throws(VolumeError) in try machine.change(body) } } catch {
       throw ManagementError(error)
     }
@@ -148,7 +173,7 @@ extension RegionHost {
       if other?.record?.term == record.term, other?.writer?.isAvailable == true { return }
       guard let other, record.primary == region, other.trouble == nil, SystemClock.now < deadline, !desk.isClosed else {
         throw ManagementError(
-          .failed, "\(region) was made the primary, and has no writer yet: \(other?.trouble ?? "it is not heard")")
+          .failed, "\(region) is now the primary, but has no writer yet: \(other?.trouble ?? "it is unreachable")")
       }
       await onThread { _ = ThreadSignal().wait(milliseconds: 5) }
     }
@@ -158,12 +183,12 @@ extension RegionHost {
     let state = try joined()
     try check(successor, isIn: state.record)
     guard state.isPrimary, successor != name else {
-      throw ManagementError(.refused, "\(state.record.primary) is the primary already")
+      throw ManagementError(.refused, "\(state.record.primary) is already the primary")
     }
     guard watch.member(successor, of: state.record) != nil, replicator.view.secondaries[successor]?.position != nil
     else {
       throw ManagementError(
-        .refused, "\(successor) is not heard, or does not have all pages yet; `global status` shows which")
+        .refused, "\(successor) is unreachable or has not finished its initial copy; see `borealis global status`")
     }
     await cluster.prepareHandover()
     // Clients go on for as long as the successor is far behind.
@@ -184,7 +209,7 @@ extension RegionHost {
       if view.epoch == cluster.openedVolume?.epoch, view.secondaries[region]?.position?.lsn ?? 0 >= lsn.value { return }
       guard SystemClock.now < deadline else {
         throw ManagementError(
-          .refused, "\(region) has not caught up within \(milliseconds / 1000) s; \(name) stays the primary")
+          .refused, "\(region) did not catch up within \(milliseconds / 1000) s; \(name) remains the primary")
       }
       try await Task.sleep(for: .milliseconds(2))
     }
@@ -193,13 +218,14 @@ extension RegionHost {
   private func leave(_ region: String, _ state: RegionState) async throws(ManagementError) -> String {
     try check(region, isIn: state.record)
     guard region != state.record.primary else {
-      throw ManagementError(.refused, "\(region) is the primary: detach the others, or switch over first")
+      throw ManagementError(
+        .refused, "\(region) is the primary and cannot be detached; detach the other Regions, or switch over first")
     }
     guard region == name else {
       try await changeRecord { $0.members.removeAll { $0.name == region } }
-      return "\(region) is forgotten; should it come back, it follows again"
+      return "\(region) was removed from the global database; if it comes back, it rejoins as a secondary"
     }
-    guard state.position != nil else { throw ManagementError(.refused, "\(name) does not have all pages yet") }
+    guard state.position != nil else { throw ManagementError(.refused, "\(name) has not finished its initial copy") }
     let address = report.address
     try await duty.serialized(self) {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
@@ -209,7 +235,7 @@ extension RegionHost {
     let isForgotten = (try? await ask(state.record.primary, .detach(name), state.record)) != nil
     let rest =
       isForgotten
-      ? "" : "; \(state.record.primary) is not heard: tell it with `borealis global detach DIRECTORY \(name)`"
-    return "\(name) is a database of its own, and takes writes\(rest)"
+      ? "" : "; \(state.record.primary) is unreachable, so run `borealis global detach DIRECTORY \(name)` there"
+    return "\(name) is now a standalone database and accepts writes\(rest)"
   }
 }

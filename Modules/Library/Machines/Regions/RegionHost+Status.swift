@@ -4,13 +4,26 @@ import BorealisSystem
 
 // What a Region knows of its global database.
 extension RegionHost {
-  /// The global database as this Region sees it; what it says of others is a tenth of a second and a line old.
+  /// The global database as this Region sees it.
+  ///
+  /// The information about another Region is normally at most 100 ms plus the network latency old. A Region that has
+  /// not reported for 3 seconds is shown as `silent`.
   public var status: GlobalStatus {
     let own = report
     var status = GlobalStatus(identifier: cluster.identifier, region: name)
+    status.formatLevel = cluster.openedVolume?.metadata.formatLevel ?? desk.transport.formatLevel
+    let processes =
+      [KnownProcess("region", name, peer: desk.peer, own.process)]
+      + watch.present.map { KnownProcess("region", $0.report.name, peer: $0.peer, $0.report.process) }
+    func describe(_ region: inout GlobalStatus.Region, by report: RegionReport) {
+      let process = KnownProcess("region", report.name, peer: desk.peer, report.process)
+      (region.release, region.highestFormatLevel) = (process.status.release, process.status.highestFormatLevel)
+      let problems = [report.trouble].compactMap(\.self) + process.problems(among: processes)
+      region.trouble = problems.isEmpty ? nil : problems.joined(separator: "; ")
+    }
     guard let record = own.record else {
       status.regions = [GlobalStatus.Region(name: name, address: own.address, state: .copying)]
-      status.regions[0].trouble = own.trouble
+      describe(&status.regions[0], by: own)
       return status
     }
     let primary = report(of: record.primary, record).flatMap { $0.record?.term == record.term ? $0 : nil }
@@ -24,7 +37,8 @@ extension RegionHost {
       let seen = primary?.secondaries[member.name]
       (region.lagMilliseconds, region.bytesSent) = (seen?.lagMilliseconds, seen?.bytesSent ?? 0)
       guard let other = report(of: member.name, record) else { return region }
-      (region.trouble, region.lsn) = (other.trouble, other.position == nil ? nil : other.vdl)
+      describe(&region, by: other)
+      region.lsn = other.position == nil ? nil : other.vdl
       region.state =
         if member.name == record.primary {
           other.writer?.isAvailable == true ? .writing : .changing
@@ -58,7 +72,8 @@ extension RegionHost {
   func successor(_ wanted: String?, _ record: GlobalRecord) throws(ManagementError) -> String {
     if let wanted { return wanted }
     guard let best = candidates(record).first else {
-      throw ManagementError(.refused, "no secondary is heard that has all pages; `global status` shows how they are")
+      throw ManagementError(
+        .refused, "no reachable secondary has finished its initial copy; see `borealis global status`")
     }
     return best.name
   }
@@ -66,28 +81,30 @@ extension RegionHost {
   /// What a failover to this Region loses, for people.
   func describeLoss(_ state: RegionState) throws(ManagementError) -> String {
     let (record, old) = (state.record, state.record.primary)
-    guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is the primary already") }
-    guard let position = state.position else { throw ManagementError(.refused, "\(name) does not have all pages yet") }
+    guard !state.isPrimary else { throw ManagementError(.refused, "\(name) is already the primary") }
+    guard let position = state.position else {
+      throw ManagementError(.refused, "\(name) has not finished its initial copy")
+    }
     var sentences = [
-      "Lost is what \(old) has committed after \(position.time > 0 ? utc(position.time) : "\(name) was copied")."
+      "A failover loses what \(old) committed after \(position.time > 0 ? utc(position.time) : "\(name) was copied")."
     ]
     if watch.member(old, of: record) != nil {
-      sentences.append("\(old) is still heard: a switchover would lose nothing.")
+      sentences.append("\(old) is still reachable, so a switchover would lose nothing.")
     } else if let last = watch.last(old, of: record), last.report.record?.term == position.term {
       let seconds = SystemClock.now.nanoseconds(since: last.at) / 1_000_000_000
-      let lacks = last.report.vdl > position.lsn ? "commits that \(name) lacks" : "nothing more"
-      sentences.append("When it was last heard, \(seconds) s ago, it had \(lacks).")
+      let lacks = last.report.vdl > position.lsn ? "commits that \(name) lacks" : "no further commits"
+      sentences.append("At its last report, \(seconds) s ago, \(old) had \(lacks).")
     }
     let all = candidates(record)
     let silent = record.members.map(\.name).filter { other in other != old && report(of: other, record) == nil }
     if let best = all.first, (best.position.term, best.position.lsn) > (position.term, position.lsn) {
-      sentences.append("\(best.name) has more of it.")
+      sentences.append("\(best.name) is more up to date.")
     } else if !silent.isEmpty {
-      sentences.append("\(silent.joined(separator: ", ")) may have more of it, and cannot be asked.")
+      sentences.append("\(silent.joined(separator: ", ")) may be more up to date, but cannot be reached.")
     } else if let bound = record.recoveryPoint, position.term == record.term,
       record.members.contains(where: { $0.name == name && $0.isCounted })
     {
-      sentences.append("By the recovery point that is the acknowledged commits of \(bound / 1_000_000) ms at most.")
+      sentences.append("The recovery point limits the loss to \(bound / 1_000_000) ms of acknowledged commits.")
     }
     return sentences.joined(separator: " ")
   }

@@ -3,7 +3,7 @@ public import BorealisTCP
 import BorealisGlobal
 import BorealisSystem
 
-/// One Region of a global database in this process, which reaches the others over TCP: what `borealis up --region` and
+/// Runs one Region of a global database and connects to the others over TCP, as `borealis up --region` and
 /// `borealis up --follow` do.
 ///
 ///     var options = RegionHost.Options("us-east-1", listening: "10.1.0.1:7500", security: tls)
@@ -12,28 +12,32 @@ import BorealisSystem
 ///     try await region.cluster.writer.execute("…")    // in the primary, wherever that is
 ///     try await region.cluster.reader.rows("…")       // here, and it shows that commit
 ///
-/// Its volume says which role it has. No Region ever takes over by itself: `switchover` and `failover` move the writer.
+/// The Region's volume records whether it is the primary or a secondary. There is no automatic failover between
+/// Regions: only `switchover(to:)` and `failover(to:allowingLoss:)` change the primary.
 public final class RegionHost: Sendable {
-  /// Who it is, and where the others are.
+  /// The identity of a Region, and the addresses of the others.
   public struct Options: Sendable {
-    /// Its name, by the rules of identifiers, which no other Region of the database has.
+    /// The Region's name: a valid identifier that is unique in the global database.
     public var name: String
-    /// Where it listens, `host:port`; the other Regions dial exactly this.
+    /// The `host:port` address to listen on.
+    ///
+    /// Other Regions connect to it, so it must not be a wildcard address.
     public var listening: String
-    /// Who this process is to the others.
+    /// The TLS identity that this process presents to its peers.
     public var security: TCPOptions.Security
-    /// Addresses of Regions of the database that an empty volume joins.
+    /// The `host:port` addresses of Regions in the global database that an empty volume joins as a secondary.
     ///
-    /// Without any, a volume that is no Region's yet becomes the primary of a new global database, with its data.
+    /// If the list is empty, a standalone volume keeps its data and becomes the primary of a new global database.
     public var following: [String] = []
-    /// Where a text is left that tells how to read commits that a failover has lost; nil: it is only an event.
+    /// The directory for a note that explains how to read the commits lost in a failover.
     ///
-    /// Where the backup is off, the Region copies its data there before it follows; with nil those commits are gone.
+    /// If the backup is disabled, the Region also copies its data there before it becomes a secondary. If the directory
+    /// is nil, the note is only an event, and without a backup those commits cannot be recovered.
     public var directory: String?
     /// Whether it may begin a global database, also where it follows others and none of them has one.
     var mayFound: Bool?
 
-    /// Describes a Region.
+    /// Creates the options of a Region that follows no other.
     public init(_ name: String, listening: String, security: TCPOptions.Security = .loopback) {
       (self.name, self.listening, self.security) = (name, listening, security)
     }
@@ -51,7 +55,7 @@ public final class RegionHost: Sendable {
   /// Time between two reports, in milliseconds.
   private static let reporting: UInt64 = 100
 
-  /// The instances of this Region; its writer endpoint leads to the primary.
+  /// The instances of this Region; its writer endpoint routes to the primary.
   public let cluster: Cluster
   /// The Region's name.
   public var name: String { options.name }
@@ -82,21 +86,22 @@ public final class RegionHost: Sendable {
 
   /// Starts a Region.
   ///
-  /// A primary returns when its writer takes connections, or when that waits for a secondary. A secondary returns once
-  /// it has joined, and its readers take connections when it has all pages.
+  /// For a primary, the call returns when the writer accepts connections or is waiting for a secondary. For a
+  /// secondary, it returns when the Region has joined; the readers accept connections after the initial copy.
   ///
   /// - Parameters:
-  ///   - configuration: the cluster of this Region; its name, engine and page size are those of all.
-  ///   - options: who it is.
-  ///   - start: is told how the start goes.
-  /// - Throws: `.refused` where it cannot listen, does not fit the database, or has data of its own that following
-  ///   would overwrite; what keeps its volume or its writer from starting.
+  ///   - configuration: This Region's cluster. The name, engine and page size must be the same in all Regions.
+  ///   - options: The Region's identity and the Regions that it follows.
+  ///   - start: Receives progress reports.
+  /// - Throws: `.refused` if the Region cannot listen, does not match the global database, is not admitted within 30
+  ///   seconds, or has data that replication would overwrite; and the errors of opening the volume or the writer.
   public static func start(
     _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
   ) async throws(ClusterError) -> RegionHost {
     if ["0.0.0.0", "::"].contains((try? TCPAddress(options.listening))?.host) {
       throw .refused(
-        "the other Regions dial what one listens on: give an address of this machine, and not \(options.listening)")
+        "other Regions cannot connect to the wildcard address \(options.listening); listen on a specific address of this machine"
+      )
     }
     let desk = try await onThread(throwing: { () throws(ClusterError) in
       do {
@@ -123,7 +128,7 @@ public final class RegionHost: Sendable {
     }
     do throws(ClusterError) {
       if let problem = IdentifierRules.problem(of: options.name) {
-        throw .refused("'\(options.name)' is no name for a Region: it \(problem)")
+        throw .refused("'\(options.name)' is not a valid Region name: it \(problem)")
       }
       let cluster = try await Cluster.startAsHost(configuration, defaultEngine: SQLiteEngine(), observedBy: start)
       let host = RegionHost(cluster, options, desk, gate)
@@ -158,11 +163,17 @@ public final class RegionHost: Sendable {
       let isLate = known == nil && openedAt.map { SystemClock.now > $0.advanced(byMilliseconds: 30_000) } == true
       guard refusal == nil, !isLate, !start.isGivenUp, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
         await stop()
-        throw (refusal ?? (isLate ? trouble ?? "no primary has taken it in" : nil)).map { .refused($0) } ?? .stopped
+        throw
+          (refusal
+          ?? (isLate
+            ? trouble ?? "no primary admitted this Region within 30 s; check that the primary is running" : nil))
+          .map { .refused($0) } ?? .stopped
       }
     }
   }
-  /// Ends its instances in good order; where it is the primary, the others wait for it.
+  /// Stops the Region gracefully.
+  ///
+  /// If it is the primary, the database accepts no writes until a restart or a failover.
   public func stop() async { await cluster.stop() }
 
   // MARK: Reports
@@ -183,6 +194,7 @@ public final class RegionHost: Sendable {
     report.areCommitsWaiting = gate.isHolding
     report.sessions = state.withLock { $0.remote }?.sessions ?? []
     report.trouble = report.trouble ?? view.trouble
+    report.process = desk.processReport
     return report
   }
   private func sendReports() {
@@ -241,7 +253,7 @@ extension RegionHost {
       ThreadSignal().wait(milliseconds: 20)
     }
     throw MachinesError(
-      .network, desk.transport.trouble(with: address)?.description ?? "\(address): no Region answers there",
-      advice: "give the address that a running Region listens on, and a --bundle where that has one")
+      .network, desk.transport.trouble(with: address)?.description ?? "\(address): no Region responds at this address",
+      advice: "use the listening address of a running Region, and pass --bundle if that Region uses TLS")
   }
 }

@@ -6,10 +6,10 @@ import BorealisSystem
 struct RegionReport: Sendable, Codable {
   /// A secondary, as its primary sees it.
   struct Secondary: Sendable, Codable {
-    var isConnected: Bool
-    var isComparing: Bool
+    @Defaulted var isConnected: Bool
+    @Defaulted var isComparing: Bool
     var lagMilliseconds: Double?
-    var bytesSent: UInt64
+    @Defaulted var bytesSent: UInt64
   }
   let name: String
   let address: String
@@ -26,15 +26,16 @@ struct RegionReport: Sendable, Codable {
   /// The identity of the global database that it asks to be taken into.
   var joining: UInt64?
   /// The epoch of the opening on which it replicates, and how far that is durable; 0 while there is none.
-  var epoch: UInt32 = 0
-  var vdl: UInt64 = 0
+  @Defaulted var epoch: UInt32 = 0
+  @Defaulted var vdl: UInt64 = 0
   /// The primary's writer, while transactions may run there.
   var writer: HostReport.Instance?
-  var secondaries: [String: Secondary] = [:]
-  var areCommitsWaiting = false
+  @Defaulted var secondaries: [String: Secondary] = [:]
+  @Defaulted var areCommitsWaiting = false
   /// Its connections to the primary's writer, which that closes when nobody names them any more.
-  var sessions: [UInt64] = []
+  @Defaulted var sessions: [UInt64] = []
   var trouble: String?
+  var process: ProcessReport?
 
   var isPrimary: Bool { record?.primary == name && position?.term == record?.term }
 }

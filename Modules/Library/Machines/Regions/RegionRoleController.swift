@@ -60,7 +60,9 @@ actor RegionRoleController {
   {
     let volume = host.cluster.openedVolume
     if !isAppointed, volume?.hasEnded != false {
-      guard volume?.isFenced != true else { return "somebody else has opened its volume; start it again" }
+      guard volume?.isFenced != true else {
+        return "another process has opened this Region's volume; restart the Region"
+      }
       change(host) { try await host.cluster.openForFollowing() }
       return nil
     }
@@ -78,7 +80,7 @@ actor RegionRoleController {
       if !isAppointed, isHeard || state.record.term == begun || SystemClock.now >= listensUntil { takeOver(host) }
       admit(host, state.record, others)
     } else if state.record.primary == host.name {
-      return "it is the primary, and has lost its volume: fail over to another Region"
+      return "this Region is the primary but has lost its volume; fail over to another Region"
     }
     return nil
   }
@@ -109,7 +111,8 @@ actor RegionRoleController {
     let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
     while changes > 0 {
       guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
-        throw ManagementError(.refused, "\(host.name) is in the middle of another change; `global status` shows it")
+        throw ManagementError(
+          .refused, "another role change is in progress in \(host.name); see `borealis global status`")
       }
     }
     changes += 1
@@ -138,7 +141,7 @@ actor RegionRoleController {
         }
         return nil
       }
-      return addresses.compactMap(host.desk.transport.trouble).first.map { "it cannot join: \($0)" }
+      return addresses.compactMap(host.desk.transport.trouble).first.map { "the Region cannot join: \($0)" }
     }
     if let refusal = whyNot(own, view, joining: first, others) {
       host.state.withLock { $0.refusal = refusal }
@@ -151,28 +154,33 @@ actor RegionRoleController {
     if record.members.contains(where: { $0.name == own.name && $0.address == own.address }) {
       change(host) { try await host.adopt(record) }
     }
-    return host.watch.member(record.primary, of: record) == nil ? "it cannot join: \(record.primary) is not heard" : nil
+    return host.watch.member(record.primary, of: record) == nil
+      ? "the Region cannot join: \(record.primary) is unreachable" : nil
   }
   private func whyNot(
     _ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Heard]
   )
     -> String?
   {
-    guard view.isEmpty else { return "its volume has data, which following would overwrite; give it empty storage" }
+    guard view.isEmpty else {
+      return "the Region's volume has data that replication would overwrite; use empty storage"
+    }
     guard (own.engine, own.pageSize) == (other.engine, other.pageSize) else {
-      return "\(other.name) has \(other.engine) with pages of \(other.pageSize) bytes; give this Region the same"
+      return
+        "\(other.name) uses \(other.engine) with pages of \(other.pageSize) bytes; use the same settings in this Region"
     }
     if let pages = other.extentPages, pages != view.extentPages, let first = pages.first, let full = pages.last {
-      return "\(other.name) has firstExtentPages \(first) and extentPages \(full); make this Region anew with the same"
+      return
+        "\(other.name) has firstExtentPages \(first) and extentPages \(full); recreate this Region with the same values"
     }
     guard !all.contains(where: { $0.report.name == own.name && $0.report.record?.identity == other.record?.identity })
     else {
-      return "another Region is called '\(own.name)'; give this one another name"
+      return "another Region is already named '\(own.name)'; choose a different name"
     }
     guard let members = other.record?.members, members.count >= GlobalRecord.membersMax,
       !members.contains(where: { $0.name == own.name })
     else { return nil }
-    return "the database has \(members.count) Regions, which is the most; detach one first"
+    return "the database already has the maximum of \(members.count) Regions; detach one first"
   }
   /// Takes Regions in that ask for it, and notes new addresses.
   private func admit(_ host: RegionHost, _ record: GlobalRecord, _ others: [RegionWatch.Heard]) {
@@ -206,7 +214,8 @@ actor RegionRoleController {
       await host.cluster.stopReaders()
       do {
         _ = try await host.cluster.takeOver(nil) {
-          await self.isAppointed && host.replicator.view.state?.isPrimary == true ? nil : "another Region is to write"
+          await self.isAppointed && host.replicator.view.state?.isPrimary == true
+            ? nil : "another Region is the primary"
         }
       } catch {
         await self.standDown(host, isOrderly: false)
@@ -263,7 +272,7 @@ actor RegionRoleController {
       guard case .secrets(let texts)? = await host.desk.call(other.peer, .region, RegionRequest.secrets) as HostReply?
       else { return }
       do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
-        host.cluster.tell("the secrets of the servers cannot be kept here: \(error)", .error)
+        host.cluster.tell("the database credentials cannot be saved in this Region: \(error)", .error)
       }
       copied = (term, SystemClock.now.advanced(byMilliseconds: Self.copying))
     }
@@ -301,24 +310,26 @@ actor RegionRoleController {
     let role =
       state.isPrimary
       ? "is the primary"
-      : state.position == nil ? "copies the pages of \(state.record.primary)" : "follows \(state.record.primary)"
+      : state.position == nil
+        ? "is making its initial copy from \(state.record.primary)" : "replicates from \(state.record.primary)"
     if isNews || role != told.role { host.changed.raise() }
     if role != told.role { host.cluster.tell("Region \(host.name) \(role)", .info) }
     told.role = role
     for other in state.record.members.map(\.name) where other != host.name && SystemClock.now >= listensUntil {
       if host.watch.member(other, of: state.record) == nil {
         if host.watch.last(other, of: state.record) != nil, told.silent.insert(other).inserted {
-          host.cluster.tell("Region \(other) is not heard", .warning)
+          host.cluster.tell("Region \(other) is unreachable", .warning)
         }
       } else if told.silent.remove(other) != nil {
-        host.cluster.tell("Region \(other) is heard again", .info)
+        host.cluster.tell("Region \(other) is reachable again", .info)
       }
     }
     let isHolding =
       host.gate.isHolding && !view.secondaries.keys.contains { host.watch.member($0, of: state.record) != nil }
     if isHolding, !told.isHolding {
       host.cluster.tell(
-        "commits wait for a secondary; `borealis global recovery-point DIRECTORY none` lets them go", .warning)
+        "commits are waiting for a secondary; to release them, run `borealis global recovery-point DIRECTORY none`",
+        .warning)
     }
     told.isHolding = isHolding
   }

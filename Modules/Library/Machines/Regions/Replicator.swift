@@ -102,7 +102,7 @@ final class Replicator: Sendable {
         (replicated, machine, retryAt) = (nil, nil, SystemClock.now.advanced(byMilliseconds: Self.resting))
         // Each new writer of this Region opens the volume anew, and so fences the opening before.
         let isEnd = opened?.hasEnded != false || error.code == .fenced || error.code == .closed
-        let trouble = !isEnd ? "replication has failed, and begins again: \(error)" : nil
+        let trouble = !isEnd ? "replication failed and is restarting: \(error)" : nil
         published.withLock { ($0.epoch, $0.trouble) = (nil, trouble) }
       }
     }
@@ -111,6 +111,7 @@ final class Replicator: Sendable {
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
+    desk.transport.raiseFormatLevel(to: volume.metadata.formatLevel)
     let replicated = ReplicatedVolume(volume) { [self] in
       published.withLock { $0.isReadable = false }
       blocking { [cluster] in await cluster.stopReaders() }
@@ -146,16 +147,21 @@ final class Replicator: Sendable {
       return mail.messages[...]
     }
     while !machine.isFull, let (peer, bytes) = messages.popFirst() {
-      guard let report = watch.report(of: peer), report.record?.identity == machine.state?.record.identity,
-        let message = RegionMessage(bytes)
-      else { continue }
+      guard let report = watch.report(of: peer), report.record?.identity == machine.state?.record.identity else {
+        continue
+      }
+      guard let message = RegionMessage(bytes) else {
+        desk.countDropped(from: peer)
+        continue
+      }
       machine.receive(message, from: report.name, now: SystemClock.now, into: &out)
     }
     if !messages.isEmpty { mail.withLock { $0.messages.insert(contentsOf: messages, at: 0) } }
     volume.tick()
     let isBusy = try machine.step(now: SystemClock.now, into: &out)
     if let interruption = machine.interruption.take() { tell(interruption, at: machine.state?.position) }
-    let trouble = volume.inherits ? "it sends nothing while it reads pages from a backup, as a clone does" : nil
+    let trouble =
+      volume.inherits ? "replication is paused while the volume reads pages from a backup, as a clone does" : nil
     published.withLock { ($0.vdl, $0.trouble) = (volume.vdl, trouble) }
     publish(machine)
     for (other, message) in out {
@@ -169,10 +175,10 @@ final class Replicator: Sendable {
   private func tell(_ interruption: Machine.Interruption, at position: GlobalPosition?) {
     let reason =
       switch interruption {
-      case .logIsGone: "the primary no longer has it, so the pages are compared"
-      case .logDoesNotFit: "the next commits do not fit its volume one by one, so it takes them together"
+      case .logIsGone: "the primary no longer retains that log, so pages are compared instead"
+      case .logDoesNotFit: "the next commits cannot be applied individually, so they are applied as one batch"
       }
-    cluster.tell("Region \(name) leaves out some log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
+    cluster.tell("Region \(name) skips part of the log after LSN \(position?.lsn ?? 0): \(reason)", .warning)
   }
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view

@@ -164,20 +164,20 @@ final class RemoteConnection: SQLBatchConnection {
       return SQLError(
         .connectionLost, text, sql: statements.first, instance: instance.name, isOutcomeUnknown: isUnknown)
     }
-    guard isUsable else { throw lost("the connection is lost; connect again", isUnknown: false) }
+    guard isUsable else { throw lost("the connection was lost; connect again", isUnknown: false) }
     guard bytes.count <= RPCMessage.bodyMax else {
       throw SQLError(
-        .full, "\(bytes.count >> 20) MiB are too much for an instance of another host; nothing was changed",
+        .full, "a request of \(bytes.count >> 20) MiB is too large to send to another host; nothing was changed",
         sql: statements.first, instance: instance.name)
     }
     let answer: [UInt8]
     do throws(RPCEndpoint.Failure) {
       answer = try await remote.desk.call(remote.host, .sql, bytes: bytes) { [weak self] in self?.isUsable ?? false }
     } catch {
-      throw lost("its host has not answered", isUnknown: error == .lost && (known ?? mayCommit(statements)))
+      throw lost("the instance's host did not respond", isUnknown: error == .lost && (known ?? mayCommit(statements)))
     }
     guard let reply = SQLReply(answer, of: instance, to: call.step == .batch ? nil : statements.first) else {
-      throw lost("its host's answer is not understood", isUnknown: known ?? mayCommit(statements))
+      throw lost("the reply of the instance's host cannot be read", isUnknown: known ?? mayCommit(statements))
     }
     remote.note(reply.position)
     state.withLock { $0.isInTransaction = reply.isInTransaction && !$0.isClosed }

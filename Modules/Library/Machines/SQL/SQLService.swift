@@ -22,7 +22,10 @@ final class SQLService: Sendable {
 
   func answer(_ bytes: [UInt8], of caller: PeerID) async -> [UInt8] {
     do throws(SQLError) {
-      guard let call = SQLCall(bytes) else { throw SQLError(.invalidArgument, "the hosts are of different versions") }
+      guard let call = SQLCall(bytes) else {
+        throw SQLError(
+          .invalidArgument, "the instance's host cannot read the request; compare the releases in `borealis status`")
+      }
       return try await answer(call, Key(caller: caller, session: call.session)).encoded
     } catch { return SQLReply(failure: error).encoded }
   }
@@ -31,7 +34,7 @@ final class SQLService: Sendable {
     case .open, .wait:
       guard let instance = cluster.offered.first(where: { $0.member.instance.name == call.texts.first }),
         call.step == .wait || instance.member.isAvailable && instance.run == call.number
-      else { throw SQLError(.connectionLost, "the instance has ended, or has changed its role") }
+      else { throw SQLError(.connectionLost, "the instance has stopped or changed its role") }
       if call.step == .wait, case .integer(let milliseconds)? = call.values.first {
         let shows = await instance.engine.waitUntilVisible(
           LSN(call.number), timeoutMilliseconds: UInt64(clamping: milliseconds))
@@ -45,7 +48,7 @@ final class SQLService: Sendable {
       return SQLReply()
     default:
       guard let session = sessions.withLock({ $0[key]?.session }) else {
-        throw SQLError(.connectionLost, "the other host has closed the connection, since it did not hear this one")
+        throw SQLError(.connectionLost, "the instance's host closed the connection because this host was unreachable")
       }
       return await session.answer(call)
     }
@@ -192,7 +195,7 @@ private final class ServedSession: Sendable {
     }
     guard bytes < RPCMessage.bodyMax - Self.replyBytes else {
       throw SQLError(
-        .full, "a row of \(bytes >> 20) MiB is too large for another host: read it where its instance runs")
+        .full, "a row of \(bytes >> 20) MiB is too large to send to another host; read it on the instance's own host")
     }
     reply.hasMore = !rows.isEmpty || source != nil
     if reply.hasMore { keep((rows, source), number) }

@@ -8,10 +8,10 @@ import Foundation
 /// `borealis global`.
 struct GlobalCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "global", abstract: "Show the Regions of a global database, and move its writer between them.",
+    commandName: "global", abstract: "Show the Regions of a global database, or change its primary Region.",
     discussion: """
-      `borealis up DIR --region eu` makes a cluster a Region, and `borealis up DIR2 --follow ADDRESS` adds another one. \
-      All of these commands take the directory of any Region that runs.
+      `borealis up DIR --region eu` makes a cluster the primary Region, and `borealis up DIR2 --follow ADDRESS` adds a \
+      secondary Region. Every subcommand accepts the directory of any running Region.
       """,
     subcommands: [Status.self, Switchover.self, Failover.self, Detach.self, SetRecoveryPoint.self])
 
@@ -32,57 +32,61 @@ struct GlobalCommand: ParsableCommand {
   }
 
   struct Status: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Show the Regions, their roles and their lag.")
-    @Argument(help: "A Region's directory.") var directory: String
-    @Flag(help: "As one object of JSON.") var json = false
+    static let configuration = CommandConfiguration(
+      abstract: "Show the role, replication lag and release of each Region.")
+    @Argument(help: "The directory of any running Region.") var directory: String
+    @Flag(help: "Print the result as a JSON object.") var json = false
 
     func run() throws { try ask(directory, .status, json: json) }
   }
   struct Switchover: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Make a secondary the primary; nothing is lost.")
-    @Argument(help: "A Region's directory.") var directory: String
-    @Argument(help: "The new primary. Default: this Region where it is a secondary, else the most advanced one.")
+    static let configuration = CommandConfiguration(
+      abstract: "Promote a secondary Region to primary without data loss.")
+    @Argument(help: "The directory of any running Region.") var directory: String
+    @Argument(help: "The new primary. Default: this Region if it is a secondary, otherwise the most up-to-date one.")
     var region: String?
-    @Flag(help: "As one object of JSON.") var json = false
+    @Flag(help: "Print the result as a JSON object.") var json = false
 
     func run() throws { try ask(directory, .switchover(to: region), json: json) }
   }
   struct Failover: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a secondary the primary, when the old one is lost.",
+      abstract: "Promote a secondary Region after the primary is lost.",
       discussion: """
-        Without --allow-data-loss it only says what would be lost. The old primary follows when it comes back, and keeps \
-        the commits that were lost in a snapshot.
+        Without --allow-data-loss, the command only reports what would be lost. When the old primary comes back, it saves \
+        its unreplicated commits in a snapshot and becomes a secondary.
         """)
-    @Argument(help: "The directory of a Region that runs.") var directory: String
-    @Argument(help: "The new primary. Default: the most advanced secondary.") var region: String?
-    @Flag(help: "Go on without the commits that the new primary does not have.") var allowDataLoss = false
-    @Flag(help: "As one object of JSON.") var json = false
+    @Argument(help: "The directory of any running Region.") var directory: String
+    @Argument(help: "The new primary. Default: the most up-to-date secondary.") var region: String?
+    @Flag(help: "Accept the loss of commits that were not replicated to the new primary.") var allowDataLoss = false
+    @Flag(help: "Print the result as a JSON object.") var json = false
 
     func run() throws { try ask(directory, .failover(to: region, allowsLoss: allowDataLoss), json: json) }
   }
   struct Detach: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a secondary a database of its own, or forget one that is gone.")
-    @Argument(help: "A Region's directory.") var directory: String
-    @Argument(help: "The secondary. Default: this Region.") var region: String?
+      abstract: "Turn a secondary Region into a standalone database, or remove a lost Region.")
+    @Argument(help: "The directory of any running Region.") var directory: String
+    @Argument(help: "The secondary Region. Default: this Region.") var region: String?
 
     func run() throws { try ask(directory, .detach(region)) }
   }
   struct SetRecoveryPoint: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "recovery-point", abstract: "Bound what a failover may lose: commits wait rather than lose more.")
-    @Argument(help: "A Region's directory.") var directory: String
-    @Argument(help: "The bound, as in 1s, 0.2s or 5min; 0s has each commit wait for a secondary; none.") var bound:
-      String
+      commandName: "recovery-point",
+      abstract: "Set the recovery point objective (RPO). Commits wait while the lag exceeds it.")
+    @Argument(help: "The directory of any running Region.") var directory: String
+    @Argument(help: "A duration such as 1s, 0.2s or 5min, or none. With 0s, every commit waits for a secondary.")
+    var bound: String
 
     func run() throws {
       let span = PointInTimeParser.span(bound)
       guard span != nil || bound == "none" else {
-        throw ValidationError("'\(bound)' is no bound; give 1s, 0.2s, 5min or none")
+        throw ValidationError(
+          "'\(bound)' is not a valid recovery point; use a duration such as 1s, 0.2s or 5min, or none")
       }
       try ask(directory, .recoveryPoint(milliseconds: span?.wholeMilliseconds))
-      print(span == nil ? "Commits wait for no secondary." : "A failover loses the commits of \(bound) at most.")
+      print(span == nil ? "Commits do not wait for a secondary." : "A failover loses at most \(bound) of commits.")
     }
   }
 }
@@ -97,13 +101,17 @@ extension GlobalStatus {
         region.lsn.map(String.init) ?? "",
         region.lagMilliseconds.map { String(format: "%.0f ms", $0) } ?? "",
         region.name == primary ? "" : "\(ByteCount(region.bytesSent))", region.address,
+        region.release ?? "", region.highestFormatLevel.map(String.init) ?? "",
       ]
     }
-    let waiting = areCommitsWaiting ? ["  commits wait for a secondary"] : []
-    let lines =
-      ["global database \(identifier)   generation \(generation)   recovery point \(bound)   as \(region) sees it", ""]
-      + table(["region", "role", "state", "lsn", "lag", "sent", "address"], rows) + waiting
-      + regions.compactMap { region in region.trouble.map { "  \(region.name): \($0)" } }
+    let waiting = areCommitsWaiting ? ["  commits are waiting for a secondary"] : []
+    var lines = [
+      "global database \(identifier)   generation \(generation)   recovery point \(bound)   "
+        + "format level \(formatLevel ?? FormatLevel.first)   reported by \(region)", "",
+    ]
+    lines += table(
+      ["region", "role", "state", "lsn", "lag", "sent", "address", "release", "highest format level"], rows)
+    lines += waiting + regions.compactMap { region in region.trouble.map { "  \(region.name): \($0)" } }
     return lines.joined(separator: "\n")
   }
 }

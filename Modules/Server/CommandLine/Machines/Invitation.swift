@@ -36,24 +36,29 @@ struct Invitation: Codable, Equatable {
 
   /// Refuses what could not stand as words in the file that systemd reads.
   func check() throws(ControlError) {
-    guard format == 1 else { throw ControlError("the invitation has format \(format); this program knows format 1") }
+    guard format == 1 else {
+      throw ControlError(
+        "the invitation has format \(format), but this release supports only format 1; upgrade Borealis")
+    }
     for name in [cluster] + machines.map(\.name) {
-      if let problem = IdentifierRules.problem(of: name) { throw ControlError("'\(name)' is no name: \(problem)") }
+      if let problem = IdentifierRules.problem(of: name) {
+        throw ControlError("'\(name)' is not a valid name: it \(problem)")
+      }
     }
     for other in machines where (try? TCPAddress(other.at(Self.node)))?.host != other.address {
-      throw ControlError("'\(other.address)' is no name or address of a machine")
+      throw ControlError("'\(other.address)' is not a valid host name or IP address")
     }
     guard machines.count == 3, Set(machines.map(\.name)).count == 3, Set(machines.map(\.address)).count == 3,
       machines.contains(where: { $0.name == machine })
     else {
       throw ControlError(
-        "give three machines with different names and addresses, as in a=10.0.0.1 b=10.0.0.2 c=10.0.0.3")
+        "specify three machines with different names and addresses, for example a=10.0.0.1 b=10.0.0.2 c=10.0.0.3")
     }
     guard ["sqlite", "postgresql"].contains(engine) else {
-      throw ControlError("'\(engine)' is no engine; there are: sqlite, postgresql")
+      throw ControlError("unknown engine '\(engine)'; use sqlite or postgresql")
     }
     guard backupTo?.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-?=&".contains($0)) }) ?? true else {
-      throw ControlError("the place of the backup may have letters, digits and / : . _ - ? = & only")
+      throw ControlError("the backup destination may contain only letters, digits and / : . _ - ? = &")
     }
   }
 
@@ -95,7 +100,7 @@ struct Invitation: Codable, Equatable {
     guard let head = lines.firstIndex(where: { $0.hasPrefix(mark) }),
       let invitation = try? JSONDecoder().decode(Invitation.self, from: Data(lines[head].dropFirst(mark.count).utf8)),
       let last = lines.lastIndex(of: "-----BEGIN CERTIFICATE-----"), last > head
-    else { throw ControlError("\(path) is no machine's file of `borealis certs`") }
+    else { throw ControlError("\(path) is not a machine file created by `borealis certs`") }
     try invitation.check()
     return (
       invitation, lines[(head + 1)...].joined(separator: "\n") + "\n", lines[last...].joined(separator: "\n") + "\n"

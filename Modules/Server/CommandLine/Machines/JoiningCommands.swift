@@ -9,35 +9,40 @@ import Foundation
 struct CertsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "certs",
-    abstract: "Make a cluster's certificate authority, and a file for each machine and application.",
+    abstract: "Create a cluster's certificate authority and the certificates of its machines and applications.",
     discussion: """
         borealis certs orders --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
         borealis certs orders --application shop
 
-      A machine's file is what `borealis join` takes, and what --bundle takes. An application's is a bundle that cannot \
-      pass for a storage node. Each has a secret key. Keep authority.pem to yourself: whoever has it can join as anything.
+      Pass a machine's file to `borealis join` or to --bundle. An application's file is a bundle that cannot act as a \
+      storage node. Every file contains a private key. Keep authority.pem secret: it can issue certificates for any role.
       """)
 
-  @Argument(help: "The folder of the authority, which is made the first time.") var directory: String
-  @Argument(help: ArgumentHelp("The three machines, each in a zone of its name.", valueName: "name=address"))
+  @Argument(help: "The directory of the certificate authority. It is created on first use.") var directory: String
+  @Argument(help: ArgumentHelp("The three machines. Each machine's name is also its zone.", valueName: "name=address"))
   var machines: [String] = []
   @Option(help: "The cluster's name.") var name = "demo"
-  @Option(help: "Its SQL engine: sqlite, postgresql.") var engine = "sqlite"
+  @Option(help: "The SQL engine: sqlite or postgresql.") var engine = "sqlite"
   @Option(
-    help: ArgumentHelp("A place for its backup that all machines reach, as s3://bucket/prefix.", valueName: "place"))
+    help: ArgumentHelp(
+      "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("Make a bundle for an application, or for `borealis up --nodes`.", valueName: "name"))
+  @Option(help: ArgumentHelp("Create a bundle for an application or for `borealis up --nodes`.", valueName: "name"))
   var application: [String] = []
 
   func validate() throws {
-    if machines.isEmpty, application.isEmpty { throw ValidationError("name three machines, or an --application") }
+    if machines.isEmpty, application.isEmpty { throw ValidationError("specify three machines or --application") }
   }
   func run() throws {
     let invitations = try invitations()
     let names = invitations.map(\.machine) + application
     for (i, name) in names.enumerated() {
-      if let problem = IdentifierRules.problem(of: name) { throw ControlError("'\(name)' is no name: \(problem)") }
-      guard name != "authority", !names[..<i].contains(name) else { throw ControlError("the name '\(name)' is taken") }
+      if let problem = IdentifierRules.problem(of: name) {
+        throw ControlError("'\(name)' is not a valid name: it \(problem)")
+      }
+      guard name != "authority", !names[..<i].contains(name) else {
+        throw ControlError("the name '\(name)' is reserved or used twice")
+      }
     }
     if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o700) }
     let authority = try ClusterAuthority(at: directory + "/authority.pem")
@@ -58,7 +63,7 @@ struct CertsCommand: ParsableCommand {
     let all = try machines.map { written in
       let parts = written.split(separator: "=", maxSplits: 1).map(String.init)
       guard parts.count == 2 else {
-        throw ValidationError("'\(written)' is no machine; write NAME=ADDRESS, as in a=10.0.0.1")
+        throw ValidationError("'\(written)' is not a valid machine; use NAME=ADDRESS, for example a=10.0.0.1")
       }
       return Invitation.Machine(name: parts[0], address: parts[1].lowercased())
     }
@@ -74,21 +79,21 @@ struct CertsCommand: ParsableCommand {
 /// `borealis join`.
 struct JoinCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "join", abstract: "Make this machine one of a cluster: install its file of `borealis certs`.",
+    commandName: "join", abstract: "Add this machine to a cluster, using its file from `borealis certs`.",
     discussion: """
-      It writes the keys and the options of four services to /etc/borealis/CLUSTER: the storage nodes, a host, a control, \
-      and a member of etcd. `systemctl enable --now borealis-machine@CLUSTER.target` starts them.
+      The command writes the keys and options of four services to /etc/borealis/CLUSTER: the storage nodes, a host, a \
+      failover controller and an etcd member. `systemctl enable --now borealis-machine@CLUSTER.target` starts them.
       """)
 
-  @Argument(help: "This machine's file.") var file: String
-  @Option(help: ArgumentHelp("The folder that stands for /, as in an image that is being made.", valueName: "dir"))
+  @Argument(help: "The file that `borealis certs` created for this machine.") var file: String
+  @Option(help: ArgumentHelp("An alternative root directory, for example when building an image.", valueName: "dir"))
   var root = "/"
 
   func run() throws {
     let (invitation, bundle, authority) = try Invitation.read(file)
     let base = URL(fileURLWithPath: root).standardizedFileURL.path
     guard base.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) else {
-      throw ValidationError("--root may have letters, digits and / . _ - only")
+      throw ValidationError("--root may contain only letters, digits and / . _ -")
     }
     let (prefix, cluster) = (base == "/" ? "" : base, invitation.cluster)
     let folder = "\(prefix)/etc/borealis/\(cluster)"
@@ -98,13 +103,14 @@ struct JoinCommand: ParsableCommand {
     defer { unlink(folder + "/trial.pem") }
     guard (try? TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))) != nil
     else {
-      throw ControlError("the keys in \(file) are damaged: copy it again")
+      throw ControlError("the keys in \(file) are damaged; copy the file again")
     }
     try Files.move(folder + "/trial.pem", to: folder + "/bundle.pem")
     try Files.write(authority, to: folder + "/authority.crt", mode: 0o644)
     let environment = invitation.environment(in: folder, etcdData: "\(prefix)/var/lib/borealis/\(cluster).etcd")
     try Files.write(environment, to: folder + "/environment", mode: 0o600)
-    print("This is machine \(invitation.machine) of '\(cluster)', as \(folder) says. Delete \(file), and start it:")
+    print(
+      "Configured machine \(invitation.machine) of '\(cluster)' in \(folder). Delete \(file) and start the services:")
     print("  systemctl enable --now borealis-machine@\(cluster).target")
   }
 }

@@ -9,17 +9,18 @@ import Foundation
 /// `borealis node`.
 struct NodeCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "node", abstract: "Run the storage nodes of this machine, until Ctrl-C.",
+    commandName: "node", abstract: "Run this machine's storage nodes in the foreground.",
     discussion: """
-      It begins empty. The first `borealis up --nodes` or `borealis host` that names its address gives it its nodes: two \
-      of the six, where three machines are in three zones. From then on it refuses other clusters.
+      A new directory is empty. The first `borealis up --nodes` or `borealis host` that lists this address assigns storage \
+      nodes to it: two of the six if there are three machines in three zones. Other clusters are refused from then on.
       """)
 
-  @Argument(help: "The directory of the nodes.") var directory: String
-  @Option(help: ArgumentHelp("Where it listens, as in 10.0.0.1:7400.", valueName: "address")) var listen: String
-  @Option(help: "The zone that this machine is in: what fails together.") var zone: String
+  @Argument(help: "The data directory of the storage nodes.") var directory: String
+  @Option(help: ArgumentHelp("The address to listen on, such as 10.0.0.1:7400.", valueName: "address")) var listen:
+    String
+  @Option(help: "The Availability Zone (failure domain) of this machine.") var zone: String
   @OptionGroup var security: SecurityOptions
-  @Flag(help: "Where the directory is empty because its disk is lost: make new nodes, which copy their data.")
+  @Flag(help: "Replace a lost disk: create new nodes in the empty directory and rebuild their data.")
   var replace = false
 
   func run() async throws {
@@ -28,8 +29,8 @@ struct NodeCommand: AsyncParsableCommand {
     (options.replacesLostDisk, options.onEvent) = (replace, tellEvent)
     let server = try await onThread(throwing: { [options] () throws(MachinesError) in try NodeServer(options) })
     let stopping = StopSignal()
-    let role = server.cluster == nil ? ", and waits for a cluster" : ""
-    LineWriter.output.add("It listens on \(server.address) in zone \(zone)\(role). Ctrl-C stops it.")
+    let role = server.cluster == nil ? " and is waiting for a cluster" : ""
+    LineWriter.output.add("The server listens on \(server.address) in zone \(zone)\(role). Ctrl-C stops it.")
     await stopping.wait()
     await onThread { server.stop() }
     await LineWriter.output.finish()
@@ -39,23 +40,25 @@ struct NodeCommand: AsyncParsableCommand {
 /// `borealis host`.
 struct HostCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "host", abstract: "Run this machine's instances of a cluster that has several hosts, until Ctrl-C.",
+    commandName: "host", abstract: "Run this machine's instances of a multi-host cluster in the foreground.",
     discussion: """
-      As `borealis up --nodes`, on each of several machines. Each host has one instance, and --readers more. They read \
-      until `borealis control` appoints their host to write. The endpoints of every host lead to the writer, wherever it \
-      is, and all commands take the directory of any host.
+      Run this command on each of several machines. A host has one instance, plus the number given by --readers. They are \
+      readers until `borealis controller` assigns the writer to their host. The endpoints of every host route to the \
+      current writer, and all commands accept the directory of any host.
 
-      Give all hosts the same --name, --engine, --replication and --backup-to. The options stay in cluster.json.
+      Use the same --name, --engine, --replication and --backup-to on all hosts. The options are saved in cluster.json.
       """)
 
   @Argument(help: "This host's directory.") var directory: String
-  @Option(help: ArgumentHelp("Where the other hosts reach this one, as in 10.0.0.1:7401.", valueName: "address"))
+  @Option(
+    help: ArgumentHelp("The address at which other hosts reach this one, such as 10.0.0.1:7401.", valueName: "address"))
   var listen: String?
   @Option(
     help: ArgumentHelp(
-      "The members of etcd, comma-separated, as in db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
+      "The etcd members, comma-separated, such as db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
   var etcd: String?
-  @Option(help: ArgumentHelp("This host's name, when it is made. Default: the machine's.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("This host's name, set at the first start. Default: the machine's name.", valueName: "name"))
   var hostName: String?
   @OptionGroup var options: ServiceOptions
 
@@ -64,13 +67,15 @@ struct HostCommand: AsyncParsableCommand {
   private func apply(to file: inout ClusterFile) throws {
     guard file.nodes != nil, let listen = listen ?? file.host?.listen, let etcd = etcd.map(listed) ?? file.host?.etcd
     else {
-      throw ValidationError("a host needs --nodes, --listen and --etcd the first time")
+      throw ValidationError("the first start of a host needs --nodes, --listen and --etcd")
     }
     let machine = ProcessInfo.processInfo.hostName.lowercased().prefix { $0 != "." }
     let name = file.host?.name ?? hostName ?? String(machine)
-    if let hostName, hostName != name { throw ControlError("the host in \(directory) is called '\(name)'") }
+    if let hostName, hostName != name {
+      throw ControlError("the host in \(directory) is named '\(name)' and cannot be renamed")
+    }
     if let problem = IdentifierRules.problem(of: name) {
-      throw ValidationError("'\(name)' is no name for a host: \(problem); give --host-name")
+      throw ValidationError("'\(name)' is not a valid host name: it \(problem); pass --host-name")
     }
     // Those of a cluster that ran by itself before keep their names, which other hosts' instances do not have.
     for i in file.instances.indices where file.isBegun == true {
@@ -84,16 +89,17 @@ struct HostCommand: AsyncParsableCommand {
 /// `borealis control`.
 struct ControlCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "control", abstract: "Appoint the host that writes, and another one when it is lost, until Ctrl-C.",
+    commandName: "control", abstract: "Run a failover controller in the foreground.",
     discussion: """
-      Run one on each machine: none of them leads, and any one is enough. It keeps nothing but one key in etcd. Without \
-      it, or without etcd, everything that runs goes on, and only failovers between hosts wait.
-      """)
+      The controller assigns the writer to a host, and to another host when that one fails. Run one on each machine: they \
+      have no leader, and any one is sufficient. Their only state is one key in etcd. Without a controller or without \
+      etcd, the cluster keeps running, but cannot fail over between hosts.
+      """, aliases: ["controller"])
 
   @Option(help: "The cluster's name.") var name = "demo"
   @Option(help: ArgumentHelp("The machines that run `borealis node`, comma-separated.", valueName: "addresses"))
   var nodes: String
-  @Option(help: ArgumentHelp("The members of etcd, comma-separated.", valueName: "addresses")) var etcd: String
+  @Option(help: ArgumentHelp("The etcd members, comma-separated.", valueName: "addresses")) var etcd: String
   @OptionGroup var security: SecurityOptions
 
   func run() async throws {
@@ -101,7 +107,7 @@ struct ControlCommand: AsyncParsableCommand {
       name, nodes: listed(nodes), store: try etcdStore(listed(etcd), bundle: security.bundle),
       security: security.security, onEvent: tellEvent)
     let stopping = StopSignal()
-    LineWriter.output.add("It watches the hosts of '\(name)'. Ctrl-C stops it.")
+    LineWriter.output.add("The failover controller is monitoring the hosts of '\(name)'. Ctrl-C stops it.")
     await stopping.wait()
     await onThread { control.stop() }
     await LineWriter.output.finish()

@@ -10,15 +10,15 @@ import Foundation
 struct SecurityOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "This machine's key and certificates, from `borealis certs`. Default: none, and only the loopback is used.",
+      "This machine's key and certificates, from `borealis certs`. Without a bundle, only loopback addresses are allowed.",
       valueName: "file"))
   var bundle: String?
-  @Flag(help: "Talk to other machines without certificates: whoever reaches a port can read and change all data.")
+  @Flag(help: "Connect to other machines without TLS. Any client that reaches a port can read and change all data.")
   var insecure = false
 
   var security: TCPOptions.Security { TCPOptions.Security(bundle: bundle, isInsecure: insecure) }
   func validate() throws {
-    if bundle != nil, insecure { throw ValidationError("give --bundle or --insecure, and not both") }
+    if bundle != nil, insecure { throw ValidationError("--bundle and --insecure cannot be used together") }
   }
 }
 
@@ -26,7 +26,7 @@ struct SecurityOptions: ParsableArguments {
 struct NodesOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "The machines that run `borealis node`, comma-separated, as in db1:7400,db2:7400,db3:7400.",
+      "The machines that run `borealis node`, comma-separated, such as db1:7400,db2:7400,db3:7400.",
       valueName: "addresses"))
   var nodes: String?
   @OptionGroup var security: SecurityOptions
@@ -36,14 +36,14 @@ struct NodesOptions: ParsableArguments {
       let isHere = file.nodes == nil && (file.isBegun != true || Files.exists(directory + "/volume.id"))
       guard !isHere else {
         throw ControlError(
-          "\(directory) has a cluster already, whose volume is not on other machines: give another directory; "
-            + "`borealis restore --nodes` moves a cluster")
+          "\(directory) already contains a cluster with local storage; use another directory, or move the cluster with "
+            + "`borealis restore --nodes`")
       }
       file.nodes = try listed(nodes).map { try TCPAddress($0).description }
     }
     guard security.bundle != nil || security.insecure else { return }
     guard file.nodes != nil || file.region != nil else {
-      throw ValidationError("--bundle and --insecure go with --nodes, --region or --follow")
+      throw ValidationError("--bundle and --insecure require --nodes, --region or --follow")
     }
     file.bundle = security.bundle.map { URL(fileURLWithPath: $0).standardizedFileURL.path }
     file.insecure = security.insecure ? true : nil

@@ -9,16 +9,18 @@ struct RegionOptions: ParsableArguments {
   /// The port of a Region that is given none.
   private static let port = 7500
 
-  @Option(help: ArgumentHelp("Make the cluster a Region of this name, which others can follow.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp("Run the cluster as a Region with this name, which other Regions can follow.", valueName: "name")
+  )
   var region: String?
   @Option(
     help: ArgumentHelp(
-      "Where the other Regions reach this one, as in 10.0.0.1:\(port). Default: a free port of the loopback, from \(port) on.",
+      "The address at which other Regions reach this one, such as 10.0.0.1:\(port). Default: the first free loopback port from \(port).",
       valueName: "address"))
   var listen: String?
   @Option(
     help: ArgumentHelp(
-      "Make a new cluster a secondary Region of the database that has a Region there; it gets its name and engine.",
+      "Create a secondary Region of the global database at this address. The cluster's name and engine are taken from it.",
       valueName: "address"))
   var follow: String?
 
@@ -28,7 +30,7 @@ struct RegionOptions: ParsableArguments {
     let other = try RegionHost.describe(at: follow, security: first.machines.security.security)
     guard first.name ?? other.cluster == other.cluster, first.engine ?? other.engine == other.engine else {
       throw ControlError(
-        "the database at \(follow) is '\(other.cluster)' with \(other.engine): leave --name and --engine out")
+        "the database at \(follow) is '\(other.cluster)' with engine \(other.engine); omit --name and --engine")
     }
     (first.name, first.engine) = (other.cluster, other.engine)
   }
@@ -36,17 +38,19 @@ struct RegionOptions: ParsableArguments {
   func apply(to file: inout ClusterFile, in directory: String) throws {
     let known = file.isBegun == true && (region != nil || follow != nil) ? nil : file.region
     guard known != nil || region != nil || follow != nil else {
-      if listen != nil { throw ValidationError("--listen goes with --region or --follow") }
+      if listen != nil { throw ValidationError("--listen requires --region or --follow") }
       return
     }
     if follow != nil, known == nil, file.isBegun != true {
-      throw ControlError("\(directory) has a cluster already, which following would overwrite: give a new directory")
+      throw ControlError("\(directory) already contains a cluster, which --follow would overwrite; use a new directory")
     }
     let name =
       known?.name ?? region ?? URL(fileURLWithPath: directory).standardizedFileURL.lastPathComponent.lowercased()
-    if let region, region != name { throw ControlError("the Region in \(directory) is called '\(name)'") }
+    if let region, region != name {
+      throw ControlError("the Region in \(directory) is named '\(name)' and cannot be renamed")
+    }
     if let problem = IdentifierRules.problem(of: name) {
-      throw ValidationError("'\(name)' is no name for a Region: it \(problem); give --region")
+      throw ValidationError("'\(name)' is not a valid Region name: it \(problem); pass --region")
     }
     let address = try listen.map { try TCPAddress($0).description } ?? known?.listen ?? Self.freeAddress()
     file.region = ClusterFile.Region(name: name, listen: address, follow: follow ?? known?.follow)
@@ -60,6 +64,6 @@ struct RegionOptions: ParsableArguments {
       probe.stop()
       return "127.0.0.1:\(port)"
     }
-    throw ValidationError("no port from \(port) on is free: give --listen")
+    throw ValidationError("no port from \(port) to \(port + 99) is free; pass --listen")
   }
 }

@@ -59,7 +59,7 @@ int borealis_network_serve(const char *path, int copies) {
   if (fsync(file) != 0 || bind(listener, (struct sockaddr *)&address, size) != 0 || listen(listener, 8) != 0 ||
       getsockname(listener, (struct sockaddr *)&address, &size) != 0)
     return -1;
-  printf("It listens on 127.0.0.1:%d\n", ntohs(address.sin_port));
+  printf("The server listens on 127.0.0.1:%d\n", ntohs(address.sin_port));
   fflush(stdout);
   off_t offset = 0;
   for (int client; (client = accept(listener, 0, 0)) >= 0; close(client))

@@ -13,7 +13,7 @@ static inline const char *borealis_tls_reason(const SSL *session) {
   long verified = session ? SSL_get_verify_result(session) : X509_V_OK;
   const char *reason = ERR_reason_error_string(ERR_peek_last_error());
   ERR_clear_error();
-  return verified != X509_V_OK ? X509_verify_cert_error_string(verified) : reason ? reason : "no reason is given";
+  return verified != X509_V_OK ? X509_verify_cert_error_string(verified) : reason ? reason : "unknown error";
 }
 
 /// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands

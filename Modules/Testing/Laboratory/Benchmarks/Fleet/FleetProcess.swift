@@ -21,8 +21,8 @@ final class FleetProcess: Sendable {
     child = try ChildProcess(program, failing: SystemError.self) { [told] line in
       told.withLock { told in
         told.lines = told.lines.suffix(Self.linesKept - 1) + [line]
-        if line.hasPrefix("It listens on ") {
-          told.address = line.split(separator: " ").dropFirst(3).first.map { "\($0)" }
+        if line.hasPrefix("The server listens on ") {
+          told.address = line.split(separator: " ").dropFirst(4).first.map { "\($0)" }
         }
       }
     }

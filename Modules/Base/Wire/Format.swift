@@ -1,0 +1,60 @@
+/// A numbered part of a protocol or of a stored format, with the format level that each of its numbers needs.
+///
+/// A cluster runs at an active format level, and no process sends or stores anything that needs a higher one. A newer
+/// release can therefore run beside an older one, and be rolled back, until the level is raised.
+///
+/// To add a message kind or a format version, raise `FormatLevel.supported` unless that was already done for the coming
+/// release, add a row to `level(of:)`, and use the new number only if `allows(_:at:)` accepts it. Rows of a released
+/// level never change.
+package enum Format: CaseIterable, Sendable {
+  // Kinds of messages and entries.
+  case frameKind, messageKind, recordKind, rpcKind, rpcTopic, sqlStep, replicationKind, journalEntry
+  // Versions of messages.
+  case envelope, recordHeader, rpcMessage, regionMessage
+  // Versions of stored structures.
+  case journalHeader, flushBlock, indexBlock, pageSlot, superblock, inodeRecord, layerFoot, mirrorMark, regionState
+
+  /// The format level that a kind or version needs, or nil if this release does not know it.
+  package func level(of number: UInt8) -> Int? {
+    switch (self, number) {
+    case (.frameKind, 1...6): 1
+    case (.messageKind, 1...34): 1
+    case (.recordKind, 1...3): 1
+    case (.rpcKind, 1...8): 1
+    case (.rpcTopic, 1...10): 1
+    case (.sqlStep, 1...15): 1
+    case (.replicationKind, 1...6): 1
+    case (.journalEntry, 1...13): 1
+    case (.envelope, 1...2): 1
+    case (.recordHeader, 1), (.rpcMessage, 1), (.regionMessage, 1): 1
+    case (.journalHeader, 1), (.flushBlock, 1), (.indexBlock, 1), (.pageSlot, 1): 1
+    case (.superblock, 1), (.inodeRecord, 1), (.layerFoot, 1), (.mirrorMark, 1), (.regionState, 1): 1
+    default: nil
+    }
+  }
+
+  /// Whether a kind or version may be sent or stored while `active` is the cluster's format level.
+  package func allows(_ number: UInt8, at active: Int) -> Bool { level(of: number).map { $0 <= active } ?? false }
+}
+
+/// The range of format levels of this release.
+///
+/// The active level is stored as the `version` of the volume metadata and as the `format` of `node.json`, and it is the
+/// lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places.
+package enum FormatLevel {
+  /// The level of new clusters, and of processes that report none.
+  package static let first = 1
+  /// The highest level that this release can read and write.
+  package static let supported = 1
+  /// The release of processes that report none.
+  package static let firstRelease = "0.2.0"
+
+  /// The explanation and the remedy for data at `path` whose level is above `supported`.
+  package static func refusal(of level: Int, at path: String) -> (detail: String, advice: String) {
+    (
+      "\(path) was written by a later version of Borealis: it has format level \(level), and this release supports "
+        + "levels up to \(supported)",
+      "install a release that supports format level \(level)"
+    )
+  }
+}

@@ -1,0 +1,44 @@
+import Borealis
+
+/// The part of every report that describes the sending process.
+///
+/// Release 0.2.0 omits it.
+struct ProcessReport: Hashable, Sendable, Codable {
+  /// The messages of one connected peer that the process could not read.
+  struct Dropped: Hashable, Sendable, Codable {
+    var peer: UInt64
+    /// The release in the peer's greeting.
+    @Defaulted var release = ""
+    @Defaulted var count: UInt64 = 0
+  }
+  var release: String?
+  var highestFormatLevel: Int?
+  @TolerantList var dropped: [Dropped] = []
+}
+
+/// A process that has reported, as a status lists it.
+struct KnownProcess {
+  let peer: PeerID
+  let status: ProcessStatus
+  private let dropped: [ProcessReport.Dropped]
+
+  init(_ kind: String, _ name: String, peer: PeerID, _ report: ProcessReport?) {
+    (self.peer, dropped) = (peer, report?.dropped ?? [])
+    status = ProcessStatus(
+      kind: kind, name: name, release: report?.release ?? FormatLevel.firstRelease,
+      highestFormatLevel: report?.highestFormatLevel ?? FormatLevel.first,
+      droppedMessages: dropped.reduce(0) { $0 &+ $1.count })
+  }
+  private var title: String { status.name.isEmpty ? status.kind : "\(status.kind) \(status.name)" }
+
+  /// One sentence for each peer whose messages this process drops.
+  ///
+  /// `all` supplies the names of the peers.
+  func problems(among all: [KnownProcess]) -> [String] {
+    dropped.map { one in
+      let sender = all.first { $0.peer.value == one.peer }?.title ?? "another process"
+      return "\(title) (release \(status.release)) dropped \(one.count) unreadable message\(one.count == 1 ? "" : "s") "
+        + "from \(sender) (release \(one.release)); install the same release on both"
+    }
+  }
+}

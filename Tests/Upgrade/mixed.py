@@ -1,0 +1,264 @@
+#!/usr/bin/env python3
+"""Runs the current build together with the last release, under load, on three machines and in two Regions.
+
+The exit code is 1 if an acknowledged commit is lost, a process drops a message, or a status shows a wrong release.
+The engines run in parallel. With KEEP=1 in the environment, the directories and logs are kept after a success.
+"""
+
+import argparse
+import json
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+sys.dont_write_bytecode = True
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../Machines"))
+from clients import Ledger
+from fleet import PATIENCE, SERVICES, Fleet, Machine, Place, expect
+from hosts import fail_over
+
+ENGINES = ["sqlite", "postgresql"]
+
+
+class Build(NamedTuple):
+    path: str
+    release: str
+
+    @staticmethod
+    def at(path: str) -> "Build":
+        path = os.path.abspath(path)
+        return Build(path, run(path, "--version").strip())
+
+
+def run(binary: str, *words: str) -> str:
+    done = subprocess.run([binary, *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
+    expect(done.returncode == 0, f"{binary} {' '.join(words)}: {done.returncode}: {done.stdout}{done.stderr}")
+    return done.stdout
+
+
+@contextmanager
+def step(ledger: Ledger, name: str, settle: Callable[[], object]) -> Iterator[None]:
+    """Runs a step, waits for the cluster to settle, and checks the ledger."""
+    begin = time.monotonic()
+    try:
+        yield
+        settle()
+        ledger.check()
+    except Exception as error:
+        print(f"{ledger.fleet.engine}, {name}: {error!r}", flush=True)
+        raise
+    print(f"{ledger.fleet.engine}, {name}: {time.monotonic() - begin:.0f} s", flush=True)
+
+
+class Machines:
+    """Three machines, each of whose services runs either build."""
+
+    def __init__(self, fleet: Fleet) -> None:
+        self.fleet = fleet
+        self.builds: dict[tuple[str, str], Build] = {}
+
+    def start(self, machine: Machine, service: str, build: Build) -> None:
+        machine.binary = build.path
+        self.builds[machine.name, service] = build
+        machine.start(service)
+
+    def replace(self, machine: Machine, service: str, build: Build) -> None:
+        """Restarts a service with another build, on the directory that the previous build wrote."""
+        machine.stop(service)
+        self.start(machine, service, build)
+        self.fleet.whole()
+
+    def switch_over(self, target: Machine) -> None:
+        expect(fail_over(self.fleet, target) is target, f"the writer did not move to {target.name}")
+
+    def kill_writer(self, ledger: Ledger, successor: Build) -> None:
+        lost = self.fleet.writer()
+        lost.kill("host")
+        rest = self.fleet.others(lost)
+        expect(self.builds[self.fleet.writer(rest).name, "host"] == successor, "the wrong release took over")
+        ledger.check(rest)
+        self.start(lost, "host", self.builds[lost.name, "host"])
+
+    def check_status(self, machine: Machine, new: Build, old: Build) -> None:
+        """A host of the new build shows every release. Each build's command reads the status of every host."""
+        wanted = sorted(
+            ("controller" if service == "control" else service, build.release)
+            for (_, service), build in self.builds.items()
+            if service != "etcd"
+        )
+
+        def listed() -> dict | None:
+            status = json.loads(run(new.path, "status", machine.directory, "--json"))
+            return status if sorted((one["kind"], one["release"]) for one in status["processes"]) == wanted else None
+
+        status = self.fleet.until(f"the status lists {wanted}", listed)
+        expect(status["formatLevel"] == 1, f"the active format level is {status['formatLevel']}")
+        for process in status["processes"]:
+            expect(process["droppedMessages"] == 0, f"messages were dropped: {process}")
+            expect(process["release"] != old.release or process["highestFormatLevel"] == 1, f"wrong level: {process}")
+            expect(
+                process["kind"] != "host" or process["release"] == self.builds[process["name"], "host"].release,
+                f"wrong release: {process}",
+            )
+        expect(not any(node.get("messagesMalformed") for node in status["nodes"]), f"malformed: {status['nodes']}")
+        text = run(new.path, "status", machine.directory)
+        expect(all(part in text for part in (new.release, old.release, "format level 1")), f"incomplete: {text}")
+        for other in self.fleet.machines:
+            for build in (new, old):
+                expect("cluster orders" in run(build.path, "status", other.directory), "a status cannot be read")
+
+
+def three_machines(engine: str, new: Build, old: Build) -> None:
+    with Fleet(new.path, engine, backup="backup") as fleet:
+        fleet.join()
+        machines = Machines(fleet)
+        a, b, c = fleet.machines
+        for machine in fleet.machines:
+            for service in SERVICES:
+                is_old = service == "control" or (machine, service) == (a, "host")
+                machines.start(machine, service, old if is_old else new)
+        fleet.whole()
+        ledger = Ledger(fleet, fleet.machines)
+        with step(ledger, "old writer on new nodes", fleet.whole):
+            machines.switch_over(a)
+            machines.check_status(b, new, old)
+        with step(ledger, "planned failover from old to new", fleet.whole):
+            machines.switch_over(b)
+        with step(ledger, "planned failover from new to old", fleet.whole):
+            machines.switch_over(a)
+        with step(ledger, "failover from old to new, by old controllers", fleet.whole):
+            machines.kill_writer(ledger, successor=new)
+        with step(ledger, "new writer on nodes that were rolled back", fleet.whole):
+            machines.switch_over(b)
+            machines.replace(c, "host", old)
+            for machine in fleet.machines:
+                machines.replace(machine, "node", old)
+                machines.replace(machine, "control", new)
+            machines.switch_over(b)
+            machines.check_status(b, new, old)
+        with step(ledger, "failover from new to old, by new controllers", fleet.whole):
+            machines.kill_writer(ledger, successor=old)
+        with step(ledger, "nodes of both releases", fleet.whole):
+            machines.replace(a, "node", new)
+            machines.check_status(b, new, old)
+
+
+def global_status(binary: str, region: Place) -> dict:
+    return json.loads(run(binary, "global", "status", region.directory, "--json"))
+
+
+def primary_of(regions: list[Place]) -> Place:
+    """Waits until both Regions report the same primary, which writes, and a secondary that follows it."""
+
+    def agreed() -> Place | None:
+        if not all(region.status() for region in regions):
+            return None
+        views = [global_status(region.binary, region) for region in regions]
+        if any([one["state"] for one in view["regions"]] != ["writing", "following"] for view in views):
+            return None
+        return next((one for one in regions if all(view["primary"] == one.name for view in views)), None)
+
+    return regions[0].fleet.until("both Regions agree on a primary", agreed)
+
+
+def fail_region(ledger: Ledger, lost: Place, survivor: Place) -> None:
+    """Kills the primary under load. Only commits that the secondary did not show yet may be lost."""
+    fleet = lost.fleet
+    replicated = ledger.numbers_on(survivor, "reader")
+    expect(replicated, "the secondary has no commits")
+    lost.kill()
+    killed = time.monotonic()
+    run(survivor.binary, "global", "failover", survivor.directory, "--allow-data-loss")
+    ledger.goes_on([survivor])
+    found = ledger.numbers_on(survivor)
+    expect(replicated <= found, f"the failover lost replicated commits: {sorted(replicated - found)[:20]}")
+    for number, (_, begin, _) in list(ledger.acknowledged.items()):
+        if begin < killed and number not in found:
+            del ledger.acknowledged[number]
+    fleet.unmount(lost.directory)
+    lost.up()
+
+
+def check_global_status(regions: list[Place], new: Build, old: Build) -> None:
+    wanted = {region.name: (new if region.binary == new.path else old).release for region in regions}
+    asked = next(region for region in regions if region.binary == new.path)
+    status = global_status(new.path, asked)
+    expect({one["name"]: one.get("release") for one in status["regions"]} == wanted, f"wrong releases: {status}")
+    expect(status["formatLevel"] == 1, f"wrong format level: {status}")
+    expect(not any("dropped" in one.get("trouble", "") for one in status["regions"]), f"dropped messages: {status}")
+    text = run(new.path, "global", "status", asked.directory)
+    expect(all(part in text for part in (new.release, old.release, "format level 1")), f"incomplete: {text}")
+    for region in regions:
+        for build in (new, old):
+            expect(len(global_status(build.path, region)["regions"]) == 2, "a global status cannot be read")
+
+
+def two_regions(engine: str, new: Build, old: Build) -> None:
+    with Fleet(new.path, engine) as fleet:
+        a, b = regions = [fleet.place(name) for name in "ab"]
+        address = {name: f"{host}:7401" for name, host in fleet.network.addresses.items()}
+        a.binary = old.path
+        a.up("--engine", engine, "--region", "a", "--listen", address["a"], "--replication", "single")
+        b.up("--follow", address["a"], "--listen", address["b"], "--replication", "single")
+
+        def primary_is(region: Place) -> Callable[[], None]:
+            return lambda: expect(primary_of(regions) is region, f"{region.name} is not the primary")
+
+        primary_is(a)()
+        ledger = Ledger(fleet, regions)
+        with step(ledger, "old primary Region, new secondary", primary_is(a)):
+            check_global_status(regions, new, old)
+        for region, direction in [(b, "old to new"), (a, "new to old")]:
+            with step(ledger, f"Region switchover from {direction}", primary_is(region)):
+                run(region.binary, "global", "switchover", region.directory)
+        for lost, survivor, direction in [(a, b, "old to new"), (b, a, "new to old")]:
+            with step(ledger, f"Region failover from {direction}", primary_is(survivor)):
+                fail_region(ledger, lost, survivor)
+        with step(ledger, "each release opens the other's Region", primary_is(a)):
+            for region, build in [(b, old), (a, new)]:
+                region.stop()
+                region.binary = build.path
+                region.up()
+                primary_of(regions)
+            check_global_status(regions, new, old)
+
+
+def terminate(*_: object) -> None:
+    """Exits through the cleanup handlers, which a second signal must not interrupt."""
+    signal.signal(signal.SIGTERM, lambda *_: None)
+    sys.exit("terminated")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("new", help="the current build of borealis")
+    parser.add_argument("old", help="the last release, as printed by build-release.sh")
+    parser.add_argument("--engine", choices=ENGINES)
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, terminate)
+    new, old = Build.at(options.new), Build.at(options.old)
+    if new.release == old.release:
+        parser.error(f"both programs are release {new.release}")
+    if options.engine:
+        three_machines(options.engine, new, old)
+        two_regions(options.engine, new, old)
+        return
+    children = [subprocess.Popen([sys.executable, *sys.argv, "--engine", engine]) for engine in ENGINES]
+    try:
+        codes = [child.wait() for child in children]
+    finally:
+        for child in children:
+            child.terminate()
+            child.wait()
+    if any(codes):
+        sys.exit(1)
+    print(f"releases {old.release} and {new.release} work together with both engines")
+
+
+if __name__ == "__main__":
+    main()
