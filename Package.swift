@@ -390,6 +390,8 @@ let package = Package(
       path: "Examples/PostgresFirstHour"),
     .executableTarget(name: "Quickstart", dependencies: ["Borealis"], path: "Examples/Quickstart"),
     .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
+    .executableTarget(
+      name: "StoragePlugin", dependencies: ["Borealis", "BorealisConformance"], path: "Examples/StoragePlugin"),
     .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),
     .executableTarget(name: "TestYourApp", dependencies: ["Borealis"], path: "Examples/TestYourApp"),
     .executableTarget(name: "TwoRegions", dependencies: ["BorealisMachines"], path: "Examples/TwoRegions"),
@@ -415,7 +417,8 @@ let package = Package(
       name: "BackupTests", dependencies: ["Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisSystem"],
       path: "Tests/BackupTests"),
     .testTarget(
-      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance"], path: "Tests/ClusterSeamTests"),
+      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance", "BorealisMachines"],
+      path: "Tests/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem"], path: "Tests/ClusterTests"),
     .testTarget(

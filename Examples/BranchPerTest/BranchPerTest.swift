@@ -1,11 +1,11 @@
 import Borealis
 
-/// Prepares one database, and gives each of a thousand tests a branch of it that it may ruin.
+/// Prepares one database, and gives each of a thousand tests its own copy-on-write clone to modify.
 ///
 ///     swift run -c release BranchPerTest [TESTS]
 @main
 struct BranchPerTest {
-  struct Wrong: Error { let what: String }
+  struct FalseClaim: Error { let what: String }
 
   static func main() async throws {
     let tests = CommandLine.arguments.dropFirst().first.flatMap { Int($0) } ?? 1000
@@ -23,7 +23,7 @@ struct BranchPerTest {
       try await branch.writer.execute("UPDATE stock SET pieces = pieces - 1 WHERE item = 1")
       let left = try await branch.writer.rows("SELECT pieces FROM stock WHERE item = 1")[0].get(0, as: Int.self)
       await branch.stop()
-      guard left == 9 else { throw Wrong(what: "test \(test) has seen what another one did") }
+      guard left == 9 else { throw FalseClaim(what: "test \(test) saw the changes of another test") }
       if (test + 1) % 100 == 0 { print("\(test + 1) tests") }
     }
     let each = (ContinuousClock.now - begin) / max(1, tests) / .milliseconds(1)

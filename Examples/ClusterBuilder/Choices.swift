@@ -1,7 +1,11 @@
-// Starts the cluster that the options choose, gives it two seconds of work, and shows what each choice changes.
+// Starts the cluster that the command line describes, and shows what each choice changes in the running cluster.
 //
-//     swift run -c release ClusterBuilder --tier standard|io-optimized --capacity r6g.large|serverless:0.5-16 \
-//       --engine sqlite|postgresql --backup on|off|DIRECTORY --regions 1|2
+//     swift run -c release ClusterBuilder --help
+//     swift run -c release ClusterBuilder --backend memory --replication majority --resolver zone-aware \
+//       --capacity "predictive 0.5-16" --backup spooled --tier io-optimized --regions 2
+//
+// This file builds the configuration. Observations.swift measures the cluster, and fails if a claim is false.
+
 import Borealis
 import BorealisMachines
 import BorealisMount
@@ -9,78 +13,92 @@ import BorealisPostgreSQL
 import Foundation
 
 @main
-struct Choices {
-  static func option(_ name: String, _ usual: String, among words: [String]? = nil) -> String {
-    let given = CommandLine.arguments.drop { $0 != "--" + name }.dropFirst().first ?? usual
-    guard let words, !words.contains(given) else { return given }
-    print("--\(name) is one of \(words.joined(separator: ", ")), not '\(given)'")
-    exit(64)
-  }
+struct Choices: Sendable {
+  let options: Options
+  /// A temporary directory for everything that is stored on disk.
+  let directory = NSTemporaryDirectory() + "borealis-\(UUID().uuidString)"
+  let syncs = SyncCounter()
 
   static func main() async {
-    let directory = NSTemporaryDirectory() + "borealis-\(UUID().uuidString)"
-    let outcome = await Task { try await run(configuration(in: directory)) }.result
-    try? FileManager.default.removeItem(atPath: directory)
+    let choices = Choices(options: Options(CommandLine.arguments.dropFirst()))
+    let outcome = await Task { try await choices.observe(choices.configuration()) }.result
+    try? FileManager.default.removeItem(atPath: choices.directory)
     guard case .failure(let error) = outcome else { return }
-    print(error)
+    FileHandle.standardError.write(Data("error: \(error)\n".utf8))
     exit(1)
   }
 
-  static func configuration(in directory: String) throws -> ClusterConfiguration {
-    let isStandard = option("tier", "standard", among: ["standard", "io-optimized"]) == "standard"
-    let capacity = try BuiltInScalers.capacity(named: option("capacity", "serverless:0.5-16"))
-    let isSQLite = option("engine", "sqlite", among: ["sqlite", "postgresql"]) == "sqlite"
-    let engines = try ["servers", "far-servers"].map { folder -> any ComputeEngine in
-      isSQLite ? .sqlite : try PostgreSQLEngine(at: "\(directory)/\(folder)", mounter: FUSEMounter())
-    }
-    let backup = option("backup", "on")
+  func configuration() throws -> ClusterConfiguration {
+    let capacity = try BuiltInScalers.capacity(named: options["capacity"])
+    let scaling = options["reader-scaling"]
+    let readerScaler = scaling == "none" ? nil : try BuiltInScalers.readerScaler(named: scaling)
+    let engines = try regions.map(engine)
     return ClusterConfiguration("shop") {
-      Storage(.files(at: directory + "/volume"), tier: isStandard ? .standard : .ioOptimized)
+      storage(in: regions[0])  // StorageBackend, ReplicationPolicy and the tier
       Engine(engines[0])
-      Writer(capacity)
-      if backup == "off" { Backup.off } else { Backup(to: backup == "on" ? nil : .directory(backup)) }
-      if option("regions", "1", among: ["1", "2"]) == "2" {
-        Region("us-east-1") {
-          Storage(.files(at: directory + "/far-volume"))
-          Engine(engines[1])
+      Writer(capacity)  // CapacityScaler
+      Readers(2)
+      if let readerScaler { ReaderScaling(readerScaler, capacity: .provisioned(.localSmall)) }
+      Balancing(resolver)  // EndpointResolver
+      backup  // BackupSink
+      yesterday
+      for (name, engine) in zip(regions, engines).dropFirst() {
+        Region(name) {
+          storage(in: name)
+          Engine(engine)
         }
-        Link(delay: .milliseconds(40))
       }
+      Link(delay: .milliseconds(40))
     }
   }
 
-  static func run(_ configuration: ClusterConfiguration) async throws {
-    guard !configuration.regions.isEmpty else {
-      let cluster = try await Cluster.start(configuration)
-      return try await finishing(cluster.stop) { try await show(cluster) }
-    }
-    let database = try await GlobalDatabase.start(configuration)
-    try await finishing(database.stop) {
-      try await show(database.region("primary"))
-      let far = try database.region("us-east-1").reader.with(consistency: .global)
-      print("regions   us-east-1 reads \(try await far.rows("SELECT count(*) FROM orders")[0].get(0) as Int) orders")
-    }
-  }
-  static func finishing(_ stop: () async -> Void, _ body: @escaping @Sendable () async throws -> Void) async throws {
-    let outcome = await Task { try await body() }.result
-    await stop()
-    try outcome.get()
+  var regions: [String] { Array(["primary", "us-west-2", "ap-south-1"].prefix(Int(options["regions"]) ?? 1)) }
+
+  private func storage(in region: String) -> Storage {
+    let path = "\(directory)/\(region)"
+    let location: StorageLocation =
+      switch options["backend"] {
+      case "memory": .inMemory
+      case "files": .files(at: path)
+      default: .custom(metadataIn: path) { try CountingBackend(directory: "\(path)/\($0.node)", syncs: syncs) }
+      }
+    return Storage(
+      location, replication: BuiltInPolicies.named(options["replication"]) ?? .aurora,
+      tier: options["tier"] == "standard" ? .standard : .ioOptimized)
   }
 
-  static func show(_ cluster: Cluster) async throws {
-    var usage = Usage()
-    usage.add(await cluster.usage, times: -1)  // Making the database is no part of the work.
-    try await cluster.writer.execute("CREATE TABLE orders (id integer PRIMARY KEY, pieces integer)")
-    let end = ContinuousClock.now + .seconds(2)
-    for id in (1...).lazy.prefix(while: { _ in ContinuousClock.now < end }) {
-      try await cluster.writer.execute("INSERT INTO orders SELECT $1, count(*) FROM orders", id)
+  private func engine(in region: String) throws -> any ComputeEngine {
+    if options["engine"] == "sqlite" { return .sqlite }
+    return try PostgreSQLEngine(at: "\(directory)/servers-\(region)", mounter: FUSEMounter())
+  }
+
+  private var resolver: any EndpointResolver {
+    switch options["resolver"] {
+    case "round-robin": .roundRobin
+    case "least-connections": .leastConnections
+    default: .zoneAware
     }
-    usage.add(await cluster.usage)
-    let (status, bill) = (await cluster.status(), Bill(usage.month))
-    let (writer, tier) = (status.instances[0], cluster.configuration.storage.tier)
-    print("engine    \(status.engine), \(writer.address ?? "in this process"): \(writer.commits) commits")
-    print("capacity  \(writer.size): \(writer.load?.acu ?? 0) ACU now, up to \(writer.connectionsMax) connections")
-    print("backup    \(status.backup?.place ?? "none: nothing can be restored")")
-    print("tier      \(tier): a month of such work would cost \(Int(tier.amounts(of: bill).total)) USD\n\(bill)")
+  }
+
+  private var backup: Backup {
+    switch options["backup"] {
+    case "off": .off
+    case "on": Backup()
+    case "memory": Backup(to: .inMemory())
+    case "directory": Backup(to: .directory(directory + "/backups"))
+    case "spooled":
+      Backup(to: .directory(directory + "/backups").spooled(in: DirectoryBackupSink(at: directory + "/spool")))
+    case let path: Backup(to: .directory(path))
+    }
+  }
+
+  /// A load history in which the cluster was busy at this time yesterday, which only predictive scalers act on.
+  private var yesterday: LoadHistory {
+    let samples = [
+      LoadTrace.Sample(processors: 2, connections: 50),
+      LoadTrace.Sample("readers", .reader, processors: 2, connections: 200),
+    ]
+    let start = UInt64(Date().timeIntervalSince1970) - 86_400 - 600
+    return LoadHistory(LoadTrace([start, start + 3000].map { LoadTrace.Moment(time: $0, samples) }))
   }
 }

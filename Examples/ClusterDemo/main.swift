@@ -1,16 +1,14 @@
-// The demo that `make demo` runs: a cluster on files, with SQL, through the loss of a node, a zone and its writer.
+// The demo that `make demo` runs. A cluster in files serves SQL while it loses a storage node, a zone and its writer.
 //
 //     swift run -c release ClusterDemo
 //
-// prints a live picture, the time line of each failover, latencies over time, and at the end, with figures of the
-// machine:
+// It shows a live view of the cluster, the timeline of each failover and the commit latency over time. At the end it
+// verifies that every acknowledged order is present exactly once.
 //
-//     19957 orders acknowledged, p50 2.0 ms, p99 35.8 ms; 2619 reads; 4 outcomes looked up, 2 orders made again
-//     every acknowledged order is there, once; each reader saw whole transactions; integrity_check: ok
-//
-// It is a program of its own, so that the quick start builds no more than it shows. The code: Plugins/Demo.
+// The demo is a separate program, so that the quick start builds only what it needs. Its code is in
+// Modules/Testing/Demo.
 
 import BorealisDemo
 
-let isWhole = try await ClusterDemo().run()
-precondition(isWhole, "what was acknowledged is not there: see above")
+let isIntact = try await ClusterDemo().run()
+precondition(isIntact, "an acknowledged order is missing; see the output above")

@@ -1,18 +1,18 @@
 import Borealis
 
-/// A day of an online shop, before anything runs: what four ways to size its cluster would do, and cost.
+/// Replays one day of an online shop through four scalers, and compares their capacity and cost without a cluster.
 ///
 ///     swift run -c release OnlineShop
 @main
 struct OnlineShop {
-  struct NotTrue: Error { let claim: String }
+  struct FalseClaim: Error { let claim: String }
 
-  /// Visitors at each full hour, as a share of the evening's; the newsletter goes out at ten.
+  /// The visitors at each full hour, as a fraction of the evening peak; a newsletter is sent at 10:00.
   static let visitors: [Double] = [
     0.1, 0, 0, 0, 0, 0, 0.05, 0.15, 0.25, 0.3, 0.8, 0.45, 0.5, 0.4, 0.3, 0.3, 0.35, 0.45, 0.6, 0.85, 1, 0.8, 0.4, 0.2,
     0.1,
   ]
-  /// A Monday, made up minute by minute; a real one comes from `cluster.loads`, or from `borealis up --record-load`.
+  /// A synthetic Monday; a real trace comes from `cluster.loads` or from `borealis up --record-load`.
   static let day = LoadTrace(
     (0..<1440).map { minute in
       let (hour, part) = (minute / 60, Double(minute % 60) / 60)
@@ -31,12 +31,12 @@ struct OnlineShop {
     let forecasts = choices.map { Forecast(day, capacity: $0) }
     print("\(forecasts[2].picture())\n")
     for (scaler, forecast) in zip(choices, forecasts) {
-      print("\(BuiltInScalers.name(of: scaler) ?? ""), \(forecast.summary). A month of such days:")
+      print("\(BuiltInScalers.name(of: scaler) ?? ""), \(forecast.summary). The cost of a month of such days:")
       print("\(Bill(forecast.usage.month))\n")
     }
-    guard forecasts[2].usage.pausedSeconds > 3 * 3600 else { throw NotTrue(claim: "the shop sleeps at night") }
+    guard forecasts[2].usage.pausedSeconds > 3 * 3600 else { throw FalseClaim(claim: "the cluster pauses at night") }
     guard forecasts.allSatisfy({ $0.shortSeconds == 0 }) else {
-      throw NotTrue(claim: "each choice carries the evening")
+      throw FalseClaim(claim: "every scaler handles the evening peak")
     }
   }
 }

@@ -2,18 +2,18 @@
 //
 //     swift run -c release --traits Router PostgresFirstHour
 //
-// prints, with figures of the machine:
+// Example output (the times depend on the machine):
 //
-//     1. a cluster: one writer, six copies in three zones, PostgreSQL 15.18 in /usr/lib/postgresql/15/bin
-//     2. psql on the cluster endpoint
+//     1. Start one writer with six copies in three zones: PostgreSQL 15.18 in /usr/lib/postgresql/15/bin
+//     2. Connect to the cluster endpoint with psql
 //        cluster=# CREATE TABLE orders (id int PRIMARY KEY, item text);   CREATE TABLE
 //        cluster=# INSERT INTO orders SELECT i, 'item ' || i FROM generate_series(1, 1000) i;   INSERT 0 1000
-//     3. a reader more, on the same storage
-//        demo-2 takes connections after 595 ms
+//     3. Add a reader on the same storage
+//        demo-2 accepts connections after 595 ms
 //        cluster=# SHOW cluster_name;   demo-1
 //        reader=# SHOW cluster_name;   demo-2
 //        reader=# SELECT count(*), pg_is_in_recovery() FROM orders;   1000|t
-//     4. fail over
+//     4. Fail over
 //        demo-1 -> demo-2, epoch 2: prepared after 15, fenced 179, promoted 413, endpoint moved 413 ms
 //        cluster=# SELECT count(*) FROM orders;   1000
 //        cluster=# SHOW cluster_name;   demo-2
@@ -29,14 +29,14 @@
 
   @main
   struct PostgresFirstHour {
-    struct NotTrue: Error { let claim: String }
+    struct FalseClaim: Error { let claim: String }
     let cluster: Cluster, engine: PostgreSQLEngine, psql: String, addresses: [EngineAddress]
 
     static func main() async throws {
       let directory = FileManager.default.temporaryDirectory.appending(path: "borealis-\(UUID().uuidString)").path
       let server = try PostgreSQLInstallation.find()
       let engine = try PostgreSQLEngine(at: directory + "/servers", mounter: FUSEMounter())
-      print("1. a cluster: one writer, six copies in three zones, \(server)")
+      print("1. Start one writer with six copies in three zones: \(server)")
       let cluster = try await Cluster.start(
         ClusterConfiguration("demo") {
           Storage(.files(at: directory + "/volume"))
@@ -54,35 +54,35 @@
     }
 
     func steps() async throws {
-      print("2. psql on the cluster endpoint")
+      print("2. Connect to the cluster endpoint with psql")
       try ask(0, "CREATE TABLE orders (id int PRIMARY KEY, item text)")
       try ask(0, "INSERT INTO orders SELECT i, 'item ' || i FROM generate_series(1, 1000) i")
-      print("3. a reader more, on the same storage")
+      print("3. Add a reader on the same storage")
       let (began, name) = (ContinuousClock.now, try await cluster.addReader())
-      print("   \(name) takes connections after \(Int((ContinuousClock.now - began) / .milliseconds(1))) ms")
+      print("   \(name) accepts connections after \(Int((ContinuousClock.now - began) / .milliseconds(1))) ms")
       try showEndpoints()
       try ask(1, "SELECT count(*), pg_is_in_recovery() FROM orders", ["1000|t"])
-      print("4. fail over")
+      print("4. Fail over")
       print("   \(try await cluster.failover())")
       try ask(0, "SELECT count(*) FROM orders", ["1000"])
       try showEndpoints()
       try ask(0, "INSERT INTO orders VALUES (1001, 'after the failover') RETURNING id")
     }
 
-    /// Which instance each endpoint leads to, as psql sees it.
+    /// Shows which instance each endpoint routes to, as psql sees it.
     func showEndpoints() throws {
       try ask(0, "SHOW cluster_name", cluster.writer.members.map(\.instance.name))
       try ask(1, "SHOW cluster_name", cluster.reader.members.map(\.instance.name))
     }
-    /// Shows a statement on the cluster (0) or the reader (1) endpoint, and checks its answer where one is given.
-    func ask(_ endpoint: Int, _ sql: String, _ right: [String]? = nil) throws {
+    /// Shows a statement on the cluster (0) or the reader (1) endpoint, and checks its result if one is given.
+    func ask(_ endpoint: Int, _ sql: String, _ expected: [String]? = nil) throws {
       var lines = try run(sql, endpoint)
-      // The router hears of a change of the cluster a moment later.
-      for _ in 0..<100 where lines != right ?? lines { lines = try run(sql, endpoint) }
+      // The router learns of a change in the cluster after a short delay.
+      for _ in 0..<100 where lines != expected ?? lines { lines = try run(sql, endpoint) }
       print("   \(["cluster", "reader"][endpoint])=# \(sql);   \(lines.joined(separator: ", "))")
-      guard lines == right ?? lines else { throw NotTrue(claim: sql) }
+      guard lines == expected ?? lines else { throw FalseClaim(claim: sql) }
     }
-    /// Runs a statement with psql; the lines that it prints.
+    /// Runs a statement with psql, and returns the lines that it prints.
     func run(_ sql: String, _ endpoint: Int) throws -> [String] {
       let (process, output, address) = (Process(), Pipe(), addresses[endpoint])
       process.executableURL = URL(fileURLWithPath: psql)
@@ -94,13 +94,15 @@
       try process.run()
       let text = String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
       process.waitUntilExit()
-      guard process.terminationStatus == 0 else { throw NotTrue(claim: sql) }
+      guard process.terminationStatus == 0 else { throw FalseClaim(claim: sql) }
       return text.split(separator: "\n").map(String.init)
     }
   }
 #else
   @main
   enum PostgresFirstHour {
-    static func main() { print("endpoints need a router: swift run -c release --traits Router PostgresFirstHour") }
+    static func main() {
+      print("This example needs the router: swift run -c release --traits Router PostgresFirstHour")
+    }
   }
 #endif

@@ -1,16 +1,16 @@
-// Readers share the cluster volume: adding one copies next to nothing, whatever the size of the database.
+// Readers share the cluster volume: adding one copies almost no data, regardless of the size of the database.
 //
 //     swift run -c release ReadScaling
 //
-// prints, with figures of the machine (here two processors for all):
+// Example output (on a machine with two CPUs):
 //
-//     a database of 30 MiB on six nodes in files; a writer that commits; 2 processors
+//     A database of 30 MiB on six storage nodes, with a writer that keeps committing, on 2 CPUs
 //     readers   first row after   bytes copied   reads/s (one client for each reader)
 //           1            6.2 ms          24576     73550
 //           2           13.8 ms          24576    142700
 //           3            8.0 ms          24576    187350
 //           4            5.5 ms          24576    147150
-//     919 commits meanwhile
+//     919 commits were made during the test
 
 import Borealis
 import Foundation
@@ -18,17 +18,17 @@ import Foundation
 @main
 enum ReadScaling {
   static let rows = 8000
-  struct NotTrue: Error { let claim: String }
+  struct FalseClaim: Error { let claim: String }
 
   static func main() async throws {
     let directory = FileManager.default.temporaryDirectory.appending(path: "borealis-\(UUID().uuidString)").path
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let cluster = try await Cluster.files("shop", at: directory, readers: 0)
     let size = try await load(cluster)
-    let processors = ProcessInfo.processInfo.activeProcessorCount
-    print("a database of \(size >> 20) MiB on six nodes in files; a writer that commits; \(processors) processors")
+    let cpus = ProcessInfo.processInfo.activeProcessorCount
+    print("A database of \(size >> 20) MiB on six storage nodes, with a writer that keeps committing, on \(cpus) CPUs")
     print("readers   first row after   bytes copied   reads/s (one client for each reader)")
-    // Commits go on while readers come.
+    // Commits continue while the readers are added.
     let writer = Task {
       var commits = 0
       while !Task.isCancelled {
@@ -48,16 +48,16 @@ enum ReadScaling {
       let name = try await cluster.addReader()
       let found = try await cluster.instance(name).rows("SELECT length(body) FROM item WHERE id = $1", rows)
       let first = begin.duration(to: .now)
-      guard found.first?[0] == 4000 else { throw NotTrue(claim: "\(name) shows the last row at once") }
+      guard found.first?[0] == 4000 else { throw FalseClaim(claim: "\(name) returns the last row immediately") }
       guard let copied = bytesCopied(to: name, cluster), copied < size / 100 else {
-        throw NotTrue(claim: "a reader copies less than a hundredth of the database")
+        throw FalseClaim(claim: "a reader copies less than a hundredth of the database")
       }
-      _ = try await cluster.instance(name).rows("SELECT sum(length(body)) FROM item")  // its cache is warm
+      _ = try await cluster.instance(name).rows("SELECT sum(length(body)) FROM item")  // warms its cache
       let rate = try await readsPerSecond(cluster)
       print(String(format: "%7d %14.1f ms %14d %9d", count, first / .milliseconds(1), copied, rate))
     }
     writer.cancel()
-    print("\(try await writer.value) commits meanwhile")
+    print("\(try await writer.value) commits were made during the test")
     await cluster.stop()
   }
 
@@ -75,7 +75,7 @@ enum ReadScaling {
     }
     return nil
   }
-  /// A second of point reads: one client on each reader, fifty reads in a transaction.
+  /// Runs point reads for a second, with one client per reader and fifty reads per transaction.
   static func readsPerSecond(_ cluster: Cluster) async throws -> Int {
     let end = ContinuousClock.now + .seconds(1)
     return try await withThrowingTaskGroup(of: Int.self) { group in
@@ -89,7 +89,7 @@ enum ReadScaling {
             let ids = (0..<50).map { _ in Int(random.next() % UInt64(rows)) + 1 }
             done += try await connection.transaction(.read) { db in
               for id in ids where try db.query("SELECT body FROM item WHERE id = $1", id).count != 1 {
-                throw NotTrue(claim: "row \(id) is there")
+                throw FalseClaim(claim: "row \(id) exists")
               }
               return ids.count
             }

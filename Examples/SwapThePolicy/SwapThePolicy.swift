@@ -1,17 +1,17 @@
-// One workload under each replication policy: what a commit costs, and what the policy survives for it.
+// Runs one workload under each replication policy, and compares the cost of a commit with the failures it survives.
 //
 //     swift run -c release SwapThePolicy
 //
-// prints, with figures of the machine:
+// Example output (the times depend on the machine):
 //
-//     policy          commit p50 bytes/commit messages/commit   stored  writes go on without    reads go on without
+//     policy          commit p50 bytes/commit messages/commit   stored        writes survive          reads survive
 //     aurora             1.02 ms         3838              12  7.1 MiB       2 nodes, a zone  3 nodes, a zone and 1
 //     full-and-tail      0.94 ms         3838              12  4.1 MiB       2 nodes, a zone  2 nodes, a zone and 1
 //     zone-lost          1.62 ms         2570               8  4.8 MiB                1 node        2 nodes, a zone
 //     majority           1.28 ms         1922               6  3.6 MiB        1 node, a zone         1 node, a zone
 //     single             0.75 ms          633               2  1.2 MiB               nothing                nothing
 //     mirrored-pages     2.65 ms       199871              12  7.4 MiB       2 nodes, a zone  3 nodes, a zone and 1
-//     log records : mirrored pages, bytes over the network, same quorums: 1 : 52.1
+//     With the same quorums, mirrored pages send 52.1 times as many bytes as log records.
 
 import Borealis
 import Foundation
@@ -19,7 +19,7 @@ import Foundation
 @main
 enum SwapThePolicy {
   static let (transactions, items) = (200, 5000)
-  struct NotTrue: Error { let claim: String }
+  struct FalseClaim: Error { let claim: String }
   struct Cost {
     var p50 = Duration.zero
     var bytes = 0, messages = 0, stored = 0
@@ -27,7 +27,7 @@ enum SwapThePolicy {
 
   static func main() async throws {
     let costs = ["commit p50", "bytes/commit", "messages/commit", "stored"]
-    print(row("policy", costs + ["writes go on without", "reads go on without"]))
+    print(row("policy", costs + ["writes survive", "reads survive"]))
     var bytes: [String: Int] = [:]
     for policy in BuiltInPolicies.all {
       try policy.validate()
@@ -41,16 +41,16 @@ enum SwapThePolicy {
     }
     guard let records = bytes[AuroraPolicy().name], let mirrored = bytes[MirroredPagesPolicy().name],
       mirrored > records
-    else { throw NotTrue(claim: "log records take less of the network than whole pages") }
+    else { throw FalseClaim(claim: "log records cause less network traffic than whole pages") }
     let ratio = String(format: "%.1f", Double(mirrored) / Double(records))
-    print("log records : mirrored pages, bytes over the network, same quorums: 1 : \(ratio)")
+    print("With the same quorums, mirrored pages send \(ratio) times as many bytes as log records.")
   }
 
-  /// Sells: a row more and two counters changed in each transaction, one client, on files.
+  /// Runs transactions from one client, each of which inserts a row and updates two counters.
   static func measure(_ policy: any ReplicationPolicy) async throws -> Cost {
     let directory = FileManager.default.temporaryDirectory.appending(path: "borealis-\(UUID().uuidString)").path
     defer { try? FileManager.default.removeItem(atPath: directory) }
-    // Small chunks, so that what is stored is pages in the end, and not the log.
+    // With small log chunks, the stored size soon consists of pages rather than log.
     let nodes = StorageNodeConfiguration(chunkSize: 256 << 10)
     let cluster = try await Cluster.start(
       ClusterConfiguration("orders") { Storage(.files(at: directory), replication: policy, nodes: nodes) })
@@ -73,7 +73,7 @@ enum SwapThePolicy {
     }
     let after = cluster.fleet.transport.statistics
     let sold = try await cluster.writer.rows("SELECT count(*) FROM sale")[0]
-    guard try sold.get(0) == transactions else { throw NotTrue(claim: "\(policy.name) keeps every order") }
+    guard try sold.get(0) == transactions else { throw FalseClaim(claim: "\(policy.name) keeps every order") }
     let stored = try await settled(cluster)
     await cluster.stop()
     return Cost(
@@ -81,7 +81,7 @@ enum SwapThePolicy {
       messages: Int(after.messages - before.messages) / transactions, stored: stored)
   }
 
-  /// Bytes of all nodes when the log that was written is folded into pages: when they have stayed the same for a while.
+  /// Returns the bytes on all nodes once they stop changing, which is when the log has been coalesced into pages.
   static func settled(_ cluster: Cluster) async throws -> Int {
     var (last, same) = (-1, 0)
     for _ in 0..<200 where same < 6 {

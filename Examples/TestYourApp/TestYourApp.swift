@@ -1,22 +1,22 @@
-// How an application's own test runs against a cluster in memory, with a failover in the middle of a commit.
+// Tests an application against an in-memory cluster, with a failover in the middle of a commit.
 //
 //     swift run -c release TestYourApp
 //
-// prints:
+// Output:
 //
 //     careful bank: three transfers through three failovers, each exactly once
-//     hasty bank: customers were told that 10 have moved, and 20 have
-//     timid bank: customers were told that 0 have moved, and 10 have
+//     hasty bank: the bank confirmed transfers of 10, but transferred 20
+//     timid bank: the bank confirmed transfers of 0, but transferred 10
 
 import Borealis
 
-/// The application: moves money, once for each key that a customer's order has.
+/// The application, which must transfer money exactly once for each idempotency key.
 protocol Bank: Sendable {
   init(_ database: ClusterEndpoint)
   func transfer(_ amount: Int, from: Int, to: Int, key: String) async throws
 }
 
-/// After an unknown outcome it runs again, and looks for the key first: done is done.
+/// Retries after an unknown outcome, and first checks whether the key has already been processed.
 struct CarefulBank: Bank {
   let database: ClusterEndpoint
   init(_ database: ClusterEndpoint) { self.database = database }
@@ -33,7 +33,7 @@ struct CarefulBank: Bank {
   }
 }
 
-/// Runs again what has failed: what was committed all the same is done twice.
+/// Retries after every error, so a transfer that was committed despite the error is made twice.
 struct HastyBank: Bank {
   let database: ClusterEndpoint
   init(_ database: ClusterEndpoint) { self.database = database }
@@ -44,7 +44,7 @@ struct HastyBank: Bank {
   }
 }
 
-/// Tells the customer "failed" for every error: the money may have gone all the same.
+/// Reports every error as a failure, although the money may have been transferred.
 struct TimidBank: Bank {
   let database: ClusterEndpoint
   init(_ database: ClusterEndpoint) { self.database = database }
@@ -58,27 +58,27 @@ func move(_ amount: Int, _ from: Int, _ to: Int, _ db: any SQLSession) throws {
   try db.execute("UPDATE account SET balance = balance + $1 WHERE id = $2", amount, to)
 }
 
-/// The test, as it would stand in the application's own: what is wrong with a bank, or nil.
+/// Tests a bank as the application's own test would, and returns its problem or nil.
 func problem<B: Bank>(with _: B.Type) async throws -> String? {
   let cluster = try await Cluster.inMemory("bank")
   try await cluster.writer.execute(
     "CREATE TABLE account (id INTEGER PRIMARY KEY, balance INTEGER); CREATE TABLE done (key TEXT PRIMARY KEY)")
   try await cluster.writer.execute("INSERT INTO account VALUES (1, 100), (2, 0)")
   let bank = B(cluster.writer)
-  var (told, problem): (Int, String?) = (0, nil)
+  var (confirmed, problem): (Int, String?) = (0, nil)
   for order in 1...3 where problem == nil {
     try await cluster.chaos.killWriterDuringNextCommit()
     do {
       try await bank.transfer(10, from: 1, to: 2, key: "order-\(order)")
-      told += 10
+      confirmed += 10
     } catch {}
     let received = try await cluster.writer.rows("SELECT balance FROM account WHERE id = 2")[0].get(0, as: Int.self)
     let sum = try await cluster.writer.rows("SELECT sum(balance) FROM account")[0].get(0, as: Int.self)
-    if sum != 100 { problem = "there are \(sum) in all, not 100" }
-    if received != told { problem = "customers were told that \(told) have moved, and \(received) have" }
+    if sum != 100 { problem = "the total balance is \(sum) instead of 100" }
+    if received != confirmed { problem = "the bank confirmed transfers of \(confirmed), but transferred \(received)" }
   }
   let failovers = await cluster.failoverReports.count
-  if failovers == 0 { problem = "the test did not test: no failover" }
+  if failovers == 0 { problem = "no failover occurred, so the test proves nothing" }
   await cluster.stop()
   return problem
 }
@@ -92,6 +92,6 @@ enum TestYourApp {
     for (name, found) in [("careful", careful), ("hasty", hasty), ("timid", timid)] {
       print("\(name) bank: \(found ?? "three transfers through three failovers, each exactly once")")
     }
-    precondition(careful == nil && hasty != nil && timid != nil, "the test tells good from bad")
+    precondition(careful == nil && hasty != nil && timid != nil, "only the careful bank must pass the test")
   }
 }

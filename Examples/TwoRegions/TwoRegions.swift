@@ -1,11 +1,11 @@
 import BorealisMachines
 
-/// Two Regions under load; the first one is lost: what clients on both sides see.
+/// Runs two Regions under load, loses the primary, and shows what the clients in both Regions see.
 ///
 ///     swift run -c release TwoRegions
 @main
 struct TwoRegions {
-  /// What one client has been told.
+  /// A client that inserts orders and records the responses.
   actor Client {
     let name: String
     private(set) var acknowledged: Set<Int> = []
@@ -22,7 +22,7 @@ struct TwoRegions {
         guard (try? await Task.sleep(for: .milliseconds(10))) != nil else { return }
       }
     }
-    func news() -> String {
+    func progress() -> String {
       defer { shown = (acknowledged.count, failures) }
       let commits = acknowledged.count - shown.commits
       let bar = String(repeating: "#", count: min(20, (commits + 1) / 2))
@@ -44,7 +44,7 @@ struct TwoRegions {
     _ = try await america.reader.with(consistency: .global).rows("SELECT * FROM orders")
     // Each client uses its own Region; America's writes are forwarded while Europe is the primary.
     let clients = [Client("Europe"), Client("America")]
-    let selling = [
+    let workloads = [
       Task { await clients[0].sell(from: 0, on: europe.writer) },
       Task { await clients[1].sell(from: 1_000_000, on: america.writer) },
     ]
@@ -54,20 +54,22 @@ struct TwoRegions {
         try await Task.sleep(for: .milliseconds(400))
         let near = america.reader.with(consistency: .eventual)
         let count = (try? await near.rows("SELECT count(*) FROM orders").first?.get(0) as Int?) ?? 0
-        print("  \(await clients[0].news())   \(await clients[1].news())   America reads \(count) orders")
+        print("  \(await clients[0].progress())   \(await clients[1].progress())   America reads \(count) orders")
       }
     }
-    try await watch("Europe is the primary; commits in 0.4 s:")
+    try await watch("Europe is the primary; each bar shows the commits in 0.4 s:")
     try await database.lose("eu-west-1")
     try await watch("Europe is lost. America still reads, and its writes wait.")
     try await watch("\(try await database.failover(allowingLoss: true))")
 
-    for task in selling { task.cancel() }
-    for task in selling { await task.value }
+    for task in workloads { task.cancel() }
+    for task in workloads { await task.value }
     let kept = Set(try await database.writer.rows("SELECT id FROM orders").map { try $0.get(0) as Int })
     for client in clients {
-      let told = await client.acknowledged
-      print("\(client.name): \(told.count) orders acknowledged, \(told.subtracting(kept).count) of them lost")
+      let acknowledged = await client.acknowledged
+      print(
+        "\(client.name): \(acknowledged.count) orders acknowledged, \(acknowledged.subtracting(kept).count) of them lost"
+      )
     }
     await database.stop()
   }

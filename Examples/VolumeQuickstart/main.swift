@@ -1,8 +1,8 @@
-// A cluster volume in one process: six copies in three zones, one commit, a zone lost, a reader.
+// Uses a cluster volume without SQL: it commits to six copies in three zones, loses a zone, and reads the page back.
 //
 //     swift run VolumeQuickstart
 //
-// prints:
+// Output:
 //
 //     durable on 4 of 6 copies at LSN 4
 //     after losing zone c: hello from the reader

@@ -38,7 +38,7 @@ import Testing
 enum Defect: String, CaseIterable {
   case listsLate = "1 what was written is read and listed"
   case forgets = "1 what was written is there after reopening"
-  case tears = "1 nobody sees a part of an object"
+  case tears = "1 a partial object is never visible"
   case refusesTheSecondWrite = "2 the same bytes can be written again"
   case writesOver = "2 other bytes are refused or taken whole"
   case answersAnotherRange = "3 a read gives exactly its range"
@@ -53,7 +53,7 @@ enum Defect: String, CaseIterable {
   case keepsHalfOfACancelledWrite = "6 a write that was cancelled can be repeated"
   case takesLess = "7 every legal name and size is taken"
   case takesCapitals = "7 other names and sizes are invalid"
-  case takesOneCallAtATime = "8 many calls can be under way"
+  case takesOneCallAtATime = "8 many calls can be in progress"
   case hangsWhenCancelled = "8 a cancelled call ends soon"
 
   var sink: AlteredSink {

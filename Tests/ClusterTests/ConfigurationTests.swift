@@ -73,7 +73,7 @@ struct ConfigurationTests {
       #expect(
         error.description == """
           cluster 'orders' cannot be built:
-            - instances[orders-1].tier: is 99; give 0 (promoted first) to 15 (last)
+            - instances[orders-1].tier: is 99; specify 0 (promoted first) to 15 (last)
           """)
     }
   }

@@ -67,7 +67,7 @@ import Testing
     ("\"writer\"", "\"master\"", ["line 4", "invalid role 'master'", "writer"]),
     ("postgresql", "mysql", ["line 2", "invalid engine 'mysql'", "sqlite, postgresql"]),
     ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is specified twice"]),
-    ("local.small", "local.smal", ["line 4", "'local.smal' is no instance class"]),
+    ("local.small", "local.smal", ["line 4", "'local.smal' is not an instance class"]),
     ("\"aurora\"", "aurora", ["line 2", "aurora"]),
     ("5432", "\"5432\"", ["line 5", "number"]), ("[\"a\", \"b\", \"c\"]", "3", ["line 3", "zones must be an array"]),
   ])

@@ -347,8 +347,8 @@ struct ControlTests {
       _ = try await ask(directory, endpoint("add", "some", ["static-members": "orders-1,orders-2"])).result.get()
       let before = cluster.customEndpoints
       for (request, reason) in [
-        (endpoint("add", "some"), "already"), (endpoint("add", "reader"), "is taken"),
-        (endpoint("add", "orders-1"), "is taken"), (endpoint("add", "Some"), "lowercase"),
+        (endpoint("add", "some"), "already"), (endpoint("add", "reader"), "is already in use"),
+        (endpoint("add", "orders-1"), "is already in use"), (endpoint("add", "Some"), "lowercase"),
         (endpoint("add", "x", ["static-members": "orders-9"]), "orders-9"),
         (endpoint("add", "x", ["static-members": ""]), "at least one"),
         (endpoint("add", "x", ["static-members": "orders-1", "excluded-members": "orders-2"]), "not both"),

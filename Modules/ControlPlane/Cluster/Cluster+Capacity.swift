@@ -1,7 +1,7 @@
 import BorealisBackup
 import BorealisComputeEngine
 public import BorealisCost
-import BorealisCapacityScaler
+public import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisCore
 import BorealisEndpointResolver
@@ -20,18 +20,27 @@ extension Cluster {
   /// Every so many measurements make a moment of the trace, and the storage nodes are asked for their size.
   private static let (perMoment, perStorage) = (4, 20)
 
-  /// What the cluster has used since it was started, of the things that are billed.
+  /// The billable resources that the cluster has used since it started.
   public var usage: Usage { meter.usage }
-  /// The load of each second from now on, for a trace; ends with the cluster.
+  /// The load of each second from now on, until the cluster stops.
   ///
-  /// A listener that is a thousand seconds behind loses the oldest.
+  /// A consumer that falls a thousand seconds behind loses the oldest values.
   public nonisolated var loads: AsyncStream<LoadTrace.Moment> { moments.stream() }
   /// The load of the last thousand seconds.
   public nonisolated var recentLoad: LoadTrace { LoadTrace(moments.recent) }
+  /// The load of the last two weeks, from which predictive scalers forecast.
+  ///
+  /// The cluster keeps it in memory only. To keep it across a restart, save `LoadTrace(loadHistory).text`, and list
+  /// `LoadHistory(LoadTrace(text:))` in the next configuration.
+  public var loadHistory: LoadHistory { meter.history }
+  /// Whether a built-in scaler of this cluster uses the load history.
+  package var hasPredictiveScaler: Bool {
+    readerScaling.scaler is PredictiveReaderScaler || members.contains { $0.scaler is PredictiveScaler }
+  }
 
   /// Measures and scales until the cluster ends, apart from the health checks, which must wait for nothing.
   func beginMeasuring() -> Task<Void, Never> {
-    meter.countedAt = SystemClock.now
+    (meter.countedAt, meter.history) = (SystemClock.now, configuration.loadHistory)
     return Task { [weak self] in
       for round in 1... {
         guard (try? await Task.sleep(for: .milliseconds(Self.measuringMilliseconds))) != nil, let self else { return }
@@ -48,6 +57,8 @@ extension Cluster {
     count(until: now)
     var load = ClusterLoad(instances: ordered.filter { $0.leavingSince == nil }.map { self.load(of: $0, at: now) })
     load.wallClockSeconds = SystemClock.wallClock / 1_000_000_000
+    meter.history.record(load)
+    load.history = meter.history
     if isMoment {
       moments.add(moment(load))
       scaleReaders(load, now)
@@ -161,6 +172,7 @@ extension Cluster {
 /// What a cluster has used, and what is counted for each second to come.
 struct UsageMeter: Sendable {
   var usage = Usage()
+  var history = LoadHistory()
   var countedAt = Instant.zero
   /// One copy of the pages.
   var storageBytes: UInt64 = 0

@@ -3,13 +3,16 @@ public import BorealisClusterModel
 public import BorealisComputeEngine
 public import BorealisEndpointResolver
 
-/// Something that a cluster is made of.
+/// A part of a cluster that can be listed in the builder of `ClusterConfiguration`.
+///
+/// Parts are applied in order. Instances, endpoints and Regions accumulate; any other part replaces an earlier one of
+/// its kind.
 public protocol ClusterPart: Sendable {
-  /// Enters it into a configuration.
+  /// Applies the part to a configuration.
   func add(to configuration: inout ClusterConfiguration)
 }
 
-/// Collects the parts of a cluster, with `if`, `for` and the like.
+/// The result builder that collects the parts of a cluster, with support for `if`, `switch` and `for`.
 @resultBuilder
 public enum ClusterBuilder {
   /// One part.
@@ -27,92 +30,106 @@ public enum ClusterBuilder {
 }
 
 extension Storage: ClusterPart {
-  /// Is the cluster's volume.
+  /// Sets the cluster volume.
   public func add(to configuration: inout ClusterConfiguration) { configuration.storage = self }
 }
 extension CustomEndpoint: ClusterPart {
-  /// Is one more endpoint.
+  /// Adds the endpoint to the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.customEndpoints.append(self) }
 }
+extension LoadHistory: ClusterPart {
+  /// Sets the load history with which the cluster starts.
+  public func add(to configuration: inout ClusterConfiguration) { configuration.loadHistory = self }
+}
 extension HealthChecks: ClusterPart {
-  /// Is how instances are watched.
+  /// Sets the health checks of the instances.
   public func add(to configuration: inout ClusterConfiguration) { configuration.healthChecks = self }
 }
 
-/// The Availability Zones by name.
+/// The names of the Availability Zones; the default is `a`, `b` and `c`.
 public struct Zones: ClusterPart {
   private let names: [String]
-  /// As many as the volume's policy needs, or more for instances.
+  /// Lists at least as many zones as the replication policy needs, and at most 26.
   public init(_ names: String...) { self.names = names }
-  /// Are the cluster's zones.
+  /// Sets the zones of the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.zones = names }
 }
 
-/// The SQL engine of all instances.
+/// The SQL engine of all instances; the default is SQLite.
 public struct Engine: ClusterPart {
   private let engine: any ComputeEngine
   /// Chooses the engine.
   public init(_ engine: any ComputeEngine) { self.engine = engine }
-  /// Is the cluster's engine.
+  /// Sets the engine of the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.engine = engine }
 }
 
-/// How connections to readers are spread.
+/// The `EndpointResolver` that distributes connections over instances; the default is round robin.
 public struct Balancing: ClusterPart {
   private let resolver: any EndpointResolver
   /// Chooses the resolver.
   public init(_ resolver: any EndpointResolver) { self.resolver = resolver }
-  /// Is how the cluster balances.
+  /// Sets the resolver of all endpoints.
   public func add(to configuration: inout ClusterConfiguration) { configuration.balancing = resolver }
 }
 
-/// The instance that writes at the start.
+/// The instance that is the writer when the cluster starts.
+///
+/// A configuration has at most one. If it lists none, a writer of the class `local.small` is added.
 public struct Writer: ClusterPart {
   private let instance: InstanceConfiguration
   /// Describes the writer.
+  ///
+  /// - Parameters:
+  ///   - capacity: The scaler that decides the capacity of the instance.
+  ///   - tier: The promotion tier, from 0 (promoted first) to 15 (promoted last).
+  ///   - identifier: A unique name, or nil for the cluster's name followed by a number.
+  ///   - zone: One of the cluster's zones, or nil to assign the zones in turn.
   public init(
     _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard,
     identifier: InstanceIdentifier? = nil, zone: String? = nil
   ) {
     instance = InstanceConfiguration(.writer, capacity, tier: tier, identifier: identifier, zone: zone)
   }
-  /// Is an instance of the cluster.
+  /// Adds the writer to the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.instances.append(instance) }
 }
 
-/// An instance that reads.
+/// A read replica, of which a cluster has at most 15.
 public struct Reader: ClusterPart {
   let instance: InstanceConfiguration
-  /// Describes a reader.
+  /// Describes a reader, with the same arguments as `Writer`.
   public init(
     _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard,
     identifier: InstanceIdentifier? = nil, zone: String? = nil
   ) {
     instance = InstanceConfiguration(.reader, capacity, tier: tier, identifier: identifier, zone: zone)
   }
-  /// Is an instance of the cluster.
+  /// Adds the reader to the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.instances.append(instance) }
 }
 
-/// Several instances that read, alike: so many, or as many as the load needs.
+/// Several identical read replicas: a fixed number, or as many as the load needs.
 public struct Readers: ClusterPart {
   private var count = 0
   private var reader = Reader()
   private var scaling: ReaderScaling?
-  /// Describes readers.
+  /// Describes `count` readers, 0 to 15, each with its own copy of the scaler.
   public init(
     _ count: Int, _ capacity: any CapacityScaler = .provisioned(.localSmall), tier: PromotionTier = .standard
   ) {
     self.count = count
     reader = Reader(capacity, tier: tier)
   }
-  /// Readers that come and go, so that they use this share of their processors; `ReaderScaling` has more settings.
+  /// Describes readers that are added and removed to hold a CPU utilization.
+  ///
+  /// `ReaderScaling` accepts other scalers and has more settings.
   ///
   /// - Parameters:
-  ///   - range: the least and the most readers of the cluster, within 0...15.
-  ///   - targetCPU: above 0 and up to 1.
-  ///   - capacity: that of the readers that are added; nil: the writer's.
-  ///   - schedule: other ranges at some times.
+  ///   - range: The minimum and maximum number of readers in the cluster, within 0...15.
+  ///   - targetCPU: The mean CPU utilization to maintain, above 0 and up to 1.
+  ///   - capacity: The scaler of the added readers, or nil to use the writer's.
+  ///   - schedule: Ranges that replace `range` at certain times.
   public init(
     scaling range: ClosedRange<Int>, targetCPU: Double, _ capacity: (any CapacityScaler)? = nil,
     schedule: Schedule<Int> = [:]
@@ -120,7 +137,7 @@ public struct Readers: ClusterPart {
     scaling = ReaderScaling(
       TargetTrackingScaler(range, target: .cpu(targetCPU), schedule: schedule), capacity: capacity)
   }
-  /// Readers that come and go, so that each has so many connections, 1 or more.
+  /// Describes readers that are added and removed so that each has `targetConnections` connections, at least 1.
   public init(
     scaling range: ClosedRange<Int>, targetConnections: Int, _ capacity: (any CapacityScaler)? = nil,
     schedule: Schedule<Int> = [:]
@@ -128,7 +145,7 @@ public struct Readers: ClusterPart {
     scaling = ReaderScaling(
       TargetTrackingScaler(range, target: .connections(targetConnections), schedule: schedule), capacity: capacity)
   }
-  /// Are instances of the cluster.
+  /// Adds the readers to the cluster.
   public func add(to configuration: inout ClusterConfiguration) {
     scaling?.add(to: &configuration)
     for _ in 0..<max(0, count) { reader.add(to: &configuration) }

@@ -5,40 +5,40 @@ import BorealisCore
 import BorealisEndpointResolver
 import BorealisReplicationPolicy
 
-/// A configuration that describes no cluster that could run, with everything that is wrong.
+/// An invalid configuration, with all of its problems.
 public struct ClusterConfigurationError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// One thing that is wrong.
+  /// One invalid setting.
   public struct Problem: Hashable, Sendable, CustomStringConvertible {
-    /// The setting, `instances[orders-2].tier`.
+    /// The path of the setting, such as `instances[orders-2].tier`.
     public let setting: String
-    /// What is wrong with it.
+    /// What is wrong with the setting.
     public let reason: String
-    /// What would be right.
+    /// How to correct the setting.
     public let remedy: String
     /// `setting: reason; remedy`.
     public var description: String { "\(setting): \(reason); \(remedy)" }
   }
   /// The cluster's identifier as given.
   public let cluster: String
-  /// What is wrong, in the order of the settings; at least one.
+  /// The problems in the order of the settings; there is at least one.
   public let problems: [Problem]
-  /// All problems, a line each.
+  /// A message with one line for each problem.
   public var description: String {
     "cluster '\(cluster)' cannot be built:\n" + problems.map { "  - \($0)" }.joined(separator: "\n")
   }
 }
 
 extension ClusterConfiguration {
-  /// Checks the whole description.
+  /// Checks the configuration without starting anything.
   ///
-  /// - Throws: everything that is wrong, each with the setting, the reason and what would be right.
+  /// - Throws: An error that lists every problem, each with its setting, reason and remedy.
   public func validate() throws(ClusterConfigurationError) {
     var problems: [ClusterConfigurationError.Problem] = []
     func note(_ setting: String, _ reason: String, _ remedy: String) {
       problems.append(ClusterConfigurationError.Problem(setting: setting, reason: reason, remedy: remedy))
     }
     if let problem = IdentifierRules.problem(of: identifier) {
-      note("identifier", "'\(identifier)' is no identifier", "it \(problem)")
+      note("identifier", "'\(identifier)' is not a valid identifier", "it \(problem)")
     }
     checkZones(note)
     checkStorage(note)
@@ -46,14 +46,16 @@ extension ClusterConfiguration {
     checkReaderScaling(note)
     checkEndpoints(note)
     if !Backup.windows.contains(backup.window) {
-      note("backup.window", "is \(backup.window / .days(1)) days", "give 1 to 35 days")
+      note("backup.window", "is \(backup.window / .days(1)) days", "specify 1 to 35 days")
     }
-    if backup.interval < .milliseconds(10) { note("backup.interval", "is \(backup.interval)", "give 10 ms or more") }
+    if backup.interval < .milliseconds(10) { note("backup.interval", "is \(backup.interval)", "specify 10 ms or more") }
     let checks = healthChecks
     if checks.intervalMilliseconds < 10 || checks.timeoutMilliseconds < 10 {
-      note("healthChecks", "intervals and time limits below 10 ms leave no time to answer", "give 10 ms or more")
+      note(
+        "healthChecks", "the interval or the timeout is below 10 ms, which leaves no time to respond",
+        "specify 10 ms or more")
     }
-    if checks.failuresMax < 1 { note("healthChecks.failuresMax", "is \(checks.failuresMax)", "give 1 or more") }
+    if checks.failuresMax < 1 { note("healthChecks.failuresMax", "is \(checks.failuresMax)", "specify 1 or more") }
     if !problems.isEmpty { throw ClusterConfigurationError(cluster: identifier, problems: problems) }
   }
 
@@ -63,21 +65,21 @@ extension ClusterConfiguration {
     let needed = storage.replication.zones
     if zones.count < needed {
       note(
-        "zones", "there are \(zones.count), and '\(storage.replication.name)' keeps copies in \(needed)",
-        "name \(needed) zones, or choose a policy for fewer")
+        "zones", "\(zones.count) zones are listed, but the policy '\(storage.replication.name)' needs \(needed)",
+        "list \(needed) zones, or choose a policy that needs fewer")
     }
-    if zones.count > 26 { note("zones", "there are \(zones.count)", "name at most 26") }
-    if Set(zones).count < zones.count { note("zones", "a name comes twice", "give each zone a name of its own") }
+    if zones.count > 26 { note("zones", "\(zones.count) zones are listed", "list at most 26") }
+    if Set(zones).count < zones.count { note("zones", "a zone is listed twice", "use a unique name for each zone") }
   }
 
   private func checkStorage(_ note: Note) {
     do { try storage.replication.validate() } catch {
-      note("storage.replication", "\(error)", "choose quorums of which every two meet")
+      note("storage.replication", "\(error)", "choose a policy in which every write quorum overlaps all other quorums")
     }
-    if !(0...100).contains(storage.spares) { note("storage.spares", "is \(storage.spares)", "give 0 to 100") }
+    if !(0...100).contains(storage.spares) { note("storage.spares", "is \(storage.spares)", "specify 0 to 100") }
     let pageSize = storage.nodes.pageSize
     if pageSize < 2048 || pageSize > 65536 || pageSize.nonzeroBitCount != 1 {
-      note("storage.nodes.pageSize", "is \(pageSize)", "give 2048, 4096, 8192 (as usual), 16384, 32768 or 65536")
+      note("storage.nodes.pageSize", "is \(pageSize)", "specify 2048, 4096, 8192 (the default), 16384, 32768 or 65536")
     }
   }
 
@@ -85,46 +87,52 @@ extension ClusterConfiguration {
     let all = resolvedInstances
     let writers = all.count { $0.role == .writer }
     if writers > 1 {
-      note("instances", "\(writers) writers are listed, and a cluster has one", "make the others readers")
+      note("instances", "\(writers) writers are listed, but a cluster has only one", "make the others readers")
     }
     let readers = all.count - writers
     if readers > ClusterConfiguration.readersMax {
       note(
-        "instances", "\(readers) readers are listed, and a cluster has at most \(ClusterConfiguration.readersMax)",
-        "remove \(readers - ClusterConfiguration.readersMax)")
+        "instances", "\(readers) readers are listed, but a cluster can have at most \(ClusterConfiguration.readersMax)",
+        "remove \(readers - ClusterConfiguration.readersMax) of them")
     }
     var seen: Set<InstanceIdentifier> = []
     for instance in all {
       let name = instance.identifier ?? ""
       let setting = "instances[\(name)]"
-      if let problem = name.problem { note("\(setting).identifier", "'\(name)' is no identifier", "it \(problem)") }
-      if !seen.insert(name).inserted { note("\(setting).identifier", "comes twice", "rename one of them") }
+      if let problem = name.problem {
+        note("\(setting).identifier", "'\(name)' is not a valid identifier", "it \(problem)")
+      }
+      if !seen.insert(name).inserted { note("\(setting).identifier", "is used by two instances", "rename one of them") }
       if !PromotionTier.range.contains(instance.tier.value) {
-        note("\(setting).tier", "is \(instance.tier)", "give 0 (promoted first) to 15 (last)")
+        note("\(setting).tier", "is \(instance.tier)", "specify 0 (promoted first) to 15 (last)")
       }
       if let zone = instance.zone, !zones.contains(zone) {
-        note("\(setting).zone", "'\(zone)' is none of the zones", "give one of \(zones.joined(separator: ", "))")
+        note(
+          "\(setting).zone", "'\(zone)' is not one of the cluster's zones",
+          "specify one of \(zones.joined(separator: ", "))")
       }
       check(instance.capacity, "\(setting).capacity", note)
     }
   }
 
   private func check(_ scaler: any CapacityScaler, _ setting: String, _ note: Note) {
-    if let problem = (scaler as? ServerlessScaler)?.problem { return note(setting, problem.reason, problem.remedy) }
+    if let problem = (scaler as? any ValidatingScaler)?.problem { return note(setting, problem.reason, problem.remedy) }
     let initial = scaler.initial
     if !scaler.bounds.contains(initial) {
-      note(setting, "starts with \(initial), outside of its bounds", "give bounds that hold it")
+      note(
+        setting, "starts with \(initial), which is outside its bounds", "make the bounds include the initial capacity")
     }
-    if initial.memory < .mebibytes(64) { note(setting, "has \(initial.memory) of memory", "give 64 MiB or more") }
+    if initial.memory < .mebibytes(64) { note(setting, "has \(initial.memory) of memory", "specify 64 MiB or more") }
   }
 
   private func checkReaderScaling(_ note: Note) {
     guard let scaling = readerScaling else { return }
     let bounds = scaling.scaler.bounds
-    if let problem = (scaling.scaler as? TargetTrackingScaler)?.problem {
+    if let problem = (scaling.scaler as? any ValidatingScaler)?.problem {
       note("readerScaling", problem.reason, problem.remedy)
     } else if bounds.lowerBound < 0 || bounds.upperBound > ClusterConfiguration.readersMax {
-      note("readerScaling", "is \(bounds) readers", "give 0 to \(ClusterConfiguration.readersMax)")
+      note(
+        "readerScaling", "allows \(bounds) readers", "specify a range within 0 to \(ClusterConfiguration.readersMax)")
     }
     if let capacity = scaling.capacity { check(capacity, "readerScaling.capacity", note) }
   }
@@ -133,17 +141,19 @@ extension ClusterConfiguration {
     let instances = Set(resolvedInstances.compactMap(\.identifier))
     if customEndpoints.count > ClusterConfiguration.customEndpointsMax {
       note(
-        "customEndpoints", "there are \(customEndpoints.count)",
-        "a cluster has at most \(ClusterConfiguration.customEndpointsMax)")
+        "customEndpoints", "\(customEndpoints.count) endpoints are listed",
+        "list at most \(ClusterConfiguration.customEndpointsMax)")
     }
     var seen: Set<String> = ["cluster", "reader"]
     for endpoint in customEndpoints {
       let setting = "customEndpoints[\(endpoint.name)]"
       if let problem = IdentifierRules.problem(of: endpoint.name) {
-        note("\(setting).name", "'\(endpoint.name)' is no identifier", "it \(problem)")
+        note("\(setting).name", "'\(endpoint.name)' is not a valid identifier", "it \(problem)")
       }
       if !seen.insert(endpoint.name).inserted || instances.contains(InstanceIdentifier(endpoint.name)) {
-        note("\(setting).name", "is taken", "choose another name than cluster, reader, an instance's or endpoint's")
+        note(
+          "\(setting).name", "is already in use",
+          "choose a name other than 'cluster', 'reader' and those of instances and endpoints")
       }
       let named: [InstanceIdentifier] =
         switch endpoint.members {
@@ -151,9 +161,9 @@ extension ClusterConfiguration {
         }
       for name in named where !instances.contains(name) {
         let known = instances.sorted().map(\.name).joined(separator: ", ")
-        note("\(setting).members", "there is no instance '\(name)'", "name some of \(known)")
+        note("\(setting).members", "there is no instance '\(name)'", "choose from \(known)")
       }
-      if case .only([]) = endpoint.members { note("\(setting).members", "are none", "name at least one instance") }
+      if case .only([]) = endpoint.members { note("\(setting).members", "is empty", "list at least one instance") }
     }
   }
 }

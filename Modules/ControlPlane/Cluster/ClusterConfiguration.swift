@@ -10,7 +10,7 @@ import BorealisStorageFleet
 public import BorealisStorageNode
 import BorealisVolumeHost
 
-/// A cluster, described: one volume, one writer, up to fifteen readers, endpoints.
+/// The description of a cluster: one volume, one writer, up to 15 readers, and endpoints.
 ///
 ///     let orders = ClusterConfiguration("orders") {
 ///       Storage(.files(at: "/var/lib/orders"), replication: .aurora)
@@ -20,60 +20,63 @@ import BorealisVolumeHost
 ///     }
 ///     let cluster = try await Cluster.start(orders)
 ///
-/// A value: it can be changed, compared in a review, started many times. Nothing is checked until `validate()`, which
-/// `Cluster.start` calls, and which tells all that is wrong at once.
+/// A configuration is a value, so it can be copied, modified and started many times. Nothing is checked until
+/// `validate()`, which every start calls and which reports all problems at once. `Deployment.start`, from
+/// `BorealisMachines`, starts a configuration with or without Regions.
 public struct ClusterConfiguration: Sendable {
-  /// Readers of a cluster, at most.
+  /// The maximum number of readers in a cluster.
   ///
   /// Source: Aurora user guide, "Quotas and constraints".
   public static let readersMax = 15
-  /// Custom endpoints of a cluster, at most.
+  /// The maximum number of custom endpoints in a cluster.
   ///
   /// Source: Aurora user guide, "Custom endpoints".
   public static let customEndpointsMax = 5
 
-  /// The cluster's name, by the rules of identifiers; instances are named after it.
+  /// The name of the cluster, which consists of lowercase letters, digits and hyphens and prefixes instance names.
   public var identifier: String
-  /// Availability Zones by name; the first ones are those of the volume's copies.
+  /// The names of the Availability Zones, of which the first ones hold the copies of the volume.
   public var zones: [String] = ["a", "b", "c"]
   /// The cluster volume.
   public var storage = Storage(.inMemory)
-  /// The SQL engine; nil: SQLite, for those who import `Borealis`.
+  /// The SQL engine, or nil for the default, which is SQLite in programs that import `Borealis`.
   public var engine: (any ComputeEngine)?
-  /// The writer and the readers, as they are at the start.
+  /// The writer and the readers with which the cluster starts.
   public var instances: [InstanceConfiguration] = []
-  /// Readers that come and go besides; nil: there are none.
+  /// How readers are added and removed automatically, or nil if they are not.
   public var readerScaling: ReaderScaling?
-  /// Endpoints besides those that every cluster has.
+  /// The load that was recorded before this start, from which predictive scalers forecast.
+  public var loadHistory = LoadHistory()
+  /// Up to five endpoints in addition to the cluster and reader endpoints.
   public var customEndpoints: [CustomEndpoint] = []
-  /// How connections are spread.
+  /// The resolver that distributes connections over instances.
   public var balancing: any EndpointResolver = RoundRobinResolver()
-  /// How instances are watched.
+  /// How instance failures are detected.
   public var healthChecks = HealthChecks()
-  /// Where it is backed up to, and for how long.
+  /// The backup destination and the retention period.
   public var backup = Backup()
-  /// The Regions, where this is a global database; `GlobalDatabase.start` starts that.
+  /// The Regions of a global database, which is started with `Deployment.start` or `GlobalDatabase.start`.
   public var regions: [Region] = []
-  /// The lines between Regions of one process.
+  /// The simulated network between Regions that run in one process.
   public var link = Link()
-  /// The most that the loss of the primary Region may lose; nil: what was on its way, however much that is.
+  /// The recovery point objective (RPO), or nil if replication between Regions may lag without limit.
   public var recoveryPoint: RecoveryPoint?
   /// Where this is one of several hosts of a cluster, or a Region: its name, which the names of its instances get.
   package var hostName: String?
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
-  /// A cluster of one writer on a volume in memory, to be changed.
+  /// Creates the configuration of a cluster with one writer and a volume in memory.
   public init(_ identifier: String) { self.identifier = identifier }
-  /// A cluster of the parts listed; what is not listed is as in the example of the type, in memory and without readers.
+  /// Creates a configuration from parts; the defaults are a volume in memory, one small writer and no readers.
   public init(_ identifier: String, @ClusterBuilder _ parts: () -> [any ClusterPart]) {
     self.init(identifier)
     for part in parts() { part.add(to: &self) }
   }
 
-  /// The instances with names and zones filled in: `orders-1`, `orders-2`, …, spread over the zones.
+  /// The instances with their default names (`orders-1`, `orders-2` and so on) and zones filled in.
   ///
-  /// Where no writer is listed, a small one is added in front.
+  /// If no writer is listed, a small one is inserted at the front.
   public var resolvedInstances: [InstanceConfiguration] {
     var all = instances
     if !all.contains(where: { $0.role == .writer }) { all.insert(InstanceConfiguration(.writer), at: 0) }
@@ -94,17 +97,17 @@ public struct ClusterConfiguration: Sendable {
   }
 }
 
-/// One instance, described.
+/// The description of one instance.
 public struct InstanceConfiguration: Sendable {
-  /// What it does at the start; failovers change it.
+  /// The role at the start, which a failover can change.
   public var role: InstanceRole
-  /// Its name; nil: the cluster gives one.
+  /// The name of the instance, or nil to let the cluster choose one.
   public var identifier: InstanceIdentifier?
-  /// Who decides how big it is.
+  /// The scaler that decides the capacity of the instance.
   public var capacity: any CapacityScaler
-  /// How early it is promoted.
+  /// The promotion tier, from 0 (promoted first) to 15 (promoted last).
   public var tier: PromotionTier
-  /// The zone it runs in, by name; nil: in turn.
+  /// The name of the zone in which the instance runs, or nil to assign the zones in turn.
   public var zone: String?
 
   /// Describes an instance.
@@ -120,36 +123,36 @@ public struct InstanceConfiguration: Sendable {
   }
 }
 
-/// The cluster volume, described.
+/// The description of the cluster volume.
 public struct Storage: Sendable {
-  /// How storage and I/O are paid for; the cluster works the same.
+  /// The pricing model for storage and I/O, which affects cost estimates and nothing else.
   public enum Tier: String, Hashable, Sendable, Codable {
-    /// Storage is cheap and each I/O costs.
+    /// Storage is cheaper, and every I/O is billed.
     case standard
-    /// Storage and instances cost more and I/O nothing.
+    /// Storage and instances cost more, and I/O is free.
     case ioOptimized
 
-    /// Its part of a bill.
+    /// Returns the amounts of a bill that apply to this tier.
     public func amounts(of bill: Bill) -> Bill.Amounts { self == .standard ? bill.standard : bill.ioOptimized }
   }
   /// Where the storage nodes keep their data.
   public var place: StorageLocation
-  /// Copies, zones and quorums.
+  /// The copies, zones and quorums, which are fixed when the volume is created.
   public var replication: any ReplicationPolicy
-  /// Storage nodes that stand by for those that are lost.
+  /// The number of standby storage nodes that replace lost ones, from 0 to 100.
   public var spares: Int
-  /// How it is paid for.
+  /// The pricing model for cost estimates.
   public var tier: Tier
-  /// The shape of a new volume; `policy` and `cacheBytes` are set by the cluster.
+  /// The options of a new volume; the cluster overrides `policy` and `cacheBytes`.
   public var volume: VolumeOptions
-  /// Limits of each storage node.
+  /// The limits of each storage node.
   public var nodes: StorageNodeConfiguration
   /// Whose volume it is, for places that keep those of several clusters apart; the cluster fills it in.
   package var owner: (cluster: String, engine: String, zones: [String])?
-  /// Those of a volume alone, with memory for the indexes of some 150 MB of log, which is a minute or two of a busy
-  /// database.
+  /// The default node limits, with 48 MiB of index memory.
   ///
-  /// So long no page need be folded twice, and a server that recovers finds the records of its pages at once.
+  /// That indexes about 150 MB of log, which is a minute or two of a busy database. Within that span no page has to be
+  /// coalesced twice, and a recovering server finds the records of its pages immediately.
   public static let defaultNodes: StorageNodeConfiguration = {
     var nodes = StorageNodeConfiguration()
     nodes.indexMemory = 48 << 20
@@ -170,23 +173,27 @@ public struct Storage: Sendable {
   }
 }
 
-/// Where the storage nodes of a cluster keep their data, and how they are started there.
+/// Where the storage nodes of a cluster keep their data.
+///
+/// Use `.inMemory`, `.files(at:)`, or `.custom(metadataIn:open:)` for your own `StorageBackend`.
 public struct StorageLocation: Sendable {
-  /// Starts the nodes; blocks, and is called on a thread of its own.
+  /// A function that starts the storage nodes; it runs on its own thread and may block.
   public typealias Open = @Sendable (Storage) throws(StorageBackendError) -> StorageFleet
-  /// For people: `memory`, or a path.
+  /// The name of the location in messages, such as `memory` or a path.
   public let name: String
   package let open: Open
   /// Where backups go unless the configuration says otherwise; nil: to memory.
   package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume ends with its cluster.
   var isPassing = false
-  /// Describes a place of one's own: any backend, any number of nodes.
+  /// Creates a location that builds its own `StorageFleet`, with any topology and `MetadataStore`.
+  ///
+  /// To replace only the backend, use `.custom(metadataIn:open:)`.
   public init(_ name: String, open: @escaping Open) {
     self.name = name
     self.open = open
   }
-  /// In memory: gone with the process.
+  /// Storage in memory, which is discarded when the cluster stops.
   public static var inMemory: StorageLocation {
     var place = StorageLocation("memory") { storage throws(StorageBackendError) in
       try StorageFleet.inMemory(policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
@@ -196,34 +203,37 @@ public struct StorageLocation: Sendable {
   }
 }
 
-/// How instances are watched.
+/// How the cluster detects failed instances.
 public struct HealthChecks: Hashable, Sendable {
-  /// Time between two checks of an instance.
+  /// The time between two checks of an instance, at least 10 ms.
   public var intervalMilliseconds: UInt64 = 100
-  /// How long an answer may take.
+  /// The timeout of one check, at least 10 ms.
   public var timeoutMilliseconds: UInt64 = 500
-  /// Checks in a row without an answer after which an instance counts as failed; one that has ended counts at once.
+  /// The number of consecutive timeouts, at least 1, after which an instance is considered failed.
   ///
-  /// Up to 16 times as many where the machine, and not the instance, seems to be what gives no answer: others are
-  /// silent, too, or writers were replaced, or this one was started again, for their silence within the last two
-  /// minutes.
+  /// An instance that has exited is considered failed immediately. Up to 16 times as many timeouts are tolerated when
+  /// the machine seems to be overloaded: other instances are unresponsive too, or a writer was replaced or this
+  /// instance was restarted for being unresponsive within the last two minutes.
   public var failuresMax = 3
-  /// How long a planned failover waits for transactions under way.
+  /// How long a planned failover waits for transactions in progress.
   public var drainMilliseconds: UInt64 = 1000
-  /// The defaults: a dead instance is noticed within 0.1 s, a silent one within 2 s, one without any other within 8.
+  /// Creates the defaults.
+  ///
+  /// They detect an exited instance within 0.1 s and an unresponsive one within 2 s, or within 8 s if it is the only
+  /// instance.
   public init() {}
 
-  /// `intervalMilliseconds` as a duration; what is less than a millisecond is dropped.
+  /// `intervalMilliseconds` as a duration, rounded down to whole milliseconds.
   public var interval: Duration {
     get { .milliseconds(intervalMilliseconds) }
     set { intervalMilliseconds = newValue.wholeMilliseconds }
   }
-  /// `timeoutMilliseconds` as a duration; what is less than a millisecond is dropped.
+  /// `timeoutMilliseconds` as a duration, rounded down to whole milliseconds.
   public var timeout: Duration {
     get { .milliseconds(timeoutMilliseconds) }
     set { timeoutMilliseconds = newValue.wholeMilliseconds }
   }
-  /// `drainMilliseconds` as a duration; what is less than a millisecond is dropped.
+  /// `drainMilliseconds` as a duration, rounded down to whole milliseconds.
   public var drain: Duration {
     get { .milliseconds(drainMilliseconds) }
     set { drainMilliseconds = newValue.wholeMilliseconds }

@@ -2,14 +2,14 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// A start of a cluster, for whoever waits for it: what is being done, what has happened, and how to give it up.
+/// Reports the progress and the events of a cluster's start, and can cancel it.
 ///
 ///     let start = ClusterStart()
 ///     async let cluster = Cluster.start(configuration, observedBy: start)
 ///     for await event in start.events { print(event) }
 ///
-/// For one cluster; where `Cluster.start` has thrown because the storage was `.locked`, it can be used for the next
-/// try.
+/// Use one object for one cluster. If `Cluster.start` threw because the storage was `.locked`, the object can be reused
+/// for the next attempt.
 public final class ClusterStart: Sendable {
   private struct State: Sendable {
     var step = "opening the storage nodes"
@@ -23,27 +23,27 @@ public final class ClusterStart: Sendable {
   private let state = Mutex(State())
   private let begin = SystemClock.now
 
-  /// Nothing begins yet.
+  /// Creates an observer without starting anything.
   public init() {}
 
-  /// What is being done, for people: "recovery of PostgreSQL".
+  /// A description of the current step, such as "recovery of PostgreSQL".
   public var step: String { state.withLock { $0.step } }
-  /// For how long, in milliseconds.
+  /// The duration of the current step so far, in milliseconds.
   public var stepMilliseconds: UInt64 { SystemClock.now.nanoseconds(since: state.withLock { $0.stepAt }) / 1_000_000 }
-  /// How long the whole start has taken so far, in milliseconds.
+  /// The duration of the whole start so far, in milliseconds.
   public var milliseconds: UInt64 { SystemClock.now.nanoseconds(since: begin) / 1_000_000 }
-  /// Whether instances have been begun to be started: before that, the end of the process leaves nothing behind.
+  /// Whether any instance has begun to start; until then, ending the process leaves nothing behind.
   public var hasInstances: Bool { state.withLock { $0.hasInstances } }
-  /// Whether somebody has given it up.
+  /// Whether `giveUp()` was called.
   public var isGivenUp: Bool { state.withLock { $0.isGivenUp } }
-  /// What happens from now on, as of `Cluster.events`: also what happens before there is a cluster to ask.
+  /// The events from now on, like `Cluster.events`, including those that occur before the start returns.
   public var events: AsyncStream<ClusterEvent> { log.stream() }
   /// The last thousand events.
   public var recentEvents: [ClusterEvent] { log.recent }
 
-  /// Ends the start, and the cluster where it runs already; returns when nothing of it is left.
+  /// Cancels the start, and returns when nothing of the cluster is running any more.
   ///
-  /// `Cluster.start` throws `.stopped`. Where the volume waits for storage nodes, that takes up to half a minute.
+  /// `Cluster.start` throws `.stopped`. If the volume is waiting for storage nodes, this takes up to 30 seconds.
   public func giveUp() async {
     let cluster = state.withLock { state in
       state.isGivenUp = true
@@ -52,9 +52,9 @@ public final class ClusterStart: Sendable {
     await cluster?.stop()
   }
 
-  /// Ends `events`: no cluster comes of it, or it has ended.
+  /// Finishes `events`, for use when the start has failed or the cluster has stopped.
   public func finish() { log.finish() }
-  /// Says what is done from now on; after the start nobody asks.
+  /// Sets the current step, and has no effect once the start is over.
   public func enter(_ step: String) {
     state.withLock { state in
       guard !state.isOver, state.step != step else { return }

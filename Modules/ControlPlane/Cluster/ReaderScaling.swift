@@ -1,23 +1,25 @@
 public import BorealisCapacityScaler
 
-/// Readers that come and go with the load.
+/// Adds and removes readers automatically, as a `ReaderScaler` decides.
 ///
-/// The scaler's number counts all readers. The cluster adds those that are missing as `NAME-auto-1` and so on, with
+///     ReaderScaling(.predictive(1...8, target: .cpu(0.6)))
+///
+/// The scaler's result counts all readers. The cluster adds the missing ones as `NAME-auto-1` and so on, in promotion
 /// tier 15, and removes only those.
 public struct ReaderScaling: ClusterPart {
-  /// Decides how many readers there are.
+  /// The scaler that decides the number of readers.
   public var scaler: any ReaderScaler
-  /// Decides how big those are that the cluster adds; nil: what decides that for the writer.
+  /// The scaler that decides the capacity of the added readers, or nil to use the writer's.
   public var capacity: (any CapacityScaler)?
-  /// The processors of this machine that have to be free for a reader to be added; 0: the machine is not looked at.
+  /// The number of CPUs of this machine that must be idle before a reader is added; 0 disables the check.
   ///
-  /// Instances share one machine, and a reader brings it no processors. Its memory has to be free as well.
+  /// All instances share the machine, so a new reader adds no CPUs. The reader's memory must be free as well.
   public var processorsFree = 0.5
 
   /// Describes the scaling.
   public init(_ scaler: any ReaderScaler, capacity: (any CapacityScaler)? = nil) {
     (self.scaler, self.capacity) = (scaler, capacity)
   }
-  /// Is how the cluster scales its readers.
+  /// Sets the reader scaling of the cluster.
   public func add(to configuration: inout ClusterConfiguration) { configuration.readerScaling = self }
 }

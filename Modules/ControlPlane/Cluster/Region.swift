@@ -1,4 +1,6 @@
-/// One Region of a global database: a volume of its own, and instances near those who read there.
+import BorealisCapacityScaler
+
+/// One Region of a global database, with its own volume and its own instances.
 ///
 ///     let orders = ClusterConfiguration("orders") {
 ///       Region("eu-west-1") { Writer(); Reader() }
@@ -6,21 +8,22 @@
 ///       Link(delay: .milliseconds(40))
 ///       RecoveryPoint(.seconds(1))
 ///     }
-///     let database = try await GlobalDatabase.start(orders)    // import BorealisMachines
+///     let deployment = try await Deployment.start(orders)    // import BorealisMachines
 ///
-/// The first one is the primary of a new database. Parts outside of all Regions count for each of them, except for the
-/// storage and the instances: those are the first one's. Where the outside has instances, or only one Region is listed,
-/// the outside is a Region itself, the first one, and is called `primary`.
+/// The first Region is the primary of a new database, which has at most 11 Regions. Parts outside all Regions apply to
+/// each of them, except that the storage location, instances, reader scaling, load history and custom endpoints apply
+/// only to the first. If instances are listed outside the Regions, or only one Region is listed, the outer parts form
+/// an additional first Region named `primary`.
 public struct Region: ClusterPart {
-  /// Its name, by the rules of identifiers.
+  /// The name of the Region, which consists of lowercase letters, digits and hyphens.
   public let name: String
   private let parts: [any ClusterPart]
 
-  /// Describes a Region; without instances it has a small one.
+  /// Describes a Region, which gets one small instance if it lists none.
   public init(_ name: String, @ClusterBuilder _ parts: () -> [any ClusterPart] = { [] }) {
     (self.name, self.parts) = (name, parts())
   }
-  /// Is one more Region.
+  /// Adds the Region to the global database.
   public func add(to configuration: inout ClusterConfiguration) { configuration.regions.append(self) }
 
   /// The cluster that runs in it.
@@ -29,38 +32,39 @@ public struct Region: ClusterPart {
     (own.regions, own.hostName) = ([], name)
     if !isFirst {
       (own.storage.place, own.instances, own.readerScaling, own.customEndpoints) = (.inMemory, [], nil, [])
+      own.loadHistory = LoadHistory()
     }
     for part in parts { part.add(to: &own) }
     return own
   }
 }
 
-/// The lines between Regions that run in one process.
+/// The simulated network between Regions that run in one process.
 public struct Link: ClusterPart, Hashable {
-  /// How long a message takes in one direction.
+  /// The one-way latency, from zero to one second.
   public var delay: Duration
-  /// The share of messages that are lost, 0 to 0.5.
+  /// The fraction of messages that are lost, from 0 to 0.5.
   ///
-  /// As over TCP they come a round trip and 200 ms later, and those behind them wait.
+  /// As with TCP, a lost message arrives one round trip plus 200 ms later, and delays the messages behind it.
   public var loss: Double
 
-  /// Describes the lines.
+  /// Describes the network.
   public init(delay: Duration = .zero, loss: Double = 0) { (self.delay, self.loss) = (delay, loss) }
-  /// Is what lies between any two Regions.
+  /// Sets the network between all pairs of Regions.
   public func add(to configuration: inout ClusterConfiguration) { configuration.link = self }
 }
 
-/// The most that losing the primary Region may lose: commits wait rather than lose more.
+/// The recovery point objective (RPO), which limits the data that is lost with the primary Region.
 ///
-/// The commits that were acknowledged and that no secondary has were all acknowledged within this time. It counts from
-/// when a secondary has had all pages; with zero each commit waits for one.
+/// Commits wait rather than exceed it: all acknowledged commits that no secondary has were acknowledged within this
+/// time. It applies once a secondary has copied all pages. With zero, every commit waits for a secondary.
 public struct RecoveryPoint: ClusterPart, Hashable {
-  /// The bound.
+  /// The maximum replication lag, which is zero or more.
   public var bound: Duration
 
   /// Describes the bound.
   public init(_ bound: Duration) { self.bound = bound }
-  /// Is the bound of a new global database.
+  /// Sets the recovery point objective, which is applied at every start.
   public func add(to configuration: inout ClusterConfiguration) { configuration.recoveryPoint = self }
 }
 

@@ -12,7 +12,7 @@ extension Bill: CustomStringConvertible {
       row("storage", "\(fixed(Bill.gbMonths(usage.storageByteSeconds), digits)) GB-months", \.storage),
       row("I/O", ios, \.io),
       row("backup", "\(fixed(Bill.gbMonths(usage.backupByteSeconds), digits)) GB-months", \.backup),
-      row("in all", book.currency, \.total),
+      row("total", book.currency, \.total),
     ]
     let widths = (0..<4).map { column in rows.map { $0[column].count }.max() ?? 0 }
     let table = rows.map { row in
@@ -33,15 +33,20 @@ extension Bill: CustomStringConvertible {
     let difference = fixed(abs(standard.total - ioOptimized.total), digits)
     var text =
       Double(difference) == 0
-      ? "Both cost the same."
+      ? "Both tiers cost the same."
       : "\(standard.total < ioOptimized.total ? "Standard" : "I/O-Optimized") is cheaper by \(difference)."
     guard let breakEven else { return text }
-    text += " I/O is \(fixed(100 * standard.io / standard.total, 1)) % of Standard's bill;"
-    return text + " I/O-Optimized pays from \(fixed(100 * breakEven.share, 1)) % on, or \(count(breakEven.ios)) I/Os."
+    text += " I/O is \(fixed(100 * standard.io / standard.total, 1)) % of the Standard bill;"
+    return text
+      + " I/O-Optimized is cheaper above \(fixed(100 * breakEven.share, 1)) %, or \(count(breakEven.ios)) I/Os."
   }
   private var estimates: [String] {
     let names = usage.provisioned.keys.filter { book.standard.instanceHour?[$0] == nil }.sorted()
-    return names.isEmpty ? [] : ["The book has no price for \(names.joined(separator: ", ")): estimated by size."]
+    return names.isEmpty
+      ? []
+      : [
+        "The price of \(names.joined(separator: ", ")) is estimated from its size, because the price book does not list it."
+      ]
   }
   private func count(_ number: Double) -> String {
     number < 1e6 ? fixed(number, 0) : fixed(number / 1e6, 1) + " million"

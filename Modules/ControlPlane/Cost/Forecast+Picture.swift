@@ -34,7 +34,7 @@ extension Forecast {
     let (begin, end) = (Self.clock(first.time), Self.clock(last.time + last.seconds))
     lines.append(
       label("ACU") + "  " + begin + String(repeating: " ", count: max(1, width - begin.count - end.count)) + end)
-    lines.append(label("") + "  █ load   ░ size beyond it   ▒ load beyond the size   times in UTC")
+    lines.append(label("") + "  █ load   ░ unused capacity   ▒ load above capacity   times in UTC")
     return lines.joined(separator: "\n")
   }
 
@@ -43,10 +43,10 @@ extension Forecast {
     let (sizes, readers) = (points.map(\.acu), points.map(\.readers))
     let (fewest, most) = (readers.min() ?? 0, readers.max() ?? 0)
     return
-      "\(duration(usage.seconds)): \(plain(sizes.min() ?? 0)) to \(plain(sizes.max() ?? 0)) ACU, \(changes) changes of size"
+      "\(duration(usage.seconds)): \(plain(sizes.min() ?? 0)) to \(plain(sizes.max() ?? 0)) ACU, \(changes) resizes"
       + (fewest < most ? ", \(fewest) to \(most) readers" : "")
       + (usage.pausedSeconds > 0 ? ", paused for \(duration(usage.pausedSeconds))" : "")
-      + (shortSeconds > 0 ? ", too small for \(duration(Double(shortSeconds)))" : ", never too small")
+      + (shortSeconds > 0 ? ", undersized for \(duration(Double(shortSeconds)))" : ", never undersized")
   }
 
   private static func clock(_ time: UInt64) -> String {

@@ -32,6 +32,10 @@ public struct Forecast: Sendable {
   public private(set) var changes = 0
   /// Seconds in which the load of some instance was more than its size.
   public private(set) var shortSeconds: UInt64 = 0
+  /// How often the load rose above the capacity that an instance had at that moment, before its scaler could react.
+  public private(set) var overloads = 0
+  /// How often clients arrived while the cluster was paused, and had to wait for it to resume.
+  public private(set) var coldStarts = 0
 
   private struct Instance: Sendable {
     var scaler: any CapacityScaler
@@ -41,6 +45,9 @@ public struct Forecast: Sendable {
   private let template: any CapacityScaler
   private var readerScaler: (any ReaderScaler)?
   private var readers: Int?
+  private var history = LoadHistory()
+  private var isOverloaded = false
+  private var isPaused = false
   private var instances: [InstanceIdentifier: Instance] = [:]
 
   /// Runs the scalers over a trace; takes time in proportion to the time that it covers.
@@ -65,7 +72,7 @@ public struct Forecast: Sendable {
           time: moment.time, seconds: seconds, acu: load.instances.reduce(0) { $0 + $1.capacity.acu },
           demand: load.instances.reduce(0) { $0 + ($1.capacity.acu > 0 ? Self.demand($1) : 0) },
           readers: load.readers.count))
-      if gap > LoadTrace.gapSecondsMax { instances = [:] }
+      if gap > LoadTrace.gapSecondsMax { (instances, isPaused) = ([:], false) }
     }
   }
 
@@ -77,11 +84,18 @@ public struct Forecast: Sendable {
     instances = instances.filter { name, _ in samples.contains { $0.instance == name } }
     var load = ClusterLoad(instances: samples.map { self.load(of: $0, at: time, after: passed) })
     load.wallClockSeconds = time
+    history.record(load)
+    load.history = history
+    let wasOverloaded = isOverloaded
+    isOverloaded = !isPaused && load.instances.contains(where: Self.isShort)
+    if isOverloaded, !wasOverloaded { overloads += 1 }
     let sizing = Sizing(
       answers: load.instances.map {
         instances[$0.instance]?.scaler.capacity(for: $0, in: load, now: now) ?? $0.capacity
       })
     if !sizing.isPause, let count = readerScaler?.readers(for: load, now: now) { readers = count }
+    if isPaused, !sizing.isPause, load.instances.contains(where: Self.hasClients) { coldStarts += 1 }
+    isPaused = sizing.isPause
     var used = Usage()
     for (i, sample) in samples.enumerated() {
       let capacity = sizing.isPause ? InstanceCapacity(acu: 0) : sizing.capacities[i]
@@ -144,6 +158,9 @@ public struct Forecast: Sendable {
     let capacity = load.capacity
     return capacity.acu
       * max(load.processorsUsed / capacity.processors, Double(load.memoryWanted.value) / Double(capacity.memory.value))
+  }
+  private static func hasClients(_ load: InstanceLoad) -> Bool {
+    load.connections > 0 || load.idleNanoseconds < stepSeconds * 1_000_000_000
   }
   private static func isShort(_ load: InstanceLoad) -> Bool { demand(load) > load.capacity.acu }
 }

@@ -41,7 +41,7 @@ extension LoadTrace {
       if line.hasPrefix("#") || line.hasPrefix("\"#") || line.hasPrefix("sep=") {
         guard let found = line.firstRange(of: Self.mark), Int(line[found.upperBound...].prefix(while: \.isNumber)) != 1
         else { continue }
-        throw LoadTraceError(line: number, reason: "this program knows format 1 of traces; use a newer one")
+        throw LoadTraceError(line: number, reason: "this version reads only format 1 of load traces; upgrade Borealis")
       }
       guard line.utf8.contains(where: { !",; \t".utf8.contains($0) }) else { continue }
       guard let table else {
@@ -56,14 +56,15 @@ extension LoadTrace {
       // A clock that was set back gives a second twice: the later line counts.
       known.samples = known.samples.filter { $0.instance != moment.samples[0].instance } + moment.samples
       guard known.samples.count <= 16 else {
-        throw LoadTraceError(line: number, reason: "a cluster has 16 instances at most")
+        throw LoadTraceError(
+          line: number, reason: "more than 16 instances have the same time, but a cluster has at most 16")
       }
       (known.storage, known.backup) = (max(known.storage, moment.storage), max(known.backup, moment.backup))
       byTime[moment.time] = known
     }
     guard !byTime.isEmpty else {
       throw LoadTraceError(
-        line: max(1, number), reason: "there is no load; give a line of names, and one for each moment")
+        line: max(1, number), reason: "the trace is empty; it needs a header line and one line for each measurement")
     }
     self.init(byTime.values.sorted { $0.time < $1.time })
   }
@@ -93,7 +94,7 @@ private struct TraceTable {
     for (place, name) in names.enumerated().reversed() { places[name.lowercased()] = place }
     for name in ["time", "processors"] where places[name] == nil {
       throw LoadTraceError(
-        line: number, reason: "there is no column '\(name)'; begin with a line such as 'time,processors'")
+        line: number, reason: "the column '\(name)' is missing; start with a header line such as 'time,processors'")
     }
   }
   /// Splits a line outside of quotation marks, and drops those and spaces.
@@ -126,13 +127,14 @@ private struct TraceTable {
       let value = Double(text) ?? (separator == UInt8(ascii: ",") ? nil : Double(text.replacing(",", with: ".")))
       if let value, value >= 0, value <= most { return value }
       throw LoadTraceError(
-        line: number, reason: "\(name) is '\(text.prefix(40))'; give a number from 0 to \(fixed(most, 0))")
+        line: number, reason: "\(name) is '\(text.prefix(40))'; specify a number from 0 to \(fixed(most, 0))")
     }
     guard let time = try value("time", most: 1e10), let processors = try value("processors", most: 4096) else {
-      throw LoadTraceError(line: number, reason: "give the time, in seconds since 1970, and the processors in use")
+      throw LoadTraceError(
+        line: number, reason: "a value is missing; specify time (seconds since 1970) and processors (CPUs in use)")
     }
     guard let role = InstanceRole(rawValue: text("role")?.lowercased() ?? "writer") else {
-      throw LoadTraceError(line: number, reason: "the role is neither writer nor reader")
+      throw LoadTraceError(line: number, reason: "the role must be 'writer' or 'reader'")
     }
     var sample = LoadTrace.Sample(
       InstanceIdentifier(text("instance") ?? role.rawValue), role, processors: processors,

@@ -4,12 +4,14 @@ import BorealisDirectoryBackupSink
 import BorealisSystem
 
 extension BackupDestination {
-  /// A directory, which is made when the first object is written.
+  /// A directory, which is created when the first object is written.
   ///
-  /// It never fills its disk: it takes nothing more where less than a quarter of that, or 2 GiB, would stay free.
+  /// The backup never fills the disk: it leaves a quarter of the disk or 2 GiB free, whichever is less.
+  ///
   /// - Parameters:
-  ///   - path: the directory.
-  ///   - capacity: what it holds at most; the window shrinks to fit.
+  ///   - path: The path of the directory.
+  ///   - capacity: The maximum size of the backup; the restorable window shrinks to fit it.
+  /// - Returns: A destination to pass to `Backup`.
   public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupDestination {
     let whole = absolute(path)
     let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: whole) ?? 0) / 4)
@@ -19,8 +21,7 @@ extension BackupDestination {
       $0.hasPrefix("/") ? .directory($0) : nil
     }
   }
-  /// Where a cluster on files is backed up unless it is told otherwise: in its directory, on a tenth of the disk at
-  /// most.
+  /// The default destination of a cluster in files: the folder `backup` in its directory, up to a tenth of the disk.
   public static func beside(_ directory: String) -> BackupDestination {
     .directory(
       directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) })

@@ -1,4 +1,4 @@
-// The umbrella: `import Borealis` gives the volume, its seams and the parts that need nothing from outside.
+// The umbrella: `import Borealis` provides the cluster, its protocols and the plugins that need no other package.
 @_exported public import BorealisBackup
 @_exported public import BorealisBackupSink
 @_exported public import BorealisCapacityScaler

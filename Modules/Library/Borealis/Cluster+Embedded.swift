@@ -7,7 +7,9 @@ import BorealisStorageBackend
 import BorealisStorageFleet
 
 extension StorageLocation {
-  /// On files, a directory for each storage node; the same call opens what is there.
+  /// Storage in files, with one subdirectory of `directory` for each storage node.
+  ///
+  /// The first start creates the volume, and later starts open it.
   public static func files(at directory: String) -> StorageLocation {
     var place = StorageLocation(directory) { storage throws(StorageBackendError) in
       try StorageFleet.files(
@@ -19,10 +21,10 @@ extension StorageLocation {
 }
 
 extension ClusterEndpoint {
-  /// SQLite's files as an instance of this endpoint has them now; nil while there is none, or with another engine.
+  /// The SQLite VFS of an instance of this endpoint, or nil if none is available or the engine is not SQLite.
   ///
-  /// For what opens databases by itself, such as GRDB. It belongs to the instance and the role that it has now: what
-  /// was opened on it fails after a failover, and is to be opened anew.
+  /// Use it with libraries that open databases themselves, such as GRDB. It belongs to the instance in its current
+  /// role, so a database that was opened on it fails after a failover and must be reopened.
   public var vfs: SQLiteVFS? { (currentEngine as? SQLiteEngineInstance)?.vfs }
 }
 
@@ -34,20 +36,23 @@ extension Cluster {
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Cluster {
     try await start(configuration, defaultEngine: SQLiteEngine())
   }
-  /// Starts the cluster, and tells `start` how that goes, which can give it up.
+  /// Starts a cluster and reports its progress to `start`, which can cancel it.
   public static func start(
     _ configuration: ClusterConfiguration, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
     try await self.start(configuration, defaultEngine: SQLiteEngine(), observedBy: start)
   }
-  /// Starts a new cluster as a backup has one at `point`, with SQLite where `configuration` names no engine.
+  /// Restores a backup into a new cluster, with SQLite if the configuration names no engine.
   ///
-  /// It answers at once, and copies the pages in the background.
+  /// The cluster serves queries immediately, and copies the pages in the background.
+  ///
   /// - Parameters:
-  ///   - configuration: the new cluster, on storage that has no volume yet.
-  ///   - place: where the backup is.
-  ///   - name: which one, by its cluster's name or its identifier, where the place has several.
-  ///   - point: the moment or the snapshot.
+  ///   - configuration: The new cluster, whose storage must not contain a volume.
+  ///   - place: The destination that holds the backup.
+  ///   - name: The cluster name or identifier of the backup, if the destination holds several.
+  ///   - point: The point in time or the snapshot to restore.
+  /// - Returns: The running cluster.
+  /// - Throws: A `BackupError` if the backup or the point is not found, or the cluster cannot be started.
   public static func restore(
     _ configuration: ClusterConfiguration, from place: BackupDestination, named name: String? = nil,
     to point: PointInTime = .latest
@@ -76,7 +81,7 @@ extension Cluster {
         Readers(readers)
       })
   }
-  /// A cluster on files under `directory`: six storage nodes in three zones, a writer, and `readers` readers.
+  /// Starts a cluster in files under `directory`, with six storage nodes in three zones, a writer and 0 to 15 readers.
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {

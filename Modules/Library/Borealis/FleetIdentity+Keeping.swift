@@ -21,7 +21,8 @@ extension FleetIdentity {
     _ volume: VolumeID, _ nodes: [NodeID], _ metadataStore: FileMetadataStore, in directory: String
   ) -> [StorageFleetEvent] {
     if access(directory, F_OK) != 0 {
-      return errno == ENOENT ? [.fileLost(directory, reason: "it was deleted or moved while the volume is in use")] : []
+      return errno == ENOENT
+        ? [.fileLost(directory, reason: "it was deleted or moved while the volume was in use")] : []
     }
     var events: [StorageFleetEvent] = []
     func restore(_ path: String, _ write: () throws -> Void) {

@@ -53,7 +53,7 @@ enum FleetIdentity {
     guard count == 17, let value = UInt64(String(decoding: bytes.prefix(16), as: UTF8.self), radix: 16) else {
       throw StorageBackendError(
         .cannotOpen, operation: "open", file: nil,
-        detail: "\(path) is not a volume identity; is this the right directory?")
+        detail: "\(path) does not contain a volume identity; check that this is the right directory")
     }
     return VolumeID(value)
   }

@@ -9,22 +9,19 @@ import BorealisStorageNode
 import BorealisSystem
 
 extension StorageFleet {
-  /// Nodes on files: one directory for each node under `directory`, with the volume's metadata beside them.
+  /// Starts storage nodes in files, with one subdirectory for each node and the volume's metadata beside them.
   ///
-  /// The same call opens what is there already. The volume's identity is made at the first call and kept. A node whose
-  /// directory has vanished since has lost its disk: it stays stopped (`startFailure(of:)` says so), because under its
-  /// old number it would be believed to remember what it had acknowledged; a spare takes its place.
+  /// The first call creates the volume's identity, and later calls open the existing nodes. A node whose directory has
+  /// disappeared stays stopped, as `startFailure(of:)` reports, because it has lost data that it acknowledged. A spare
+  /// replaces it.
   ///
-  /// - Throws: `.locked` where another process has the directory, `.cannotOpen`, `.noSpace`.
+  /// - Throws: `.locked` if another process is using the directory, `.cannotOpen` or `.noSpace`.
   public static func files(
     at directory: String, policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
   ) throws(StorageBackendError) -> StorageFleet {
-    let metadataStore = FileMetadataStore(directory: directory)
-    let identity = try FleetIdentity.loadOrCreate(in: directory) { (try? metadataStore.load())?.volume }
-    let fleet = try StorageFleet(
-      volume: identity, topology: topology(for: policy, spares: spares),
-      metadataStore: metadataStore, configuration: configuration
+    try withMetadata(
+      in: directory, topology: topology(for: policy, spares: spares), configuration: configuration, marksNodes: true
     ) { (placement) throws(StorageBackendError) in
       let isKnown = FleetIdentity.isFormatted(placement.node, in: directory)
       let backend = try FileStorageBackend(
@@ -33,6 +30,20 @@ extension StorageFleet {
       if !isKnown { try FleetIdentity.setFormatted(placement.node, in: directory) }
       return backend
     }
+  }
+
+  /// Starts nodes whose volume keeps its identity and metadata in `directory`, and restores those files if deleted.
+  ///
+  /// With `marksNodes`, the marks that say which nodes have a directory there are restored as well.
+  static func withMetadata(
+    in directory: String, topology: [NodePlacement], configuration: StorageNodeConfiguration, marksNodes: Bool,
+    openBackend: @escaping OpenBackend
+  ) throws(StorageBackendError) -> StorageFleet {
+    let metadataStore = FileMetadataStore(directory: directory)
+    let identity = try FleetIdentity.loadOrCreate(in: directory) { (try? metadataStore.load())?.volume }
+    let fleet = try StorageFleet(
+      volume: identity, topology: topology, metadataStore: metadataStore, configuration: configuration,
+      openBackend: openBackend)
     let place = FleetIdentity.whole(directory)
     // Those that have run, also where they are down by now.
     let known = Guarded<[NodeID]>([])
@@ -44,7 +55,7 @@ extension StorageFleet {
         }
         return known
       }
-      return FleetIdentity.keep(identity, nodes, metadataStore, in: place)
+      return FleetIdentity.keep(identity, marksNodes ? nodes : [], metadataStore, in: place)
     }
     return fleet
   }

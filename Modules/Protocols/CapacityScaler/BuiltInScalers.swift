@@ -1,104 +1,189 @@
 import BorealisClusterModel
 import BorealisCore
 
-/// A text that names no scaler.
+/// A text that does not describe a valid scaler.
 public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// The text, what is wrong with it, and what would be right.
+  /// A message with the text, the problem and the remedy.
   public let description: String
 }
 
-/// The scalers of this package as the texts of the command line and of `cluster.json`.
+/// Converts the built-in scalers to and from the texts of the command line and `cluster.json`.
 ///
-///     db.r6g.large                                  a class; `db.` may be left out
-///     3 GiB, 2 processors                           a size that is no class
-///     serverless 0.5-16                             or serverless:0.5-16
-///     serverless 0-16 pause 600                     seconds
-///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16    a schedule
-///     1-8 cpu 0.6 cooldown 60/300; sat,sun 9:30-20 3-8      readers; or `connections 100`
+/// Letter case and extra spaces are ignored, and times are in seconds. These texts describe capacity scalers:
 ///
-/// Letter case and further spaces mean nothing.
+///     db.r6g.large                                   an instance class; `db.` is optional
+///     3 GiB, 2 processors                            a custom size
+///     serverless 0.5-16                              a range in ACU; also serverless:0.5-16
+///     serverless 0-16 pause 600                      pauses after ten idle minutes
+///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16     with a schedule
+///     predictive 0.5-16 lead 900                     also accepts `pause` and a schedule
+///
+/// These texts describe reader scalers, all of which accept `connections` instead of `cpu`, a cooldown and a schedule:
+///
+///     1-8 cpu 0.6 cooldown 60/300; sat,sun 9:30-20 3-8
+///     predictive 1-8 cpu 0.6 lead 900
+///     step 1-8 cpu above 0.7 add 1 above 0.9 add 3 below 0.3 remove 1
 public enum BuiltInScalers {
-  /// The capacity scaler that a text names.
+  /// Parses the text of a built-in capacity scaler.
+  ///
+  /// - Throws: A `ScalerError` if the text is malformed or a setting is out of range.
   public static func capacity(named text: String) throws(ScalerError) -> any CapacityScaler {
     let plain = text.lowercased().split(whereSeparator: \.isWhitespace).joined(separator: " ")
     if let size = InstanceClass.named(plain) ?? InstanceClass.named("db." + plain) ?? size(plain, name: text) {
       return ProvisionedScaler(size)
     }
-    guard plain.hasPrefix("serverless") else {
+    let isPredictive = plain.hasPrefix("predictive")
+    guard isPredictive || plain.hasPrefix("serverless") else {
       throw ScalerError(
         description:
-          "'\(text)' is no instance class; there are \(InstanceClass.all.map(\.name).joined(separator: ", ")), "
-          + "ranges such as 'serverless 0.5-16', and sizes such as '3 GiB, 2 processors'")
+          "'\(text)' is not an instance class; use one of \(InstanceClass.all.map(\.name).joined(separator: ", ")), "
+          + "a range such as 'serverless 0.5-16' or 'predictive 0.5-16', or a size such as '3 GiB, 2 processors'")
     }
-    let wrong = ScalerError(
-      description: "'\(text)' is not understood; write 'serverless 0.5-16', 'serverless 0-16 pause 300', or with a "
-        + "schedule 'serverless 0.5-4; mon-fri 8-18 4-16'")
+    let invalid = ScalerError(
+      description: "'\(text)' is not a valid capacity range; use a form such as 'serverless 0.5-16', "
+        + "'serverless 0-16 pause 300', 'predictive 0.5-16 lead 600' or 'serverless 0.5-4; mon-fri 8-18 4-16'")
+    // Both keywords have ten letters.
     guard let (words, schedule) = parts(plain.dropFirst(10).drop { $0 == ":" }, of: Double.self),
-      let range = words.first.flatMap({ self.range($0, of: Double.self) })
-    else { throw wrong }
-    let pause = words.count == 3 && words[1] == "pause" ? seconds(words[2]) : nil
-    guard words.count == 1 || pause != nil else { throw wrong }
-    let scaler = ServerlessScaler(range, pauseAfter: pause, schedule: schedule)
-    try check(text, scaler.problem)
-    return scaler
-  }
-
-  /// The reader scaler that a text names.
-  public static func readers(named text: String) throws(ScalerError) -> TargetTrackingScaler {
-    let wrong = ScalerError(
-      description: "'\(text)' is not understood; write '1-8 cpu 0.6', '1-8 connections 100 cooldown 60/300', or with a "
-        + "schedule '1-8 cpu 0.6; mon-fri 8-18 3-8'")
-    guard let (words, schedule) = parts(text.lowercased()[...], of: Int.self), words.count == 3 || words.count == 5,
-      let range = range(words[0], of: Int.self)
-    else { throw wrong }
-    let target: TargetTrackingScaler.Target? =
-      switch words[1] {
-      case "cpu":
-        (words[2].last == "%" ? Double(words[2].dropLast()).map { $0 / 100 } : Double(words[2])).map { .cpu($0) }
-      case "connections": Int(words[2]).map { .connections($0) }
-      default: nil
-      }
-    var cooldowns: [Duration?] = [TargetTrackingScaler.defaultCooldown]
-    if words.count == 5 { cooldowns = words[3] == "cooldown" ? words[4].split(separator: "/").map(seconds) : [] }
-    guard let target, cooldowns.count <= 2, let out = cooldowns.first ?? nil, let back = cooldowns.last ?? nil else {
-      throw wrong
+      let range = words.first.flatMap({ self.range($0, of: Double.self) }),
+      let settings = settings(words.dropFirst(), among: isPredictive ? ["pause", "lead"] : ["pause"])
+    else { throw invalid }
+    let (pause, lead) = (settings["pause"]?.first, settings["lead"]?.first ?? LoadHistory.defaultLead)
+    if isPredictive {
+      return try checked(PredictiveScaler(range, lead: lead, pauseAfter: pause, schedule: schedule), text)
     }
-    let scaler = TargetTrackingScaler(
-      range, target: target, scaleOutCooldown: out, scaleInCooldown: back, schedule: schedule)
-    try check(text, scaler.problem)
+    return try checked(ServerlessScaler(range, pauseAfter: pause, schedule: schedule), text)
+  }
+
+  /// Parses the text of any built-in reader scaler.
+  ///
+  /// - Throws: A `ScalerError` if the text is malformed or a setting is out of range.
+  public static func readerScaler(named text: String) throws(ScalerError) -> any ReaderScaler {
+    let invalid = ScalerError(
+      description: "'\(text)' is not a valid reader scaler; use a form such as '1-8 cpu 0.6', "
+        + "'1-8 connections 100 cooldown 60/300', '1-8 cpu 0.6; mon-fri 8-18 3-8', 'predictive 1-8 cpu 0.6 lead 600' "
+        + "or 'step 1-8 cpu above 0.7 add 2 below 0.3 remove 1'")
+    guard let (all, schedule) = parts(text.lowercased()[...], of: Int.self) else { throw invalid }
+    let kind = all[0] == "predictive" || all[0] == "step" ? all[0] : nil
+    var words = all.dropFirst(kind == nil ? 0 : 1)
+    guard let range = words.popFirst().flatMap({ range($0, of: Int.self) }), let metric = words.popFirst(),
+      metric == "cpu" || metric == "connections"
+    else { throw invalid }
+    let steps = kind == "step" ? takeSteps(from: &words) : []
+    let value = kind == "step" ? "" : words.popFirst() ?? ""
+    guard let settings = settings(words, among: kind == "predictive" ? ["cooldown", "lead"] : ["cooldown"]) else {
+      throw invalid
+    }
+    let cooldowns = settings["cooldown"] ?? [TargetTrackingScaler.defaultCooldown]
+    let (out, back) = (cooldowns[0], cooldowns[cooldowns.count - 1])
+    if kind == "step" {
+      let scaler = StepReaderScaler(
+        range, metric: metric == "cpu" ? .cpu : .connections, steps: steps, scaleOutCooldown: out,
+        scaleInCooldown: back, schedule: schedule)
+      return try checked(scaler, text)
+    }
+    let target: TargetTrackingScaler.Target? =
+      metric == "cpu" ? number(value).map { .cpu($0) } : Int(value).map { .connections($0) }
+    guard let target else { throw invalid }
+    guard kind == nil else {
+      let scaler = PredictiveReaderScaler(
+        range, target: target, lead: settings["lead"]?.first ?? LoadHistory.defaultLead, scaleOutCooldown: out,
+        scaleInCooldown: back, schedule: schedule)
+      return try checked(scaler, text)
+    }
+    return try checked(
+      TargetTrackingScaler(range, target: target, scaleOutCooldown: out, scaleInCooldown: back, schedule: schedule),
+      text)
+  }
+
+  /// Parses the text of a target tracking scaler; `readerScaler(named:)` accepts the other reader scalers as well.
+  ///
+  /// - Throws: A `ScalerError` if the text is malformed, is out of range, or describes another kind of scaler.
+  public static func readers(named text: String) throws(ScalerError) -> TargetTrackingScaler {
+    guard let scaler = try readerScaler(named: text) as? TargetTrackingScaler else {
+      throw ScalerError(description: "'\(text)' is not a target tracking scaler; parse it with readerScaler(named:)")
+    }
     return scaler
   }
 
-  /// The text of a scaler of this package, with times in whole seconds; nil for others.
+  /// Returns the text of a built-in capacity scaler, with times in whole seconds, or nil for any other scaler.
   public static func name(of scaler: any CapacityScaler) -> String? {
     if let provisioned = scaler as? ProvisionedScaler { return provisioned.instanceClass.name }
-    guard let scaler = scaler as? ServerlessScaler else { return nil }
+    let predictive = scaler as? PredictiveScaler
+    guard let scaler = predictive?.reactive ?? scaler as? ServerlessScaler else { return nil }
     func text(_ range: ClosedRange<Double>) -> String { "\(plain(range.lowerBound))-\(plain(range.upperBound))" }
-    return "serverless \(text(scaler.range))" + (scaler.pauseAfter.map { " pause \($0.components.seconds)" } ?? "")
-      + scaler.schedule.entries.map { "; \($0.window) \(text($0.bounds))" }.joined()
+    let pause = scaler.pauseAfter.map { " pause \($0.components.seconds)" } ?? ""
+    let windows = scaler.schedule.entries.map { "; \($0.window) \(text($0.bounds))" }.joined()
+    return "\(predictive == nil ? "serverless" : "predictive") \(text(scaler.range))\(pause)"
+      + leadText(predictive?.lead) + windows
   }
-  /// The text of a scaler of this package, with times in whole seconds; nil for others.
+  /// Returns the text of a built-in reader scaler, with times in whole seconds, or nil for any other scaler.
   public static func name(of scaler: any ReaderScaler) -> String? {
-    guard let scaler = scaler as? TargetTrackingScaler else { return nil }
     func text(_ range: ClosedRange<Int>) -> String { "\(range.lowerBound)-\(range.upperBound)" }
+    func ending(_ out: Duration, _ back: Duration, lead: Duration? = nil, _ schedule: Schedule<Int>) -> String {
+      let isDefault = [out, back].allSatisfy { $0 == TargetTrackingScaler.defaultCooldown }
+      let cooldown = isDefault ? "" : " cooldown \(out.components.seconds)/\(back.components.seconds)"
+      return cooldown + leadText(lead) + schedule.entries.map { "; \($0.window) \(text($0.bounds))" }.joined()
+    }
+    if let scaler = scaler as? StepReaderScaler {
+      let steps = scaler.steps.map { step in
+        step.isAdding
+          ? " above \(plain(step.threshold)) add \(step.count)" : " below \(plain(step.threshold)) remove \(step.count)"
+      }
+      return "step \(text(scaler.range)) \(scaler.metric.name)\(steps.joined())"
+        + ending(scaler.scaleOutCooldown, scaler.scaleInCooldown, scaler.schedule)
+    }
+    let predictive = scaler as? PredictiveReaderScaler
+    guard let scaler = predictive?.reactive ?? scaler as? TargetTrackingScaler else { return nil }
     let target =
       switch scaler.target {
       case .cpu(let share): "cpu \(plain(share))"
       case .connections(let count): "connections \(count)"
       }
-    let (out, back) = (scaler.scaleOutCooldown, scaler.scaleInCooldown)
-    let isUsual = [out, back].allSatisfy { $0 == TargetTrackingScaler.defaultCooldown }
-    return "\(text(scaler.range)) \(target)"
-      + (isUsual ? "" : " cooldown \(out.components.seconds)/\(back.components.seconds)")
-      + scaler.schedule.entries.map { "; \($0.window) \(text($0.bounds))" }.joined()
+    return "\(predictive == nil ? "" : "predictive ")\(text(scaler.range)) \(target)"
+      + ending(scaler.scaleOutCooldown, scaler.scaleInCooldown, lead: predictive?.lead, scaler.schedule)
   }
 
   // MARK: Parts of the texts
 
   private typealias Number = LosslessStringConvertible & Comparable & Hashable & Sendable
 
-  private static func check(_ text: String, _ problem: (reason: String, remedy: String)?) throws(ScalerError) {
-    if let problem { throw ScalerError(description: "'\(text)' \(problem.reason); \(problem.remedy)") }
+  private static func checked<Scaler: ValidatingScaler>(_ scaler: Scaler, _ text: String) throws(ScalerError) -> Scaler
+  {
+    if let problem = scaler.problem { throw ScalerError(description: "'\(text)' \(problem.reason); \(problem.remedy)") }
+    return scaler
+  }
+  private static func leadText(_ lead: Duration?) -> String {
+    guard let lead, lead != LoadHistory.defaultLead else { return "" }
+    return " lead \(lead.components.seconds)"
+  }
+  /// Parses pairs such as `lead 600` and `cooldown 60/300`, each of which may occur once.
+  private static func settings(_ words: ArraySlice<Substring>, among keys: [Substring]) -> [Substring: [Duration]]? {
+    var (words, found) = (words, [Substring: [Duration]]())
+    while let key = words.popFirst() {
+      guard keys.contains(key), found[key] == nil, let values = words.popFirst()?.split(separator: "/").map(seconds),
+        (1...(key == "cooldown" ? 2 : 1)).contains(values.count), !values.contains(nil)
+      else { return nil }
+      found[key] = values.compactMap(\.self)
+    }
+    return found
+  }
+  /// Removes the leading steps, such as `above 0.7 add 2`, from the words.
+  private static func takeSteps(from words: inout ArraySlice<Substring>) -> [StepReaderScaler.Step] {
+    var steps: [StepReaderScaler.Step] = []
+    while true {
+      let next = Array(words.prefix(4))
+      guard next.count == 4, let threshold = number(next[1]), let count = Int(next[3]) else { return steps }
+      switch (next[0], next[2]) {
+      case ("above", "add"): steps.append(.above(threshold, add: count))
+      case ("below", "remove"): steps.append(.below(threshold, remove: count))
+      default: return steps
+      }
+      words = words.dropFirst(4)
+    }
+  }
+  /// `0.6` or `60%`.
+  private static func number(_ text: Substring) -> Double? {
+    text.last == "%" ? Double(text.dropLast()).map { $0 / 100 } : Double(text)
   }
   /// `3 gib`, or `3 gib, 0.375 processors`.
   private static func size(_ text: String, name: String) -> InstanceClass? {

@@ -1,70 +1,76 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// Decides how big an instance is.
+/// Decides the capacity of an instance.
 ///
-/// The cluster asks one scaler for each instance: before it starts the instance (`initial`), and then four times a
-/// second with what was measured. Provisioned classes, Serverless v2, schedules and auto-pause differ in the answer
-/// only. When the scalers of all instances answer 0 ACU, the cluster pauses; until then such an instance has 0.5.
+/// Each instance has its own copy of the scaler. The cluster starts the instance with `initial`, and then calls
+/// `capacity(for:in:now:)` four times a second, so the call must not block. When the scalers of all instances return 0
+/// ACU, the cluster pauses; until then, an instance whose scaler returns 0 runs with 0.5 ACU. One Aurora capacity unit
+/// (ACU) is 2 GiB of memory and a quarter of a CPU.
+///
+/// Install one with `Writer(MyScaler())` or `Reader(MyScaler())`, test it with `CapacityScalerConformance`, and replay
+/// a recorded load through it with `Forecast`.
 ///
 /// ## Contract
 ///
-/// 1. The answer depends on the scaler's value and the arguments only: no clock, no randomness, no state elsewhere. So
-///   a cluster can be simulated, and a scaler tested with made-up loads.
-/// 2. `initial` and every answer lie within `bounds`.
-/// 3. Asked twice at the same moment with the same load, it gives the same answer.
-/// 4. It never fails, whatever the load: numbers out of range (a processor above 1, no connections) are taken as they
-///   come.
-///
-/// `CapacityScalerConformance` checks these sentences.
+/// 1. The result depends only on the scaler's value and the arguments. The scaler uses no clock, no randomness and no
+///    shared state, so it can be simulated and tested with synthetic loads.
+/// 2. `initial` and every result are within `bounds`.
+/// 3. Two calls with the same time and the same load return the same result.
+/// 4. The scaler never fails. It accepts any load, including values that are out of range, such as a CPU share above 1
+///    or a negative number of connections.
 public protocol CapacityScaler: Sendable {
-  /// The least and the most that it ever gives.
+  /// The minimum and maximum capacity that the scaler ever returns, which must not change.
   var bounds: ClosedRange<InstanceCapacity> { get }
-  /// What an instance has when it starts.
+  /// The capacity with which an instance starts, which must have at least 64 MiB of memory.
   var initial: InstanceCapacity { get }
-  /// What `instance` shall have from now on.
+  /// Returns the capacity that `instance` should have from now on.
   ///
   /// - Parameters:
-  ///   - instance: the measured load of the instance.
-  ///   - cluster: that of all instances, the writer first: readers of tiers 0 and 1 may follow the writer.
-  ///   - now: monotonic time.
+  ///   - instance: The measured load of the instance.
+  ///   - cluster: The load of all instances, the time of day, and the load history.
+  ///   - now: The time on a monotonic clock.
+  /// - Returns: A capacity within `bounds`.
   mutating func capacity(for instance: InstanceLoad, in cluster: ClusterLoad, now: Instant) -> InstanceCapacity
 }
 
-/// Decides how many readers there are; the cluster adds and removes those that it added itself.
+/// Decides the number of readers.
+///
+/// The cluster calls the scaler once a second. It adds the missing readers, and removes only readers that it added
+/// itself. Install one with `ReaderScaling(MyScaler())`, and test it with `ReaderScalerConformance`.
 ///
 /// ## Contract
 ///
-/// 1. As `CapacityScaler` 1, 3 and 4.
-/// 2. Every answer lies within `bounds`, which lies within 0...15.
+/// 1. Rules 1, 3 and 4 of `CapacityScaler` apply.
+/// 2. Every result is within `bounds`, which is within 0...15.
 public protocol ReaderScaler: Sendable {
-  /// The least and the most readers.
+  /// The minimum and maximum number of readers, which must not change.
   var bounds: ClosedRange<Int> { get }
-  /// How many readers there shall be from now on.
+  /// Returns the total number of readers that the cluster should have from now on.
   mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int
 }
 
-/// What was measured of an instance since it was asked last.
+/// The load of an instance, as measured since the previous call of its scaler.
 public struct InstanceLoad: Hashable, Sendable {
   /// The instance.
   public var instance: InstanceIdentifier
-  /// Its role.
+  /// The current role of the instance.
   public var role: InstanceRole
-  /// Its tier.
+  /// The promotion tier of the instance.
   public var tier: PromotionTier
-  /// What it has now.
+  /// The current capacity of the instance.
   public var capacity: InstanceCapacity
-  /// Share of its processors that is in use, 0 to 1 (above 1 where it uses more than it has).
+  /// The CPU utilization from 0 to 1, or above 1 if the instance uses more than its capacity.
   public var processorShare: Double
   /// Memory in use.
   public var memoryUsed: ByteCount
-  /// The memory with which it would read nothing twice from storage: the engine's own, and the working set.
+  /// The memory that the engine and the working set need, so that no page is read from storage twice.
   public var memoryWanted = ByteCount(0)
-  /// The distinct pages that it has read in the last five minutes.
+  /// The size of the distinct pages that the instance has read in the last five minutes.
   public var workingSet = ByteCount(0)
-  /// The most that its scaler gives; nil: what it has now.
+  /// The upper bound of the instance's scaler, or nil if that is the current capacity.
   public var capacityMax: InstanceCapacity?
-  /// Open connections, without those that an endpoint of this process keeps for later.
+  /// The number of open connections, excluding idle ones in the pools of this process's endpoints.
   public var connections: Int
   /// Nanoseconds since the last statement ended; 0 while one runs.
   public var idleNanoseconds: UInt64
@@ -84,9 +90,9 @@ public struct InstanceLoad: Hashable, Sendable {
     self.idleNanoseconds = idleNanoseconds
   }
 
-  /// The processors that are in use, 0 to 4096; setting it sets `processorShare`.
+  /// The number of CPUs in use, from 0 to 4096; setting it sets `processorShare`.
   ///
-  /// A paused instance counts as one of 0.5 ACU.
+  /// A paused instance counts as having 0.5 ACU.
   public var processorsUsed: Double {
     get {
       let used = processorShare * (capacity.processors > 0 ? capacity : .leastRunning).processors
@@ -96,12 +102,14 @@ public struct InstanceLoad: Hashable, Sendable {
   }
 }
 
-/// What was measured of a cluster.
+/// The measured load of a cluster.
 public struct ClusterLoad: Hashable, Sendable {
   /// Its instances, the writer first.
   public var instances: [InstanceLoad]
-  /// The time of day for schedules, in seconds since 1970: scalers read no clock.
+  /// The time of the measurement in seconds since 1970, for scalers that follow a schedule.
   public var wallClockSeconds: UInt64 = 0
+  /// The load that the cluster has recorded so far, and the load that is expected from it.
+  public var history = LoadHistory()
   /// Makes a load.
   public init(instances: [InstanceLoad]) { self.instances = instances }
   /// The writer's load; nil while there is none.

@@ -1,4 +1,4 @@
-/// Hours of some days of the week, in which a scaler has other bounds.
+/// A period on certain days of the week during which a scaler has different bounds.
 ///
 ///     TimeWindow.weekdays(8..<18)
 ///     TimeWindow([.saturday], from: 22 * 60, to: 2 * 60, utcOffsetMinutes: 60)
@@ -16,12 +16,12 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   public let days: Set<Day>
   /// The minute of the day with which it begins, 0 to 1439.
   public let from: Int
-  /// The minute before which it ends, 0 to 1440; on the next day where that is not after `from`.
+  /// The minute before which the window ends, 0 to 1440, which is on the next day unless it is after `from`.
   public let to: Int
-  /// How far its clock is ahead of UTC, -1439 to 1439 minutes; it knows no summer time.
+  /// The offset of local time from UTC, -1439 to 1439 minutes; daylight saving time is not applied.
   public let utcOffsetMinutes: Int
 
-  /// Makes a window; numbers out of range are taken for the nearest ones within.
+  /// Creates a window, and clamps values that are out of range.
   public init(_ days: Set<Day>, from: Int, to: Int, utcOffsetMinutes: Int = 0) {
     self.days = days
     self.from = min(Self.minutesOfDay - 1, max(0, from))
@@ -70,10 +70,10 @@ public struct Schedule<Bound: Comparable & Hashable & Sendable>: Hashable, Senda
   public struct Entry: Hashable, Sendable {
     /// When the bounds hold.
     public let window: TimeWindow
-    /// The least and the most.
+    /// The minimum and the maximum during the window.
     public let bounds: ClosedRange<Bound>
   }
-  /// The windows; where several hold, the first one counts.
+  /// The windows; if several contain a moment, the first one applies.
   public private(set) var entries: [Entry] = []
 
   /// `[.weekdays(8..<18): 4...16]`.

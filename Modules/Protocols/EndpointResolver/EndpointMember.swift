@@ -1,17 +1,17 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// An instance, as endpoints see it.
+/// An instance as an endpoint resolver sees it.
 public struct EndpointMember: Hashable, Sendable {
   /// The instance.
   public var instance: InstanceIdentifier
-  /// What it does now.
+  /// The current role of the instance.
   public var role: InstanceRole
-  /// Where it is.
+  /// The zone in which the instance runs.
   public var zone: ZoneID
-  /// Whether it takes new connections: it runs and answers.
+  /// Whether the instance accepts new connections.
   public var isAvailable: Bool
-  /// Connections that are open to it through endpoints.
+  /// The number of open connections to the instance.
   public var connections: Int
 
   /// Makes a member.
@@ -26,21 +26,21 @@ public struct EndpointMember: Hashable, Sendable {
   }
 }
 
-/// A name that connections are made to, and the rule that says to which instances.
+/// A name that clients connect to, with the rule that selects its instances.
 public enum Endpoint: Hashable, Sendable, CustomStringConvertible {
   /// The writer, whichever instance that is.
   case cluster
-  /// The readers; the writer where no reader is available.
+  /// The readers, or the writer if no reader is available.
   case reader
-  /// A choice of one's own.
+  /// A user-defined set of instances.
   case custom(CustomEndpoint)
   /// One instance, whatever its role.
   case instance(InstanceIdentifier)
 
-  /// Those of `members` that may be connected to through this endpoint, in the order given.
+  /// Returns the members that this endpoint routes to, in the given order.
   ///
-  /// Unavailable instances are left out. The reader endpoint falls back to the writer (Source: Aurora user guide,
-  /// "Reader endpoints"); a custom endpoint never leaves its list.
+  /// Unavailable instances are omitted. The reader endpoint falls back to the writer (Source: Aurora user guide,
+  /// "Reader endpoints"), but a custom endpoint never routes outside its list.
   public func eligible(_ members: [EndpointMember]) -> [EndpointMember] {
     let available = members.filter(\.isAvailable)
     switch self {
@@ -74,9 +74,9 @@ public struct CustomEndpoint: Hashable, Sendable {
   }
   /// Which instances.
   public enum Members: Hashable, Sendable {
-    /// These, and none that come later.
+    /// Exactly these instances; instances that are added later are not included.
     case only([InstanceIdentifier])
-    /// All but these; instances that come later belong to it.
+    /// All instances except these; instances that are added later are included.
     case allExcept([InstanceIdentifier])
   }
   /// The name, by the rules of identifiers.
@@ -92,7 +92,7 @@ public struct CustomEndpoint: Hashable, Sendable {
     self.kind = kind
     self.members = members
   }
-  /// Whether the endpoint leads to an instance, available or not.
+  /// Returns whether the endpoint includes an instance, regardless of its availability.
   public func includes(_ member: EndpointMember) -> Bool {
     if kind == .reader, member.role != .reader { return false }
     switch members {

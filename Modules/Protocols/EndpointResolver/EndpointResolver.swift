@@ -1,27 +1,29 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// Chooses the instance for each new connection among those that its endpoint leads to.
+/// Chooses the instance for each new connection to an endpoint.
 ///
-/// The endpoint's rule (`Endpoint.eligible`) says who may be chosen; the resolver balances. Balancing is by connection:
-/// an open connection stays where it is. The same value serves connections in the process, a TCP router and a DNS
-/// responder.
+/// `Endpoint.eligible` determines the candidates, and the resolver balances the load among them. Balancing is per
+/// connection: an open connection is never moved. Each endpoint has its own copy of the resolver, which serves
+/// in-process connections, the TCP router and the DNS server. It is called under a lock, so it must not block.
+///
+/// Install one with `Balancing(MyResolver())`, and test it with `EndpointResolverConformance`.
 ///
 /// ## Contract
 ///
-/// 1. The answer is one of `members`, and nil only where there are none.
-/// 2. It depends on the resolver's value and the arguments only: no clock, no randomness, no state elsewhere.
-/// 3. It looks at `members` as they are given each time: an instance that is not among them gets nothing any more, one
-///   that is new among them gets its share from then on.
-/// 4. No member starves: asked again and again with the same members, whose connections grow as it chooses and `from`
-///   in turn in every zone, it chooses each of them.
-///
-/// `EndpointResolverConformance` checks these sentences.
+/// 1. The result is one of `members`, and is nil only if `members` is empty.
+/// 2. The result depends only on the resolver's value and the arguments. The resolver uses no clock, no randomness and
+///    no shared state.
+/// 3. The resolver uses the `members` of each call. An instance that is no longer among them gets no connections, and a
+///    new one gets its share from then on.
+/// 4. No member starves. If the resolver is called repeatedly with the same members, whose connection counts grow as it
+///    chooses them, and from every zone in turn, it chooses each of them.
 public protocol EndpointResolver: Sendable {
-  /// The instance for a new connection.
+  /// Returns the instance for a new connection.
   ///
   /// - Parameters:
-  ///   - members: available instances that the endpoint leads to.
-  ///   - zone: where the connection comes from; nil where that is not known.
+  ///   - members: The available instances that the endpoint routes to.
+  ///   - zone: The zone of the client, or nil if it is unknown.
+  /// - Returns: One of `members`, or nil if there are none.
   mutating func choose(among members: [EndpointMember], from zone: ZoneID?) -> InstanceIdentifier?
 }

@@ -15,7 +15,7 @@ package struct CheckedRecord: Sendable {
 
   /// Reads a record that was found at `place`.
   ///
-  /// - Throws: `.corrupt` where it fails its checksum, or is of a later version.
+  /// - Throws: `.corrupt` where it fails its checksum, or has a later version.
   package init(_ bytes: [UInt8], at place: String) throws(MetadataStoreError) {
     let marker = Array("crc32c ".utf8)
     guard let end = bytes.indices.last(where: { bytes[$0...].starts(with: marker) }) else {

@@ -11,13 +11,13 @@ package enum MetadataChange: Sendable {
     switch self {
     case .create(var new):
       guard current?.isBeingCreated ?? true else {
-        throw MetadataStoreError(.conflict, "there is a volume in \(place) already; open it instead")
+        throw MetadataStoreError(.conflict, "a volume already exists in \(place); open it instead")
       }
       new.epoch = current?.epoch.next ?? new.epoch
       return new
     case .finish(let epoch):
       var new = try Self.metadata(current, at: epoch, in: place)
-      guard new.isBeingCreated else { throw MetadataStoreError(.conflict, "the creation of the volume was finished") }
+      guard new.isBeingCreated else { throw MetadataStoreError(.conflict, "the volume has already been created") }
       new.isBeingCreated = false
       return new
     case .advance(let from, let atLeast):
@@ -32,7 +32,8 @@ package enum MetadataChange: Sendable {
   ) throws(MetadataStoreError) -> VolumeMetadata {
     guard let current else { throw MetadataStoreError(.notFound, "there is no volume in \(place)") }
     guard current.epoch == epoch else {
-      throw MetadataStoreError(.conflict, "the epoch is \(current.epoch), not \(epoch): somebody else has the volume")
+      throw MetadataStoreError(
+        .conflict, "the epoch is \(current.epoch), not \(epoch): another process has opened the volume")
     }
     return current
   }

@@ -4,7 +4,7 @@ import BorealisCore
 public struct VolumeMetadata: Sendable, Hashable {
   /// The volume.
   public var volume: VolumeID
-  /// The highest epoch that anybody was given.
+  /// The highest epoch that has been issued.
   public var epoch: VolumeEpoch
   /// Bytes of a page.
   public var pageSize: Int
@@ -16,7 +16,7 @@ public struct VolumeMetadata: Sendable, Hashable {
   public var policy: String
   /// LSN allocation limit (LAL), in records.
   public var allocationLimit: UInt64
-  /// Whether its first group has no members yet: nothing was written, and who finds it so creates it anew.
+  /// Whether the creation is unfinished, in which case nothing was written and the next opener starts it again.
   public var isBeingCreated = false
   /// The active format level, from 1.
   ///
@@ -38,34 +38,37 @@ public struct VolumeMetadata: Sendable, Hashable {
   }
 }
 
-/// Where cluster metadata lives: asked when a volume is created or opened, never on the data path (I15).
+/// Stores the metadata of one volume, which is used to create and open it but never on the data path (I15).
 ///
-/// Contract:
-/// 1. `advanceEpoch` is a compare-and-swap: of several callers with the same `from`, one gets `from.next` (or
-///   `atLeast`, where that is higher), the others `.conflict`.
-/// 2. What a call returned is durable.
-/// 3. Calls may block; they never run on Swift's pool.
+/// No acknowledged commit depends on the store. If it is restored to an older state and issues an epoch again, the
+/// storage nodes reject that epoch and the opener requests a higher one.
 ///
-/// No acknowledged commit rests on this. A store that was put back to an older state gives epochs out again; the
-/// storage nodes refuse them, and the opener asks for a higher one.
+/// ## Contract
+///
+/// 1. `advanceEpoch` is a compare-and-swap. Of several callers with the same `from`, one gets `from.next` (or
+///    `atLeast`, if that is higher), and the others get `.conflict`.
+/// 2. A change is durable when its call returns.
+/// 3. Calls may block, and never run on Swift's cooperative pool.
 public protocol MetadataStore: Sendable {
-  /// The metadata of `volume`; nil where there is none.
+  /// Returns the metadata, or nil if no volume has been created.
   func load() throws(MetadataStoreError) -> VolumeMetadata?
-  /// Records a new volume; `.conflict` where there is one, unless its creation was not finished: then the shape is the
-  /// new one, and the epoch the next, so that whoever was at it cannot finish.
+  /// Records a new volume, and throws `.conflict` if one exists.
+  ///
+  /// An unfinished creation is replaced instead: the metadata is the new one and the epoch is incremented, so the
+  /// earlier creator cannot finish.
   func create(_ metadata: VolumeMetadata) throws(MetadataStoreError)
-  /// Ends `isBeingCreated`; `.conflict` where the epoch is another one, or the creation was finished.
+  /// Clears `isBeingCreated`, and throws `.conflict` if the epoch differs or the creation is already finished.
   func finishCreation(at epoch: VolumeEpoch) throws(MetadataStoreError)
   /// Step 1 of recovery (protocol §6): epoch `from` becomes `from.next`, which is returned.
   func advanceEpoch(from: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch
-  /// The same, but the new epoch is not below `atLeast`: storage nodes know of epochs that the store has forgotten.
+  /// Advances the epoch to at least `atLeast`, for when the storage nodes know epochs that the store has lost.
   ///
-  /// The default takes one step after the other, each a compare-and-swap.
+  /// The default advances one epoch at a time, each with a compare-and-swap.
   func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch
 }
 
 extension MetadataStore {
-  /// Calls `advanceEpoch(from:)` until the epoch is high enough: `.conflict` where somebody else comes in between.
+  /// Calls `advanceEpoch(from:)` until the epoch is high enough, and throws `.conflict` if another caller intervenes.
   public func advanceEpoch(from: VolumeEpoch, atLeast: VolumeEpoch) throws(MetadataStoreError) -> VolumeEpoch {
     var epoch = try advanceEpoch(from: from)
     while epoch < atLeast { epoch = try advanceEpoch(from: epoch) }
@@ -77,7 +80,7 @@ extension MetadataStore {
 public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Sendable, Hashable {
-    /// Somebody else was first: load again.
+    /// Another caller changed the metadata first; load it again.
     case conflict
     /// The store cannot be reached or written now.
     case unavailable
@@ -88,7 +91,7 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   }
   /// The kind.
   public let code: Code
-  /// For people.
+  /// A human-readable description of the cause.
   public let detail: String
   /// What to do about it, where that is known.
   public let advice: String?
@@ -104,7 +107,7 @@ public struct MetadataStoreError: Error, Sendable, CustomStringConvertible {
   }
   /// Whether the same call may succeed later.
   public var isRetryable: Bool { code == .unavailable || code == .conflict }
-  /// One line for people.
+  /// A one-line message with the cause.
   public var description: String {
     unsupportedFormatLevel == nil ? "volume metadata: \(code.rawValue): \(detail)" : detail
   }

@@ -41,7 +41,7 @@ extension ReplicationPolicy {
     let sorted = nodes.sorted { ($0.zone, $0.node) < ($1.zone, $1.node) }
     let numbers = nodes.map(\.node).sorted()
     for (a, b) in zip(numbers, numbers.dropFirst()) where a == b {
-      throw ReplicationPolicyError(.duplicateNode, detail: "\(a) stands in the topology twice")
+      throw ReplicationPolicyError(.duplicateNode, detail: "\(a) is listed twice in the topology")
     }
     var found: [(zone: ZoneID, nodes: [NodeID])] = []
     for placement in sorted {

@@ -171,8 +171,8 @@ extension ReplicationPolicy {
     // Writes before, and the proposal of the transition itself, against recovery that reads by the old rule.
     try meet(reads: oldReads, writes: oldWrites, step + ", begun")
     // Writes during the transition, and its commit or revert, against recovery that still reads by the old rule.
-    try meet(reads: oldReads, writes: both, step + ", under way")
-    try meet(writes: oldWrites, both, step + ", under way")
+    try meet(reads: oldReads, writes: both, step + ", in progress")
+    try meet(writes: oldWrites, both, step + ", in progress")
     // After the commit: what is written from then on, what hydration brought to a write quorum of the pending rule, and
     // what was written during the transition.
     try meet(reads: newReads, writes: newWrites, step + ", committed")
@@ -206,11 +206,13 @@ extension ReplicationPolicy {
         throw refuse("an empty clause")
       }
       for threshold in clauses.joined() where threshold.count < 1 || threshold.count > threshold.members.count {
-        throw refuse("\(threshold) cannot be met, or always is")
+        throw refuse("\(threshold) is either never met or always met")
       }
     }
     guard rule.members == active else { throw refuse("names \(rule.members) where the members are \(active)") }
-    guard rule.isWriteQuorum(active), rule.isReadQuorum(active) else { throw refuse("all members are no quorum") }
+    guard rule.isWriteQuorum(active), rule.isReadQuorum(active) else {
+      throw refuse("all members together do not form a quorum")
+    }
   }
 }
 

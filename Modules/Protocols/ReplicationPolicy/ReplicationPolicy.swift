@@ -9,9 +9,9 @@ public enum ReplicationPayload: String, Sendable, Hashable {
   case pageImages
 }
 
-/// One copy that a policy asks for: in which of its zones, and whether it keeps pages.
+/// One copy of a protection group: its zone, and whether it stores pages.
 public struct CopySlot: Sendable, Hashable {
-  /// Which zone, counted from 0; placement maps it to a `ZoneID` of the topology.
+  /// The index of the zone, counted from 0, which placement maps to a `ZoneID` of the topology.
   public var zone: Int
   /// Whether the copy keeps pages.
   public var kind: SegmentKind
@@ -26,48 +26,56 @@ public struct CopySlot: Sendable, Hashable {
   }
 }
 
-/// A storage node and the zone it stands in: the topology is an array of these.
+/// A storage node and its zone; a topology is an array of these.
 public struct NodePlacement: Sendable, Hashable {
   /// The node.
   public var node: NodeID
   /// Its zone.
   public var zone: ZoneID
-  /// Makes one.
+  /// Creates a placement.
   public init(node: NodeID, zone: ZoneID) {
     self.node = node
     self.zone = zone
   }
 }
 
-/// How many copies a protection group has, where they stand, which sets of them form quorums, and what they are sent.
+/// Defines the number of copies of a protection group, their zones, their quorums and what is sent to them.
 ///
-/// Contract (the conformance suite cites these numbers):
-/// 1. `slots` has 1...14 entries whose zones are 0..<`zones`, none left out, and does not change.
-/// 2. `rule` and `zoneLostRule` are functions of their arguments only, and name no member outside the set given.
-/// 3. Of every membership that a transition can lead to, every read quorum meets every write quorum, and every two
-///    write quorums meet. `validate()` checks this by enumeration, through every transition.
-/// 4. The whole membership is a write quorum and a read quorum of its rule.
-/// 5. `place` is deterministic, gives each slot a node of its own in one zone per zone index, and spreads groups.
+/// Only `name`, `slots` and `rule` are mandatory, and `QuorumPolicy` builds a policy from numbers alone. Install one
+/// with `Storage(location, replication: MyPolicy())`, and test it with `ReplicationPolicyConformance`. The policy of a
+/// volume is fixed when the volume is created.
 ///
-/// Implementing: give `name`, `slots` and `rule`; everything else has a default. Call `validate()` in a test.
+/// ## Contract
+///
+/// The conformance suite cites these numbers.
+///
+/// 1. `slots` is constant and has 1 to 14 entries, which use every zone index in `0..<zones` and no other.
+/// 2. `rule` and `zoneLostRule` depend only on their arguments, and refer to no member outside the given set.
+/// 3. In every membership that a transition can produce, every read quorum overlaps every write quorum, and any two
+///    write quorums overlap. `validate()` checks this by enumerating all transitions.
+/// 4. The whole membership is both a write quorum and a read quorum of its rule.
+/// 5. `place` is deterministic, gives each slot its own node, maps each zone index to one zone, and spreads the groups
+///    over the nodes.
 public protocol ReplicationPolicy: Sendable {
-  /// A short name for people and command lines: `aurora`.
+  /// A short name for messages and the command line, such as `aurora`.
   var name: String { get }
-  /// The copies of each group.
+  /// The copies of each protection group.
   var slots: [CopySlot] { get }
-  /// Number of copies of each group; by default, of slots.
+  /// The number of copies of each group; the default is the number of slots.
   var copies: Int { get }
-  /// Number of zones; by default, one more than the highest in `slots`.
+  /// The number of zones; the default is one more than the highest zone index in `slots`.
   var zones: Int { get }
-  /// What each copy is sent; log records by default.
+  /// What the writer sends to each copy; the default is log records.
   var payload: ReplicationPayload { get }
-  /// The quorum rule of a group whose members are those of `members` that `active` names.
+  /// Returns the quorum rule for the members that `active` selects from `members`.
   ///
-  /// `members` may hold others too, old and new ones during a transition; bits of the rule are indexes into it.
+  /// During a transition, `members` contains both old and new members. The bits of the rule are indexes into `members`.
   func rule(for active: MemberSet, of members: [SegmentMember]) -> QuorumRule
-  /// The rule to use for as long as a zone is lost, over the `survivors`; nil (the default) where the policy has none.
+  /// Returns the rule for the `survivors` while a zone is lost, or nil (the default) if the policy has none.
   func zoneLostRule(for survivors: MemberSet, of members: [SegmentMember]) -> QuorumRule?
-  /// Chooses a node for every slot of `group`; round robin over the nodes of each zone by default.
+  /// Chooses a node for every slot of `group`; the default takes the nodes of each zone in turn.
+  ///
+  /// - Throws: `.tooFewNodes` if the topology cannot hold the copies, and `.duplicateNode` if it lists a node twice.
   func place(
     group: ProtectionGroupID, over nodes: [NodePlacement]
   ) throws(ReplicationPolicyError) -> [SegmentMember]

@@ -57,15 +57,15 @@ public struct ReplicationPolicyError: Error, Sendable, Hashable, CustomStringCon
     case .readMissesWrite: "raise the read or the write quorum until their sum exceeds the number of copies"
     case .writeMissesWrite: "raise the write quorum above half of the copies"
     case .malformedRule: "use thresholds between 1 and the number of members that they name"
-    case .malformedSlots: "give 1 to 14 slots with zone indexes counted from 0"
+    case .malformedSlots: "specify 1 to 14 slots with zone indexes counted from 0"
     case .tooFewNodes: "add storage nodes to the zone, or choose a policy with fewer copies"
-    case .duplicateNode: "name each node once"
+    case .duplicateNode: "list each node once"
     case .notMember: "choose a member of the group"
     case .alreadyMember: "choose a node that holds no copy of the group"
     case .unsupported: "choose a policy that has a rule for it"
     case .noTransition: "begin a transition first"
-    case .tooManyMembers: "finish the transition under way first"
-    case .epochExhausted: "make a new volume"
+    case .tooManyMembers: "finish the transition that is in progress first"
+    case .epochExhausted: "create a new volume"
     }
   }
   /// One line for people: `reads {D,E,F} miss writes {A,B,C} (steady)`.

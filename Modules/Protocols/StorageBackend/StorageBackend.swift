@@ -1,15 +1,14 @@
 public import BorealisCore
 
-/// The files of one storage node.
+/// The four files of a storage node.
 public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringConvertible {
-  /// The one append-only log that all the node's segments share.
+  /// The append-only log that all segments of the node share.
   case log = 0
-  /// Materialised pages, in slots.
+  /// The materialized pages, stored in slots.
   case pages = 1
-  /// One of two journals of small durable state (epochs, membership, page index); the other takes its place at
-  /// compaction.
+  /// The first of two journals for epochs, membership and the page index, which alternate at each compaction.
   case journalA = 2
-  /// The other journal.
+  /// The second journal.
   case journalB = 3
   /// The file's name.
   public var description: String {
@@ -22,115 +21,149 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
   }
 }
 
-/// Where one storage node keeps its bytes: four growing files with explicit flush.
+/// The storage of one storage node: four growing files with an explicit sync.
 ///
-/// The formats of log, pages and journal are written once, in the storage node, over this seam; a backend moves bytes.
+/// The storage node defines the formats of these files, so a backend only stores bytes. Install one with
+/// `Storage(.custom(metadataIn: directory) { node in try MyBackend(node) })`, and test it with
+/// `StorageBackendConformance`.
 ///
-/// Contract (the conformance suite cites these numbers):
-/// 1. A read returns what was written last, synced or not; bytes never written, released, cut off or beyond the end are
-///    zero. Reading or writing nothing succeeds and changes nothing.
-/// 2. After `sync(file)` returns, every write, reservation, truncation and release of that file that returned before
-///   the call is durable: it survives kill -9 and loss of power, and so does the size.
-/// 3. A change that was not synced may, after a crash, be there wholly, in part (any of a write's 512-byte sectors), or
-///    not at all, and this for each change apart; the size is then between what was synced and what was last seen. A
-///    sector that was synced is not damaged by a later unsynced write elsewhere.
-/// 4. A failed write or sync throws; nothing is silently dropped. A write that threw may be there in part, like one
-///    that was not synced. After a failed `sync` the file's unsynced writes count as lost until they are written and
-///    synced again; a backend that cannot promise that (Linux drops dirty pages when a flush fails) refuses further
-///    changes of the file with `.inputOutput` until it is opened again.
-/// 5. `reserve` makes later writes between the present end and the new one not fail for lack of space, extends the file
-///    and does not change contents. A range that is released afterwards is no longer reserved.
-/// 6. A full disk throws `.noSpace`, reads go on, and the same call succeeds once there is space.
-/// 7. Calls for different files may come from different threads at once; calls for one file too, except that writes to
-///    overlapping ranges are never concurrent.
-/// 8. After `close` every call throws `.closed`; opening the same place again shows what was durable (and, without a
-///    crash in between, everything written).
-/// 9. One place is open at most once: a second open throws `.locked`, until the first has closed, or soon after its
-///   process is gone. Where a silent process cannot be told from one that is gone, it is shut out first: none of its
-///   changes succeeds after the second has opened.
-/// 10. A job that `begin` takes ends as `perform` would have ended it, and its lane hears of that once: also where the
-///   backend is closed meanwhile, which waits for it. Jobs that were taken do not wait for one another.
-/// 11. `findLoss` says nothing as long as opening the place again would show what was written. It may be called beside
-///   all else.
-/// 12. Where `readIfReady` says true, the buffer holds what `read` would have given. It never waits for a device, and
-///   says false after `close`.
+/// A backend must implement eight calls: `size`, `read`, `write`, `sync`, `reserve`, `release`, `truncate` and `close`.
+/// All other requirements have defaults. Offsets and sizes are in bytes and need not be aligned.
 ///
-/// Implementing: calls block the calling thread, which is one of the node's own, never one of Swift's pool. Only
-/// `readIfReady` and `begin` come from any thread. Reading again what was lately read or written has to cost
-/// microseconds: a node reads each of a page's records by itself, and counts on a cache, such as the system's for
-/// files.
+/// The mandatory calls may block: they run on the node's own threads, never on Swift's cooperative pool. A node reads
+/// each record of a page separately, so reading recently used data again should take microseconds, as it does with the
+/// operating system's page cache.
+///
+/// ## Contract
+///
+/// The conformance suite cites these numbers.
+///
+/// 1. A read returns the bytes that were last written, whether or not they were synced. Bytes that were never written,
+///    were released or truncated, or lie beyond the end read as zero. An empty read or write succeeds and changes
+///    nothing.
+/// 2. When `sync(file)` returns, every write, reservation, truncation and release of that file that returned before the
+///    call is durable, and so is the file's size. Durable data survives `kill -9` and a power loss.
+/// 3. After a crash, each change that was not synced may be present completely, in part (any of a write's 512-byte
+///    sectors) or not at all, independently of the others. The size is then between the synced size and the latest one.
+///    An unsynced write never damages a synced sector elsewhere.
+/// 4. A failed write or sync throws, and nothing is dropped silently. A write that threw may be present in part, like
+///    an unsynced one. After a failed `sync`, the file's unsynced writes count as lost until they are written and
+///    synced again. A backend that cannot guarantee this (Linux drops dirty pages when a flush fails) rejects further
+///    changes to the file with `.inputOutput` until it is reopened.
+/// 5. `reserve` extends the file without changing its contents, and later writes between the old and the new end do not
+///    fail for lack of space. A range that is released afterwards is no longer reserved.
+/// 6. A full disk causes `.noSpace`. Reads continue to work, and the same call succeeds once there is free space.
+/// 7. Calls may come from several threads at once, for the same file or for different files. Writes to overlapping
+///    ranges are never concurrent.
+/// 8. After `close`, every throwing call throws `.closed`. Reopening the same storage shows all durable data and,
+///    unless there was a crash in between, everything that was written.
+/// 9. The same storage is open at most once. A second open throws `.locked` until the first backend is closed, or until
+///    shortly after its process has ended. If an unresponsive process cannot be distinguished from one that has ended,
+///    it is fenced first: none of its changes succeeds after the second open.
+///
+/// ## Optional calls
+///
+/// `findLoss` and `freeBytes` report the health of the storage. `readIfReady`, `queuesLogJobs`, `begin` and
+/// `leadership` form the fast path, which only reduces latency. The remaining rules apply to backends that implement
+/// these calls.
+///
+/// 10. A job that `begin` accepts has the same outcome as with `perform`, and its lane is notified exactly once.
+///     `close` waits for accepted jobs. Accepted jobs do not wait for one another.
+/// 11. `findLoss` returns nil as long as reopening the storage would show what was written. It may be called
+///     concurrently with every other call.
+/// 12. If `readIfReady` returns true, the buffer holds what `read` would have returned. The call never waits for a
+///     device, and returns false after `close`.
 public protocol StorageBackend: Sendable {
-  /// The file's size: one past the last byte ever written or reserved, less truncation.
+  // MARK: Mandatory calls
+
+  /// Returns the size of the file: one past the last byte that was written or reserved, unless it was truncated.
   func size(of file: StorageFile) throws(StorageBackendError) -> ByteCount
-  /// Fills `buffer` from `offset`, with zeros beyond the end.
+  /// Fills `buffer` with the bytes at `offset`, and with zeros beyond the end of the file.
   func read(
     _ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(StorageBackendError)
-  /// Does what `read` does, if that takes no waiting; false where it would wait or fail, with anything in `buffer`.
-  ///
-  /// The thread that asks a node for a page tries this first, which spares waking one of the node's. By default nothing
-  /// is ready.
-  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
-  /// Writes `bytes` at `offset`; not durable before `sync`.
+  /// Writes `bytes` at `offset`, which extends the file if necessary; the bytes are not durable until `sync`.
   func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError)
-  /// Makes earlier changes of the file durable.
+  /// Makes all earlier changes to the file durable.
   func sync(_ file: StorageFile) throws(StorageBackendError)
-  /// Reserves space from the present end up to `size`; nothing to do when the file is that long.
+  /// Allocates space from the current end of the file up to `size`, and does nothing if the file is that long.
   func reserve(_ file: StorageFile, upTo size: ByteCount) throws(StorageBackendError)
-  /// Gives the space of a range back; it reads as zeros afterwards, and the size stays.
+  /// Frees the space of a range, which then reads as zeros, without changing the size of the file.
   func release(_ file: StorageFile, from offset: UInt64, length: ByteCount) throws(StorageBackendError)
-  /// Cuts the file to `size`, or extends it with zeros.
+  /// Shortens the file to `size`, or extends it with zeros.
   func truncate(_ file: StorageFile, to size: ByteCount) throws(StorageBackendError)
-  /// Whether `begin` may take jobs: else nobody need try.
-  var queuesLogJobs: Bool { get }
-  /// Begins a job of the log lane without a thread that waits for it; false where it is to be performed instead.
-  ///
-  /// The fewer threads a commit has to wake, the sooner it is durable. By default no job is taken.
-  func begin(_ job: StorageJob, for lane: any LogLane) -> Bool
-  /// Of the queue that `begin` puts jobs into, where threads that wait can do its work; backends that share a queue
-  /// share this.
-  var leadership: (any FlushLeadership)? { get }
-  /// Why what is written here would not be found by who opens the place again; nil where it would.
-  ///
-  /// An open file outlasts its name. A node whose files were deleted goes on as if nothing had happened, and is gone
-  /// with its process: so it is asked about every second, on a thread that may wait. By default nothing is ever lost.
-  func findLoss() -> StorageBackendError?
-  /// Bytes that can still be written; nil where that is not known, as by default. Asked about every second.
-  var freeBytes: ByteCount? { get }
-  /// Ends the use of the backend; does not sync.
+  /// Releases the storage without syncing it; a second call has no effect.
   func close()
+
+  // MARK: Optional health checks
+
+  /// Returns the reason why reopening the storage would not find the data, or nil if it would.
+  ///
+  /// An open file outlives its name, so a node whose files were deleted would otherwise continue until its process
+  /// ends. The node calls this about once a second, on a thread that may block. The default returns nil.
+  func findLoss() -> StorageBackendError?
+  /// The number of bytes that can still be written, or nil if it is unknown.
+  ///
+  /// The node reads it about once a second. The default is nil.
+  var freeBytes: ByteCount? { get }
+
+  // MARK: Optional fast path (see StorageBackend+FastPath.swift)
+
+  /// Reads like `read` if that is possible without waiting, and returns whether it did.
+  ///
+  /// It may be called on any thread. After false, the contents of `buffer` are undefined and the node calls `read` on
+  /// one of its own threads. The default returns false.
+  func readIfReady(_ file: StorageFile, at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) -> Bool
+  /// Whether `begin` may accept jobs; the default is false.
+  var queuesLogJobs: Bool { get }
+  /// Starts a job of the log lane without blocking, and returns whether it was accepted.
+  ///
+  /// It may be called on any thread. After false, the node performs the job with the mandatory calls. The default
+  /// returns false.
+  func begin(_ job: StorageJob, for lane: any LogLane) -> Bool
+  /// The object through which a waiting thread can drive the queue of `begin`; the default is nil.
+  ///
+  /// Backends that share a queue return the same object.
+  var leadership: (any FlushLeadership)? { get }
 }
 
-/// What went wrong in a storage backend, with which file, and what can be done.
+extension StorageBackend {
+  /// Reports no loss.
+  public func findLoss() -> StorageBackendError? { nil }
+  /// Reports that the free space is unknown.
+  public var freeBytes: ByteCount? { nil }
+}
+
+/// A failure of a storage backend, with the affected file and advice on what to do.
 public struct StorageBackendError: Error, Sendable, CustomStringConvertible {
   /// The kinds of failure.
   public enum Code: String, Sendable, Hashable {
-    /// The device or quota is full: the same call succeeds once there is space.
+    /// The device or quota is full; the same call succeeds once there is free space.
     case noSpace
     /// The device reported an error.
     case inputOutput
     /// The backend was closed.
     case closed
-    /// Another process or object has this place open.
+    /// Another process or object has this storage open.
     case locked
-    /// The place cannot be opened: missing directory, no permission, not a directory.
+    /// The storage cannot be opened, for example because a directory is missing or permission is denied.
     case cannotOpen
-    /// The files of the open backend were deleted, moved, replaced or cut off: what it holds ends with it.
+    /// The files of the open backend were deleted, moved, replaced or truncated, and cannot be opened again.
     case lost
-    /// Injected by a test.
+    /// A test injected the failure.
     case injected
   }
   /// The kind of failure.
   public let code: Code
-  /// The operation: `write`, `sync`.
+  /// The name of the operation that failed, such as `write` or `sync`.
   public let operation: String
-  /// The file, where one was concerned.
+  /// The affected file, if there is one.
   public let file: StorageFile?
-  /// What the system said, for people.
+  /// A human-readable description of the cause.
   public let detail: String
-  /// What to do about this very cause; nil: what `hint` says of all of its kind.
+  /// Advice for this particular failure, or nil to use the general advice for its code.
   public let advice: String?
 
-  /// Makes an error.
+  /// Creates an error for a failed operation.
   public init(_ code: Code, operation: String, file: StorageFile?, detail: String = "", advice: String? = nil) {
     self.advice = advice
     self.code = code
@@ -140,20 +173,20 @@ public struct StorageBackendError: Error, Sendable, CustomStringConvertible {
   }
   /// Whether the same call may succeed later.
   public var isRetryable: Bool { code == .noSpace || code == .injected }
-  /// What to do about it.
+  /// The advice for this failure, or the general advice for its code.
   public var hint: String {
     if let advice { return advice }
     return switch code {
-    case .noSpace: "free space on the device; the node heals by itself"
-    case .inputOutput: "check the device; replace the node if it persists"
+    case .noSpace: "free up space on the device; the node then recovers automatically"
+    case .inputOutput: "check the device; replace the node if the error persists"
     case .closed: "the backend was closed before this call"
     case .locked: "stop the other process that uses this directory"
-    case .cannotOpen: "check that the directory exists and may be written"
-    case .lost: "have a spare take the node's place"
-    case .injected: "a test asked for this"
+    case .cannotOpen: "check that the directory exists and is writable"
+    case .lost: "replace the node with a spare"
+    case .injected: "a test injected this fault"
     }
   }
-  /// One line for people.
+  /// A one-line message with the operation, the cause and the advice.
   public var description: String {
     "storage \(operation)\(file.map { " of \($0)" } ?? "") failed: \(code.rawValue)\(detail.isEmpty ? "" : " (\(detail))"); \(hint)"
   }

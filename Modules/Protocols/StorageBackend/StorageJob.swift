@@ -14,21 +14,17 @@ public enum StorageOperation: Sendable, Hashable {
   case truncate(StorageFile, to: UInt64)
 }
 
-/// The two lanes of a node: the foreground log, and everything else.
-///
-/// Each has at most one job under way.
+/// The two lanes of a node, each of which has at most one job in progress.
 public enum StorageLane: UInt8, Sendable, Hashable, CaseIterable {
   /// Appends to the log: the commit path.
   case log = 0
-  /// Journal, pages, reclaiming: never waited for by a commit.
+  /// Journal, page and space reclamation work, for which no commit waits.
   case background = 1
 }
 
-/// Writes and flushes that a storage node wants done, in order, stopping at the first failure.
-///
-/// The machine decides; the shell performs it on a thread of the node's own and tells the machine the outcome.
+/// A sequence of writes and syncs that is performed in order and stops at the first failure.
 public struct StorageJob: Sendable, Hashable {
-  /// Counted up by the node.
+  /// A number that the node increments for each job.
   public var id: UInt64
   /// Which lane it occupies until completed.
   public var lane: StorageLane

@@ -99,7 +99,7 @@ extension ClusterFile {
     do throws(ScalerError) {
       switch setting {
       case "size": _ = try BuiltInScalers.capacity(named: text)
-      case "readerScaling": _ = try BuiltInScalers.readers(named: text)
+      case "readerScaling": _ = try BuiltInScalers.readerScaler(named: text)
       default:
         guard let words = choices[setting], !words.contains(text) else { break }
         return "invalid \(setting) '\(text)'; valid values are \(words.joined(separator: ", "))"

@@ -240,7 +240,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     do throws(ScalerError) {
       if let readerScaling {
-        configuration.readerScaling = ReaderScaling(try BuiltInScalers.readers(named: readerScaling))
+        configuration.readerScaling = ReaderScaling(try BuiltInScalers.readerScaler(named: readerScaling))
       }
     } catch { throw ControlError("\(error)") }
     configuration.customEndpoints = endpoints.map { endpoint in

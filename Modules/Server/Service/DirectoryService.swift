@@ -83,6 +83,8 @@ package struct DirectoryService: Sendable {
     try configuration.validate()
     try await shared?.lend(to: &configuration.storage)
     let recorder = try tracePath.map(LoadRecorder.init)
+    let history = LoadHistoryFile(in: directory)
+    configuration.loadHistory = await history.load()
     if file.isBegun == true { try await keeper.make() }
     // Who asks how it is, or wants it to stop, gets an answer from now on.
     let start = ClusterStart()
@@ -103,6 +105,7 @@ package struct DirectoryService: Sendable {
         "Startup was canceled. Run `borealis up \(ShellWord.quoted(directory))` to start the cluster again.")
       return
     }
+    Task { await history.keep(cluster) }
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.

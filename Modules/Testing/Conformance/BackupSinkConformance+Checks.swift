@@ -175,8 +175,8 @@ extension SinkTrial {
     try await next.demandOnly(["v/ab", "w"])
     // The name is free again, and so is that of the folder that has become empty.
     for name in ["v/a", "v/b"] {
-      try await next.sink.write(name, bytes("anew", 9))
-      try await next.demandObject(name, bytes("anew", 9))
+      try await next.sink.write(name, bytes("again", 9))
+      try await next.demandObject(name, bytes("again", 9))
     }
   }
 

@@ -38,7 +38,7 @@ public enum BackupSinkConformance {
   public static let checks: [Check] = [
     Check(name: "1 what was written is read and listed") { try await $0.writtenIsShown() },
     Check(name: "1 what was written is there after reopening") { try await $0.writtenSurvives() },
-    Check(name: "1 nobody sees a part of an object") { try await $0.objectsAreWhole() },
+    Check(name: "1 a partial object is never visible") { try await $0.objectsAreWhole() },
     Check(name: "2 the same bytes can be written again") { try await $0.writesRepeat() },
     Check(name: "2 other bytes are refused or taken whole") { try await $0.otherBytesDoNotMix() },
     Check(name: "3 a read gives exactly its range") { try await $0.rangesAreExact() },
@@ -53,7 +53,7 @@ public enum BackupSinkConformance {
     Check(name: "6 a write that was cancelled can be repeated") { try await $0.cancelledWritesRepeat() },
     Check(name: "7 every legal name and size is taken") { try await $0.legalIsTaken() },
     Check(name: "7 other names and sizes are invalid") { try await $0.illegalIsRefused() },
-    Check(name: "8 many calls can be under way") { try await $0.callsOverlap() },
+    Check(name: "8 many calls can be in progress") { try await $0.callsOverlap() },
     Check(name: "8 a cancelled call ends soon") { try await $0.cancelledCallsEnd() },
   ]
 }

@@ -51,7 +51,18 @@ struct LoadGenerator {
     for i in 0..<random.index(15) {
       instances.append(instance(i + 1, .reader, PromotionTier(random.index(16)), InstanceCapacity(acu: 2), quiet))
     }
-    return ClusterLoad(instances: instances)
+    var load = ClusterLoad(instances: instances)
+    if !quiet, instances.count % 4 == 0 { load.history = Self.history(repeating: load) }
+    return load
+  }
+  /// A history that expects `load`, because it recorded that load exactly one day earlier.
+  private static func history(repeating load: ClusterLoad) -> LoadHistory {
+    var (history, load) = (LoadHistory(), load)
+    for time: UInt64 in [0, 86_400] {
+      load.wallClockSeconds = time
+      history.record(load)
+    }
+    return history
   }
   private mutating func instance(
     _ number: Int, _ role: InstanceRole, _ tier: PromotionTier, _ capacity: InstanceCapacity, _ quiet: Bool
@@ -79,7 +90,9 @@ struct LoadGenerator {
             memoryUsed: ByteCount(.max), connections: connections, idleNanoseconds: idle)
           var writer = load
           (writer.instance, writer.role) = ("writer", .writer)
-          return [[], [load], [writer, load], [writer]].map { (load, ClusterLoad(instances: $0)) }
+          var expected = ClusterLoad(instances: [writer, load])
+          expected.history = history(repeating: expected)
+          return [[], [load], [writer, load], [writer]].map { (load, ClusterLoad(instances: $0)) } + [(load, expected)]
         }
       }
     }
@@ -112,21 +125,23 @@ private func answers(
 private func answersRepeat(_ scaler: any CapacityScaler) throws {
   let (first, other) = (try answers(scaler, seed: 1), try answers(scaler, seed: 2))
   for _ in 0..<3 {
-    try demand(try answers(scaler, seed: 1) == first, "the same questions had other answers the second time")
-    try demand(try answers(scaler, seed: 2) == other, "the same questions had other answers the second time")
+    try demand(
+      try answers(scaler, seed: 1) == first, "the same sequence of calls returned different results the second time")
+    try demand(
+      try answers(scaler, seed: 2) == other, "the same sequence of calls returned different results the second time")
   }
 }
 
 private func initialIsWithinBounds(_ scaler: any CapacityScaler) throws {
-  try demand(scaler.bounds.contains(scaler.initial), "starts with \(scaler.initial), outside of \(scaler.bounds)")
+  try demand(scaler.bounds.contains(scaler.initial), "starts with \(scaler.initial), outside \(scaler.bounds)")
 }
 
 private func answersAreWithinBounds(_ scaler: any CapacityScaler) throws {
   let bounds = scaler.bounds
   for seed in 0..<16 {
     try answers(scaler, seed: UInt64(seed)) { scaler, _, _, _, answer in
-      try demand(bounds.contains(answer), "said \(answer), outside of \(bounds)")
-      try demand(scaler.bounds == bounds, "had the bounds \(bounds), now \(scaler.bounds)")
+      try demand(bounds.contains(answer), "returned \(answer), outside \(bounds)")
+      try demand(scaler.bounds == bounds, "the bounds changed from \(bounds) to \(scaler.bounds)")
     }
   }
 }
@@ -136,7 +151,7 @@ private func answersAreStable(_ scaler: any CapacityScaler) throws {
     try answers(scaler, seed: UInt64(seed)) { scaler, instance, cluster, now, answer in
       for _ in 0..<3 {
         let again = scaler.capacity(for: instance, in: cluster, now: now)
-        try demand(again == answer, "said \(answer), and \(again) when it was asked again at once")
+        try demand(again == answer, "returned \(answer), but \(again) when it was called again with the same arguments")
       }
     }
   }
@@ -148,9 +163,9 @@ private func strangeLoads(_ scaler: any CapacityScaler) throws {
   for (load, cluster) in LoadGenerator.strange(scaler.initial) {
     now = now.advanced(byMilliseconds: 30_000)
     let answer = scaler.capacity(for: load, in: cluster, now: now)
-    try demand(bounds.contains(answer), "said \(answer), outside of \(bounds), for \(load)")
+    try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for \(load)")
   }
   let load = InstanceLoad(instance: "i0", role: .writer, capacity: scaler.initial)
   let last = scaler.capacity(for: load, in: ClusterLoad(instances: [load]), now: Instant(nanoseconds: .max))
-  try demand(bounds.contains(last), "said \(last), outside of \(bounds), at the end of time")
+  try demand(bounds.contains(last), "returned \(last), outside \(bounds), for the latest possible instant")
 }

@@ -33,7 +33,7 @@ public enum ClusterStoreConformance {
     Check(name: "1 a read shows every swap that has returned", body: readsAreFresh),
     Check(name: "2 a swap happens where the key has what is expected, and only there", body: comparesValues),
     Check(name: "2 of callers who swap the same texts, no two succeed", body: swapsHaveOneWinner),
-    Check(name: "2 whoever opens it anew finds what was swapped", body: keepsSwaps),
+    Check(name: "2 a swap is there after reopening", body: keepsSwaps),
   ]
 }
 
@@ -100,7 +100,8 @@ private func swapsHaveOneWinner(_ open: @escaping ClusterStoreConformance.Open) 
     }
   }
   let counts = won.withLock { $0 }
-  try demand(!counts.isEmpty && Set(counts).count == counts.count, "two callers have won one swap, or nobody any")
+  try demand(
+    !counts.isEmpty && Set(counts).count == counts.count, "two callers won the same swap, or no caller won any")
   let last = try open().value(of: "key").flatMap { Int($0) } ?? 0
   try demand(counts.allSatisfy { $0 <= last }, "a swap that was won is lost")
 }

@@ -21,7 +21,7 @@ extension ComputeEngineConformance {
   private static func stopDuringTransaction(_ trial: EngineTrial, firstRow: Int, isFirst: Bool) async throws {
     let instance = isFirst ? try await trial.startWithTable().instance : try await trial.startWriter().instance
     let (began, isStopping) = (Gate(patience: trial.patience), Gate(patience: 500))
-    try await trial.success(of: "a transaction under way during stop") {
+    try await trial.success(of: "a transaction in progress during stop") {
       try await withThrowingTaskGroup(of: Void.self) { group in
         let connection = try await instance.connect()
         group.addTask {
@@ -52,7 +52,7 @@ extension ComputeEngineConformance {
   }
 
   static let lives: [Check] = [
-    Check(name: "5 health is told within the time limit, of the engine itself") { trial in
+    Check(name: "5 a health check reports the engine's own health within the timeout") { trial in
       let writer = try await trial.startWithTable()
       let reader = try await trial.startReader(of: writer)
       for instance in [writer.instance, reader.instance] {
@@ -85,7 +85,7 @@ extension ComputeEngineConformance {
       try await trial.success(of: "stop after terminate") { await instance.stop() }
       try demand(try await trial.rowsForNextWriter() == [], "what was not committed is there")
     },
-    Check(name: "6 stop lets transactions under way end") { trial in
+    Check(name: "6 stop lets transactions in progress finish") { trial in
       // A stop has a limit: a machine that is busy elsewhere may need another try.
       var finding: (any Error)?
       for attempt in 1...3 {

@@ -58,7 +58,7 @@ private func ask(
   for time in 0..<times {
     let answer = resolver.choose(among: members, from: ZoneID(UInt8(time % zones)))
     guard let i = members.firstIndex(where: { $0.instance == answer }) else {
-      throw Finding("chose \(answer?.name ?? "nobody") among \(members.map(\.instance))")
+      throw Finding("chose \(answer?.name ?? "nil") among \(members.map(\.instance))")
     }
     members[i].connections += 1
     counts[members[i].instance, default: 0] += 1
@@ -75,9 +75,9 @@ private func answerIsAMember(_ resolver: any EndpointResolver) throws {
     let zone = someZone(&random)
     for _ in 0..<3 {
       let answer = resolver.choose(among: members, from: zone)
-      try demand((answer == nil) == members.isEmpty, "chose \(answer?.name ?? "nobody") among \(members.count)")
+      try demand((answer == nil) == members.isEmpty, "chose \(answer?.name ?? "nil") among \(members.count)")
       guard let answer else { continue }
-      try demand(members.contains { $0.instance == answer }, "chose \(answer), who is not among the members")
+      try demand(members.contains { $0.instance == answer }, "chose \(answer), which is not among the members")
     }
   }
 }
@@ -93,7 +93,9 @@ private func answersRepeat(_ resolver: any EndpointResolver) throws {
   let first = answers(2)
   // Between the two another copy works: state that copies share would show.
   _ = answers(3)
-  for _ in 0..<3 { try demand(answers(2) == first, "the same questions had other answers the second time") }
+  for _ in 0..<3 {
+    try demand(answers(2) == first, "the same sequence of calls returned different results the second time")
+  }
 }
 
 private func leaversGetNothing(_ resolver: any EndpointResolver) throws {
@@ -104,7 +106,7 @@ private func leaversGetNothing(_ resolver: any EndpointResolver) throws {
     for gone in all.indices {
       let rest = all.filter { $0.instance != all[gone].instance }
       let counts = try ask(&resolver, rest, times: 4 * count, zones: 2)
-      try demand(counts[all[gone].instance] == nil, "chose \(all[gone].instance), who has left")
+      try demand(counts[all[gone].instance] == nil, "chose \(all[gone].instance), which has left")
     }
   }
 }
@@ -116,7 +118,7 @@ private func newcomersGetAShare(_ resolver: any EndpointResolver) throws {
       var resolver = resolver
       _ = try ask(&resolver, all.filter { $0.instance != all[new].instance }, times: 4 * count, zones: 2)
       let counts = try ask(&resolver, all, times: 32 * count, zones: 2)
-      try demand(counts[all[new].instance] != nil, "\(all[new].instance), who came later, is never chosen")
+      try demand(counts[all[new].instance] != nil, "\(all[new].instance), which joined later, is never chosen")
     }
   }
 }

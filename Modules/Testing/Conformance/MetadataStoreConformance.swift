@@ -34,7 +34,7 @@ public enum MetadataStoreConformance {
     Check(name: "an unfinished creation is replaced, and cannot be finished then", body: replacesCreation),
     Check(name: "1 an epoch advances from the present one alone, as far as is asked", body: advances),
     Check(name: "1 no two callers get one epoch", body: racesHaveOneWinner),
-    Check(name: "2 whoever opens it anew finds what a call has returned", body: keepsWhatItSaid),
+    Check(name: "2 what a call has returned is there after reopening", body: keepsWhatItSaid),
   ]
 }
 

@@ -53,8 +53,10 @@ private func answers(
 private func answersRepeat(_ scaler: any ReaderScaler) throws {
   let (first, other) = (try answers(scaler, seed: 1), try answers(scaler, seed: 2))
   for _ in 0..<3 {
-    try demand(try answers(scaler, seed: 1) == first, "the same questions had other answers the second time")
-    try demand(try answers(scaler, seed: 2) == other, "the same questions had other answers the second time")
+    try demand(
+      try answers(scaler, seed: 1) == first, "the same sequence of calls returned different results the second time")
+    try demand(
+      try answers(scaler, seed: 2) == other, "the same sequence of calls returned different results the second time")
   }
 }
 
@@ -63,7 +65,7 @@ private func answersAreStable(_ scaler: any ReaderScaler) throws {
     try answers(scaler, seed: UInt64(seed)) { scaler, cluster, now, answer in
       for _ in 0..<3 {
         let again = scaler.readers(for: cluster, now: now)
-        try demand(again == answer, "said \(answer), and \(again) when it was asked again at once")
+        try demand(again == answer, "returned \(answer), but \(again) when it was called again with the same arguments")
       }
     }
   }
@@ -75,12 +77,12 @@ private func strangeLoads(_ scaler: any ReaderScaler) throws {
   for (_, cluster) in LoadGenerator.strange(InstanceCapacity(acu: 2)) {
     now = now.advanced(byMilliseconds: 30_000)
     let answer = scaler.readers(for: cluster, now: now)
-    try demand(bounds.contains(answer), "said \(answer), outside of \(bounds), for \(cluster)")
+    try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for \(cluster)")
   }
   // More readers than there may be.
   let crowd = (0..<1000).map { InstanceLoad(instance: "i\($0)", role: .reader, capacity: InstanceCapacity(acu: 1)) }
   let answer = scaler.readers(for: ClusterLoad(instances: crowd), now: Instant(nanoseconds: .max))
-  try demand(bounds.contains(answer), "said \(answer), outside of \(bounds), for a thousand readers")
+  try demand(bounds.contains(answer), "returned \(answer), outside \(bounds), for a thousand readers")
 }
 
 private func boundsArePossible(_ scaler: any ReaderScaler) throws {
@@ -92,8 +94,8 @@ private func answersAreWithinBounds(_ scaler: any ReaderScaler) throws {
   let bounds = scaler.bounds
   for seed in 0..<16 {
     try answers(scaler, seed: UInt64(seed)) { scaler, _, _, answer in
-      try demand(bounds.contains(answer), "said \(answer), outside of \(bounds)")
-      try demand(scaler.bounds == bounds, "had the bounds \(bounds), now \(scaler.bounds)")
+      try demand(bounds.contains(answer), "returned \(answer), outside \(bounds)")
+      try demand(scaler.bounds == bounds, "the bounds changed from \(bounds) to \(scaler.bounds)")
     }
   }
 }

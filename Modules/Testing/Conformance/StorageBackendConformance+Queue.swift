@@ -34,7 +34,7 @@ private final class TrialLane: LogLane {
       if let found = heard.first(where: { $0.id == id }) { return found }
       pause(milliseconds: 1)
     }
-    throw StorageTrial.Violation("nothing was heard of job \(id) for two minutes")
+    throw StorageTrial.Violation("job \(id) was not reported within two minutes")
   }
 }
 
@@ -75,7 +75,7 @@ private func queuedJobs(_ trial: StorageTrial) throws {
   }
   try trial.expect(backend, .log, at: 0, is: model, "after all jobs")
   for id in queued {
-    try trial.expect(lane.heard.count { $0.id == id } == 1, "job \(id) was heard of more than once")
+    try trial.expect(lane.heard.count { $0.id == id } == 1, "job \(id) was reported more than once")
   }
   if trial.place.abilities.contains(.losePower) {
     let again = try trial.place.losePower(seed: 61)
@@ -92,7 +92,9 @@ private func closingWithQueuedJobs(_ trial: StorageTrial) throws {
     let job = StorageJob(id: round, lane: .log, operations: [.write(.log, at: 4096, bytes), .sync(.log)])
     let isTaken = backend.begin(job, for: lane)
     backend.close()
-    try trial.expect(lane.heard.count == (isTaken ? 1 : 0), "round \(round): \(lane.heard.count) heard when closed")
+    try trial.expect(
+      lane.heard.count == (isTaken ? 1 : 0),
+      "round \(round): \(lane.heard.count) jobs were reported when close returned")
     if isTaken, let ended = lane.heard.first, !ended.isReturned, ended.error == nil {
       let again = try trial.place.open()
       try trial.expect(again, .log, at: 4096, is: bytes, "round \(round), opened again")

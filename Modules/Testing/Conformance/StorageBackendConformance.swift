@@ -40,7 +40,7 @@ public enum StorageBackendConformance {
     public func run(_ makePlace: () throws -> any StorageBackendPlace) throws(ConformanceFailure) -> Outcome {
       let place: any StorageBackendPlace
       do { place = try makePlace() } catch {
-        throw ConformanceFailure(check: name, reason: "no place to check: \(error)")
+        throw ConformanceFailure(check: name, reason: "the storage under test could not be created: \(error)")
       }
       defer { place.destroy() }
       for ability in needs where !place.abilities.contains(ability) { return .impossible(ability) }

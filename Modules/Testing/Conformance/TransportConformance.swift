@@ -50,7 +50,7 @@ public enum TransportConformance {
     Check(name: "1 what is sent again and again arrives, and a burst has an end") { try $0.messagesArrive() },
     Check(name: "2 bytes arrive whole and unchanged, at their peer alone") { try $0.bytesAreWhole() },
     Check(name: "3 nothing is delivered to a receiver that was unregistered or replaced") { try $0.deliveryEnds() },
-    Check(name: "4 messages for nobody are dropped and counted") { try $0.dropsAreCounted() },
+    Check(name: "4 messages without a recipient are dropped and counted") { try $0.dropsAreCounted() },
     Check(name: "5 many threads send, and deliveries answer") { try $0.deliveriesAnswer() },
   ]
 }
@@ -118,7 +118,7 @@ private struct TransportTrial: Sendable {
     try again("messages of all sizes arrive", until: { wanted.all == sent || !wanted.all.isSubset(of: sent) }) {
       for bytes in sent.subtracting(wanted.all) { near.send(bytes, to: one) }
     }
-    try demand(wanted.all == sent, "bytes have arrived that nobody has sent")
+    try demand(wanted.all == sent, "bytes arrived that were never sent")
     try demand(other.all.isEmpty, "a message has arrived at another peer")
   }
 
@@ -138,7 +138,8 @@ private struct TransportTrial: Sendable {
 
   func dropsAreCounted() throws {
     try again(
-      "a message for nobody is counted as dropped", until: { near.statistics.dropped + far.statistics.dropped > 0 }
+      "a message without a recipient is counted as dropped",
+      until: { near.statistics.dropped + far.statistics.dropped > 0 }
     ) {
       near.send([1, 2, 3], to: one)
     }

@@ -1,10 +1,10 @@
 import Synchronization
 
-/// Wraps a sink, and fails as stores do; for tests of whatever writes or reads backups.
+/// A wrapper that injects the failures of real stores, for testing code that writes or reads backups.
 ///
 ///     let sink = FaultyBackupSink(InMemoryBackupSink())
-///     sink.fault = .away   // commits have to go on
-///     sink.fault = nil     // and the backup has to catch up
+///     sink.fault = .away   // commits must continue
+///     sink.fault = nil     // and the backup must catch up
 public final class FaultyBackupSink: BackupSink {
   /// What is wrong with the sink.
   public enum Fault: Hashable, Sendable {
@@ -34,7 +34,7 @@ public final class FaultyBackupSink: BackupSink {
     get { current.withLock { $0 } }
     set { current.withLock { $0 = newValue } }
   }
-  /// How many calls a fault has made fail, so that a test can wait until somebody has met it.
+  /// The number of calls that a fault has made fail, so that a test can wait for the first one.
   public var failures: Int { failed.load(ordering: .relaxed) }
   /// The capacity of the wrapped sink.
   public var capacity: UInt64? { base.capacity }
@@ -79,6 +79,6 @@ public final class FaultyBackupSink: BackupSink {
 
   private func failure(_ code: BackupSinkError.Code, _ name: String, _ fault: Fault) -> BackupSinkError {
     failed.add(1, ordering: .relaxed)
-    return BackupSinkError(code, name, "a test has given the sink the fault '\(fault)'")
+    return BackupSinkError(code, name, "a test injected the fault '\(fault)'")
   }
 }

@@ -23,7 +23,7 @@ public final class InMemoryBackupSink: BackupSink {
       }
       if let capacity, state.bytes + UInt64(bytes.count) > capacity {
         throw BackupSinkError(
-          .full, name, "the sink in memory holds \(capacity >> 20) MiB: give the cluster a larger one")
+          .full, name, "the in-memory sink is limited to \(capacity >> 20) MiB; configure a larger one")
       }
       state.objects[name] = bytes
       state.bytes += UInt64(bytes.count)
@@ -35,7 +35,7 @@ public final class InMemoryBackupSink: BackupSink {
     guard let bytes = state.withLock({ $0.objects[name] }) else { throw BackupSinkError(.notFound, name) }
     guard let range else { return bytes }
     guard range.lowerBound >= 0, range.upperBound <= bytes.count else {
-      throw BackupSinkError(.invalid, name, "it has \(bytes.count) bytes, and \(range) was asked for")
+      throw BackupSinkError(.invalid, name, "the range \(range) is outside the object of \(bytes.count) bytes")
     }
     return Array(bytes[range])
   }

@@ -1,11 +1,12 @@
-/// Writes to a sink that is near, and forwards from there to one that is far, slow or sometimes away.
+/// Writes to a local sink, and forwards from there to one that is remote, slow or sometimes unreachable.
 ///
-/// A write is durable when `near` has it. A task forwards the objects in the order in which they were written, also
-/// those that a former process left, and deletes each from `near` when `far` has it. So whoever looks at `far` alone
-/// never finds an object without those that were written before it.
+/// A write is durable once `near` has it. A task forwards the objects in the order in which they were written,
+/// including those left by an earlier process, and deletes each from `near` once `far` has it. `far` therefore never
+/// has an object without the ones that were written before it.
 ///
-/// While `far` is away, writes go on until `near` is full, and what `near` has can be read. Lists and deletes fail
-/// then, since they need both. `near` belongs to one spool at a time, which keeps its notes there under `zz.spool/`.
+/// While `far` is unreachable, writes continue until `near` is full, and the objects in `near` can be read. Lists and
+/// deletes fail, because they need both sinks. `near` belongs to one spool at a time, which keeps its queue there under
+/// `zz.spool/`.
 public final class SpoolingBackupSink: BackupSink {
   private let spool: Spool
 
@@ -61,8 +62,8 @@ public final class SpoolingBackupSink: BackupSink {
 
   /// Waits until `far` has everything that was written before this call.
   ///
-  /// - Throws: a failure that waiting does not mend, such as `.denied`; `.unavailable` where the task is cancelled;
-  ///   `.exists`, once, where `far` had other bytes under a name and has kept them.
+  /// - Throws: A failure that retrying cannot fix, such as `.denied`; `.unavailable` if the task is cancelled;
+  ///   `.exists`, once, if `far` has kept different bytes under a name.
   public func drain() async throws(BackupSinkError) { try await spool.drain() }
 
   /// Forwards everything that was written before this call, and throws the first failure instead of waiting.
@@ -75,6 +76,8 @@ public final class SpoolingBackupSink: BackupSink {
 
   private static func check(_ name: String, size: Int = 0) throws(BackupSinkError) {
     try BackupObject.check(name, size: size)
-    guard !Spool.isNote(name + "/") else { throw BackupSinkError(.invalid, name, "the spool keeps its notes there") }
+    guard !Spool.isNote(name + "/") else {
+      throw BackupSinkError(.invalid, name, "this name is reserved for the spool")
+    }
   }
 }

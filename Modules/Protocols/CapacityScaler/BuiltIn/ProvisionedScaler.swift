@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 import BorealisCore
 
-/// An instance of one class: its size changes when somebody changes the class.
+/// An instance of a fixed class, whose capacity changes only when the class is modified.
 public struct ProvisionedScaler: CapacityScaler, Hashable {
   /// The class.
   public let instanceClass: InstanceClass

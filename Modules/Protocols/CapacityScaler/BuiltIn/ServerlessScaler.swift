@@ -1,15 +1,15 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// Serverless v2: an instance grows at once to what its load needs, shrinks gradually, and may pause.
+/// An instance that grows immediately with its load, shrinks gradually and can pause, like Aurora Serverless v2.
 ///
-/// The *demand* is the size that the load would fill: by its processors, or by the memory that it wants. Nothing is
-/// throttled, so one measurement tells it.
+/// The *demand* is the capacity that the load would fill, by CPU or by memory. Instances are not throttled, so a single
+/// measurement reveals it.
 ///
-/// - Above 90 % of the size, the instance grows so that the demand is 70 %.
-/// - After a minute in which four fifths of the size would have done, it shrinks by an eighth every 15 s.
-/// - A reader of tier 0 or 1 is never smaller than the writer.
-/// - A range from 0 answers 0 when no instance of the cluster has had a client for `pauseAfter`.
+/// - When the demand exceeds 90 % of the capacity, the instance grows until the demand is 70 %.
+/// - After a minute in which four fifths of the capacity would have sufficed, it shrinks by an eighth every 15 s.
+/// - A reader in tier 0 or 1 is never smaller than the writer.
+/// - With a range from 0, the result is 0 when no instance of the cluster has had a client for `pauseAfter`.
 public struct ServerlessScaler: CapacityScaler, Hashable {
   /// Source: Aurora user guide, "Scaling to zero ACUs": five minutes by default, and a day at most.
   public static let defaultPause = Duration.seconds(300)
@@ -17,11 +17,11 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   private static let (growAbove, target, shrinkBelow) = (0.9, 0.7, 0.8)
   private static let (calmNanoseconds, stepNanoseconds): (UInt64, UInt64) = (60_000_000_000, 15_000_000_000)
 
-  /// The least and the most ACUs outside of the schedule's windows.
+  /// The minimum and maximum capacity in ACU outside the windows of the schedule.
   public let range: ClosedRange<Double>
-  /// How long nobody has to use the cluster before it pauses; nil: `defaultPause`.
+  /// How long the cluster must be unused before it pauses, or nil for `defaultPause`.
   public let pauseAfter: Duration?
-  /// Other ranges at some times.
+  /// Ranges that replace `range` at certain times.
   public let schedule: Schedule<Double>
 
   /// The last answer in half ACUs, and when it was given.
@@ -32,37 +32,39 @@ public struct ServerlessScaler: CapacityScaler, Hashable {
   /// The most half ACUs that the load has needed since the last step, or since it is calm.
   private var peak = 0
 
-  /// Makes a scaler; what is wrong with it (`problem`) is told when a configuration is checked.
+  /// Creates a scaler, whose settings are checked when the configuration is validated.
   ///
   /// - Parameters:
-  ///   - range: 0 to 256 ACU in steps of 0.5, and up to 0.5 at least.
-  ///   - pauseAfter: a second to a day; only where the least is 0 at some time.
-  ///   - schedule: other ranges at some times.
+  ///   - range: A range within 0 to 256 ACU in multiples of 0.5, with a maximum of at least 0.5.
+  ///   - pauseAfter: One second to one day; allowed only if the minimum is 0 at some time.
+  ///   - schedule: Ranges that replace `range` at certain times.
   public init(_ range: ClosedRange<Double>, pauseAfter: Duration? = nil, schedule: Schedule<Double> = [:]) {
     (self.range, self.pauseAfter, self.schedule) = (range, pauseAfter, schedule)
   }
 
-  /// What is wrong with its settings, and what would be right; nil where it may be used.
+  /// What is wrong with the settings and how to correct it, or nil if they are valid.
   public var problem: (reason: String, remedy: String)? {
     for range in [range] + schedule.entries.map(\.bounds) {
       let isInSteps = [range.lowerBound, range.upperBound].allSatisfy { Double(Self.halves($0)) == $0 * 2 }
       guard !isInSteps || range.upperBound == 0 else { continue }
       return (
-        "is \(plain(range.lowerBound)) to \(plain(range.upperBound)) ACU",
-        "give steps of 0.5 from 0 to 256, and at least 0.5 as the most"
+        "has a range of \(plain(range.lowerBound)) to \(plain(range.upperBound)) ACU",
+        "specify multiples of 0.5 from 0 to 256, with a maximum of at least 0.5"
       )
     }
     guard let pauseAfter else { return nil }
-    if bounds.lowerBound.acu > 0 { return ("has a time to pause, and never goes to 0 ACU", "give a range from 0") }
-    return Self.pauses.contains(pauseAfter) ? nil : ("pauses after \(pauseAfter)", "give 1 to 86400 seconds")
+    if bounds.lowerBound.acu > 0 {
+      return ("has a pause delay, but its minimum is above 0 ACU", "start the range at 0")
+    }
+    return Self.pauses.contains(pauseAfter) ? nil : ("pauses after \(pauseAfter)", "specify 1 to 86400 seconds")
   }
 
-  /// The least and the most at any time.
+  /// The minimum and maximum capacity at any time.
   public var bounds: ClosedRange<InstanceCapacity> {
     let all = schedule.hull(with: range)
     return Self.capacity(Self.halves(all.lowerBound))...Self.capacity(Self.halves(all.upperBound))
   }
-  /// The least with which an instance runs.
+  /// The smallest capacity at which the instance runs.
   public var initial: InstanceCapacity { bounds.nearest(to: .leastRunning) }
 
   /// The next size, from the one that the instance has.

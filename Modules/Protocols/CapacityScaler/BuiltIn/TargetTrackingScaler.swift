@@ -1,34 +1,33 @@
 import BorealisClusterModel
 public import BorealisCore
 
-/// Keeps as many readers as hold their mean load at a target: eager to add, careful to remove.
+/// Keeps as many readers as are needed to hold their mean load at a target.
 ///
-/// Readers are added, several at once, when the load was above the target for a fifth of `scaleOutCooldown`. One is
-/// removed when the others would have stayed below nine tenths of the target for three times `scaleInCooldown`. After
-/// each change of their number the cooldowns pass first. Without a reader, the writer's load counts.
+/// Readers are added, several at once, when the load has been above the target for a fifth of `scaleOutCooldown`. One
+/// is removed when the others would have stayed below 90 % of the target for three times `scaleInCooldown`. After each
+/// change in their number, the cooldown has to pass first. In a cluster without readers, the writer's load is used.
 ///
 /// Source: Aurora user guide, "Amazon Aurora Auto Scaling with Aurora Replicas".
 public struct TargetTrackingScaler: ReaderScaler, Hashable {
-  /// What is held, as the mean of the readers.
+  /// The mean load of the readers that the scaler maintains.
   public enum Target: Hashable, Sendable {
-    /// This share of a reader's processors, above 0 and up to 1; of its greatest size where it is serverless.
+    /// A CPU utilization above 0 and up to 1, relative to the maximum capacity if the reader is serverless.
     case cpu(Double)
-    /// So many connections, 1 or more.
+    /// A number of connections per reader, at least 1.
     case connections(Int)
   }
-  /// Source: as the type's.
+  /// Five minutes, as in Aurora.
   public static let defaultCooldown = Duration.seconds(300)
-  private static let cooldowns = Duration.zero...Duration.seconds(86_400)
 
-  /// The least and the most readers outside of the schedule's windows.
+  /// The minimum and maximum number of readers outside the windows of the schedule.
   public let range: ClosedRange<Int>
-  /// What is held.
+  /// The mean load that the scaler maintains.
   public let target: Target
-  /// The least time between a change and more readers.
+  /// The minimum time between a change and the addition of readers.
   public let scaleOutCooldown: Duration
-  /// The least time between a change and fewer readers.
+  /// The minimum time between a change and the removal of a reader.
   public let scaleInCooldown: Duration
-  /// Other ranges at some times; they hold at once.
+  /// Ranges that replace `range` at certain times, and take effect immediately.
   public let schedule: Schedule<Int>
 
   private var count: Int?
@@ -36,9 +35,9 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
   private var aboveSince: Instant?
   private var belowSince: Instant?
 
-  /// Makes a scaler; what is wrong with it (`problem`) is told when a configuration is checked.
+  /// Creates a scaler, whose settings are checked when the configuration is validated.
   ///
-  /// Ranges lie within 0...15, and cooldowns within a day.
+  /// Ranges must lie within 0...15, and a cooldown is at most a day.
   public init(
     _ range: ClosedRange<Int>, target: Target, scaleOutCooldown: Duration = defaultCooldown,
     scaleInCooldown: Duration = defaultCooldown, schedule: Schedule<Int> = [:]
@@ -47,30 +46,22 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
     (self.scaleOutCooldown, self.scaleInCooldown) = (scaleOutCooldown, scaleInCooldown)
   }
 
-  /// What is wrong with its settings, and what would be right; nil where it may be used.
+  /// What is wrong with the settings and how to correct it, or nil if they are valid.
   public var problem: (reason: String, remedy: String)? {
-    if bounds.lowerBound < 0 || bounds.upperBound > 15 {
-      return ("is \(bounds.lowerBound) to \(bounds.upperBound) readers", "give 0 to 15")
-    }
-    for cooldown in [scaleOutCooldown, scaleInCooldown] where !Self.cooldowns.contains(cooldown) {
-      return ("has a cooldown of \(cooldown)", "give 0 to 86400 seconds")
-    }
+    if let problem = readerScalingProblem(bounds, cooldowns: [scaleOutCooldown, scaleInCooldown]) { return problem }
     return switch target {
     case .cpu(let share) where !(share > 0 && share <= 1):
-      ("holds \(plain(share)) of the processors", "give a share above 0 and up to 1, such as 0.6")
-    case .connections(let count) where count < 1: ("holds \(count) connections", "give 1 or more")
+      ("has a CPU target of \(plain(share))", "specify a value above 0 and up to 1, such as 0.6")
+    case .connections(let count) where count < 1: ("has a target of \(count) connections", "specify 1 or more")
     default: nil
     }
   }
 
-  /// The least and the most at any time.
+  /// The minimum and maximum number of readers at any time.
   public var bounds: ClosedRange<Int> { schedule.hull(with: range) }
 
-  /// How many readers there shall be.
+  /// Returns the number of readers that holds the target.
   public mutating func readers(for cluster: ClusterLoad, now: Instant) -> Int {
-    func hasPassed(_ time: Duration, since moment: Instant?) -> Bool {
-      moment.map { .nanoseconds(now.nanoseconds - min(now, $0).nanoseconds) >= time } ?? false
-    }
     let readers = cluster.readers
     if let count, count != readers.count { (changedAt, aboveSince, belowSince) = (now, nil, nil) }
     count = readers.count
@@ -80,11 +71,11 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
     let rest = readers.count == 1 ? 1 - (cluster.writer.map(share) ?? 0) : Double(readers.count - 1)
     belowSince = demand < 0.9 * rest ? belowSince ?? now : nil
     var wanted = readers.count
-    if hasPassed(scaleOutCooldown / 5, since: aboveSince),
-      changedAt == nil || hasPassed(scaleOutCooldown, since: changedAt)
+    if now.isAtLeast(scaleOutCooldown / 5, after: aboveSince),
+      changedAt == nil || now.isAtLeast(scaleOutCooldown, after: changedAt)
     {
       wanted = Int(min(16, demand).rounded(.up))
-    } else if hasPassed(scaleInCooldown * 3, since: belowSince) {
+    } else if now.isAtLeast(scaleInCooldown * 3, after: belowSince) {
       wanted -= 1
     }
     let range = schedule.bounds(at: cluster.wallClockSeconds) ?? range
@@ -99,5 +90,14 @@ public struct TargetTrackingScaler: ReaderScaler, Hashable {
       case .connections(let target): Double(load.connections) / Double(target)
       }
     return share > 0 ? min(1000, share) : 0
+  }
+}
+
+extension ReaderScaler where Self == TargetTrackingScaler {
+  /// Readers whose mean load is held at a target, as in `.targetTracking(1...8, target: .cpu(0.6))`.
+  public static func targetTracking(
+    _ range: ClosedRange<Int>, target: TargetTrackingScaler.Target
+  ) -> TargetTrackingScaler {
+    TargetTrackingScaler(range, target: target)
   }
 }

@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// Where the fewest connections are; by turns where they are equal.
+/// Chooses the instance with the fewest open connections, and takes turns among equals.
 public struct LeastConnectionsResolver: EndpointResolver {
   private var ties = RoundRobinResolver()
   /// Makes the resolver.
@@ -14,6 +14,6 @@ public struct LeastConnectionsResolver: EndpointResolver {
 }
 
 extension EndpointResolver where Self == LeastConnectionsResolver {
-  /// Where the fewest connections are.
+  /// Routes each connection to the instance with the fewest open connections.
   public static var leastConnections: LeastConnectionsResolver { LeastConnectionsResolver() }
 }

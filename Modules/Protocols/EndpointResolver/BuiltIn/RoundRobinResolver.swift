@@ -1,7 +1,7 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// One after the other.
+/// Chooses the instances in turn, in the order of their names.
 public struct RoundRobinResolver: EndpointResolver {
   private var last: InstanceIdentifier?
   /// Begins with the first by name.
@@ -17,6 +17,6 @@ public struct RoundRobinResolver: EndpointResolver {
 }
 
 extension EndpointResolver where Self == RoundRobinResolver {
-  /// One after the other.
+  /// Routes connections to the instances in turn.
   public static var roundRobin: RoundRobinResolver { RoundRobinResolver() }
 }

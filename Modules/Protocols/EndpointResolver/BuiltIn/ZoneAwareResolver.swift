@@ -1,10 +1,9 @@
 public import BorealisClusterModel
 public import BorealisCore
 
-/// In the zone of the one who connects, where there is an instance; else anywhere: no traffic between zones without
-/// need.
+/// Chooses an instance in the client's zone if there is one, which avoids traffic between zones.
 public struct ZoneAwareResolver: EndpointResolver {
-  /// Balances those who come from zones without an instance, or from nobody knows where.
+  /// Balances clients whose zone is unknown or has no instance.
   private var base: any EndpointResolver
   // Each zone has turns of its own: with one for all, a connection from another zone would move this zone's turn, and
   // two zones that connect in turn would leave the second instance of each without any.
@@ -31,6 +30,6 @@ public struct ZoneAwareResolver: EndpointResolver {
 }
 
 extension EndpointResolver where Self == ZoneAwareResolver {
-  /// In the zone of the one who connects, else anywhere.
+  /// Routes each connection to an instance in the client's zone, or to any instance if there is none.
   public static var zoneAware: ZoneAwareResolver { ZoneAwareResolver() }
 }

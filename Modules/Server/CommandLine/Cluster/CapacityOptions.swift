@@ -2,19 +2,22 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 
-/// What `borealis up` is told of scaling and billing; it counts whenever it is given, and stays.
+/// The scaling and billing options of `borealis up`, which apply at any start and are saved in `cluster.json`.
 struct CapacityOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Readers that come and go: '1-8 cpu 0.6', '1-8 connections 100', or none. Default: none.", valueName: "scaler"))
+      """
+      Add and remove readers automatically: '1-8 cpu 0.6' or '1-8 connections 100' (target tracking), \
+      'predictive 1-8 cpu 0.6', 'step 1-8 cpu above 0.7 add 2 below 0.3 remove 1', or none. Default: none.
+      """, valueName: "scaler"))
   var readerScaling: String?
-  @Option(help: "How storage and I/O would be billed: standard, io-optimized. Default: standard.") var tier: String?
+  @Option(help: "The storage tier for cost estimates: standard or io-optimized. Default: standard.") var tier: String?
 
   func applied(to known: ClusterFile) throws -> ClusterFile {
     var file = known
     if let readerScaling {
       file.readerScaling =
-        readerScaling == "none" ? nil : BuiltInScalers.name(of: try BuiltInScalers.readers(named: readerScaling))
+        readerScaling == "none" ? nil : BuiltInScalers.name(of: try BuiltInScalers.readerScaler(named: readerScaling))
     }
     if let tier {
       file.storageTier = tier.lowercased()
