@@ -399,6 +399,7 @@ let package = Package(
 
     // MARK: Tests
 
+    .target(name: "BorealisTestSupport", path: "Tests/Support"),
     .target(name: "CBorealisAllocationCounter", path: "Tests/AllocationCounter"),
     // A program of its own, which the tests start: whoever serves a mount must not wait for it.
     .executableTarget(name: "CBorealisMountProbe", path: "Tests/MountProbe"),
@@ -412,22 +413,30 @@ let package = Package(
       name: "BackupSinkTests",
       dependencies: [
         "BorealisBackupSink", "BorealisConformance", "BorealisDirectoryBackupSink", "BorealisS3", "BorealisSystem",
+        "BorealisTestSupport",
       ], path: "Tests/BackupSinkTests"),
     .testTarget(
-      name: "BackupTests", dependencies: ["Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisSystem"],
+      name: "BackupTests",
+      dependencies: [
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisSystem", "BorealisTestSupport",
+      ],
       path: "Tests/BackupTests"),
     .testTarget(
       name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance", "BorealisMachines"],
       path: "Tests/ClusterSeamTests"),
     .testTarget(
-      name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem"], path: "Tests/ClusterTests"),
+      name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem", "BorealisTestSupport"],
+      path: "Tests/ClusterTests"),
     .testTarget(
       name: "ControlTests",
-      dependencies: ["Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem"],
+      dependencies: [
+        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem", "BorealisTestSupport",
+      ],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
     .testTarget(
-      name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory"], path: "Tests/CrashTests"),
+      name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory", "BorealisTestSupport"],
+      path: "Tests/CrashTests"),
     .testTarget(
       name: "EtcdTests",
       dependencies: [
@@ -435,7 +444,9 @@ let package = Package(
       ], path: "Tests/EtcdTests"),
     .testTarget(
       name: "FileSystemTests",
-      dependencies: ["Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisVolume"],
+      dependencies: [
+        "Borealis", "BorealisCore", "BorealisFileSystem", "BorealisSystem", "BorealisTestSupport", "BorealisVolume",
+      ],
       path: "Tests/FileSystemTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "FoundationTests", dependencies: ["Borealis", "BorealisFoundation"], path: "Tests/FoundationTests"),
@@ -449,17 +460,20 @@ let package = Package(
       name: "MachinesTests",
       dependencies: [
         "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageNode", "BorealisSystem",
-        "BorealisTCP",
+        "BorealisTCP", "BorealisTestSupport",
       ],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
-      dependencies: ["Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMount", "BorealisService"],
+      dependencies: [
+        "Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMount", "BorealisService",
+        "BorealisTestSupport",
+      ],
       path: "Tests/MountTests"),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: [
-        "Borealis", "BorealisObservability",
+        "Borealis", "BorealisObservability", "BorealisTestSupport",
         .product(name: "CoreMetrics", package: "swift-metrics", condition: .when(traits: ["Observability"])),
         .product(name: "Logging", package: "swift-log", condition: .when(traits: ["Observability"])),
         .product(name: "MetricsTestKit", package: "swift-metrics", condition: .when(traits: ["Observability"])),
@@ -469,10 +483,11 @@ let package = Package(
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisClusterModel", "BorealisCommandLine", "BorealisComputeEngine",
         "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem", "BorealisLaboratory",
-        "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+        "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem", "BorealisTestSupport",
       ], path: "Tests/PostgreSQLTests"),
     .testTarget(
-      name: "RADOSTests", dependencies: ["Borealis", "BorealisConformance", "BorealisRADOS", "BorealisSystem"],
+      name: "RADOSTests",
+      dependencies: ["Borealis", "BorealisConformance", "BorealisRADOS", "BorealisSystem", "BorealisTestSupport"],
       path: "Tests/RADOSTests"),
     .testTarget(
       name: "ReplicationPolicyTests",
@@ -481,7 +496,7 @@ let package = Package(
     .testTarget(
       name: "RouterTests",
       dependencies: [
-        "Borealis", "BorealisRouter", "BorealisSystem",
+        "Borealis", "BorealisRouter", "BorealisSystem", "BorealisTestSupport",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Tests/RouterTests"),
@@ -508,7 +523,7 @@ let package = Package(
       name: "StorageBackendTests",
       dependencies: [
         "BorealisConformance", "BorealisCore", "BorealisFileStorageBackend", "BorealisStorageBackend", "BorealisSystem",
-        "CBorealisSystem",
+        "BorealisTestSupport", "CBorealisSystem",
       ], path: "Tests/StorageBackendTests"),
     .testTarget(
       name: "StorageNodeTests",
@@ -518,19 +533,21 @@ let package = Package(
     .testTarget(
       name: "TransportTests",
       dependencies: [
-        "Borealis", "BorealisConformance", "BorealisCore", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+        "Borealis", "BorealisConformance", "BorealisCore", "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
+        "CBorealisTCP",
       ], path: "Tests/TransportTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "VolumeHostTests",
       dependencies: [
-        "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisWire",
+        "Borealis", "BorealisCore", "BorealisMetadataStore", "BorealisSystem", "BorealisTestSupport",
+        "BorealisTransport", "BorealisWire",
       ], path: "Tests/VolumeHostTests"),
     .testTarget(
       name: "VolumeTests",
       dependencies: ["BorealisCore", "BorealisReplicationPolicy", "BorealisVolume", "BorealisWire"],
       path: "Tests/VolumeTests"),
     .testTarget(
-      name: "WireTests", dependencies: ["BorealisCore", "BorealisWire"], path: "Tests/WireTests",
+      name: "WireTests", dependencies: ["BorealisCore", "BorealisTestSupport", "BorealisWire"], path: "Tests/WireTests",
       resources: [.copy("Fixtures")]),
   ],
   cLanguageStandard: .c11
@@ -538,35 +555,38 @@ let package = Package(
 
 // MARK: - How the targets are built
 
-/// `make test` builds without optimisation, and sets this to have the package's own libraries and its tool optimised
-/// all the same: the simulator and the crash harness do real work, and other packages, examples and tests only call
-/// them.
+/// `make test` and `make demo` set this for their debug builds. It optimizes the storage path, where the simulator and
+/// the crash tests spend their time, and compiles the other targets in the way that is fastest from scratch.
 let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
-/// `make test-only SUITES=…` names the test targets that are built, with commas between them.
+let optimizedFolders = [
+  "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation", "Plugins/StorageBackend/",
+  "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
+  // These tests count heap allocations, including their own.
+  "Tests/AllocationTests",
+]
+/// The test builds disable indexing to save time, but SwiftPM's test discovery needs an index of the test targets.
+let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
+/// `make test-only SUITES=…` names the test targets to build, separated by commas.
 if let suites = Context.environment["BOREALIS_SUITES"]?.split(separator: ",").map(String.init), !suites.isEmpty {
   package.targets.removeAll { $0.type == .test && !suites.contains($0.name) }
 }
-/// The test builds disable indexing to save time, but SwiftPM's test discovery needs an index of the test targets.
-let indexStore = Context.environment["BOREALIS_INDEX_STORE"]
 
 for target in package.targets where target.type != .system {
-  let isOptimised = isTestBuild && target.path?.hasPrefix("Examples/") == false && target.type != .test
   guard !target.name.hasPrefix("CBorealis") else {
-    if isOptimised { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
+    if isTestBuild { target.cSettings = (target.cSettings ?? []) + [.unsafeFlags(["-O2"])] }
     continue
   }
-  target.swiftSettings = [
-    .swiftLanguageMode(.v6),
-    .enableUpcomingFeature("ExistentialAny"),
-    .enableUpcomingFeature("MemberImportVisibility"),
-    .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
-  ]
-  if target.type == .test, let indexStore {
-    target.swiftSettings?.append(.unsafeFlags(["-index-store-path", indexStore]))
+  var flags: [String] = []
+  if isTestBuild {
+    flags += ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
+    if optimizedFolders.contains(where: { target.path?.hasPrefix($0) == true }) { flags.append("-O") }
   }
-  // Tests that count heap allocations are part of what they measure.
-  if isOptimised || isTestBuild && target.name == "AllocationTests" {
-    target.swiftSettings?.append(
-      .unsafeFlags(["-O", "-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]))
-  }
+  if target.type == .test, let indexStore { flags += ["-index-store-path", indexStore] }
+  target.swiftSettings =
+    [
+      .swiftLanguageMode(.v6),
+      .enableUpcomingFeature("ExistentialAny"),
+      .enableUpcomingFeature("MemberImportVisibility"),
+      .enableUpcomingFeature("NonisolatedNonsendingByDefault"),
+    ] + (flags.isEmpty ? [] : [.unsafeFlags(flags)])
 }

@@ -1,4 +1,5 @@
 #if S3
+  import BorealisTestSupport
   import BorealisBackupSink
   import BorealisConformance
   import BorealisS3
@@ -184,7 +185,7 @@
       let server = try ScriptedServer([.silence, .silence, .silence, .status(204)])
       let sink = try server.sink { ($0.connections, $0.silenceLimit) = (1, .seconds(3600)) }
       let first = Task { await failure { try await sink.read("a", nil) } }
-      try await eventually { server.requests.count == 1 }
+      try await waitUntil { server.requests.count == 1 }
       let waiting = Task { await failure { try await sink.read("a", nil) } }
       for call in [waiting, first] {
         try await Task.sleep(for: .milliseconds(20))
@@ -195,7 +196,7 @@
       #expect(await failure { try await quiet.read("a", nil) }?.code == .unavailable)
       let brief = try server.sink { ($0.attempts, $0.silenceLimit, $0.requestLimit) = (1, .seconds(3600), .seconds(2)) }
       #expect(await failure { try await brief.read("a", nil) }?.code == .unavailable)
-      try await eventually { server.requests.count == 3 }
+      try await waitUntil { server.requests.count == 3 }
       try await sink.delete("a")
     }
   }

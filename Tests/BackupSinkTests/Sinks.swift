@@ -23,15 +23,6 @@ func failure(_ call: () async throws -> Any) async -> BackupSinkError? {
   return nil
 }
 
-/// Waits for a condition, a minute at most.
-func eventually(sourceLocation: SourceLocation = #_sourceLocation, _ condition: () async throws -> Bool) async throws {
-  let deadline = ContinuousClock.now + .seconds(60)
-  while try await !condition() {
-    try #require(ContinuousClock.now < deadline, "it did not happen within a minute", sourceLocation: sourceLocation)
-    try await Task.sleep(for: .milliseconds(5))
-  }
-}
-
 extension BackupSink {
   func names(_ prefix: String = "") async throws -> [String] {
     try await list(prefix, after: nil, limit: 1000).map(\.name)

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisBackupSink
 import BorealisDirectoryBackupSink
 import BorealisSystem
@@ -25,10 +26,10 @@ import Testing
     for name in ["layer", "log", "layer", "base"] { try await spool.write(name, filled(10)) }
     #expect(spool.backlogBytes == 30)
     #expect(try await spool.read("log", 2..<4) == filled(2))
-    if fault != .slow(.seconds(3600)) { try await eventually { spool.forwardingFailure != nil } }
+    if fault != .slow(.seconds(3600)) { try await waitUntil { spool.forwardingFailure != nil } }
     #expect(try await store.names() == [])
     far.fault = nil
-    try await eventually { try await near.names() == [] && spool.forwardingFailure == nil }
+    try await waitUntil { try await near.names() == [] && spool.forwardingFailure == nil }
     #expect(arrived.withLock { $0 } == ["layer", "log", "base"])
     #expect(spool.backlogBytes == 0)
     #expect(try await spool.read("log", nil) == filled(10))
@@ -47,7 +48,7 @@ import Testing
     try await near.write("zz.spool/0000000000000009", Array("never".utf8))
     far.fault = nil
     let spool = SpoolingBackupSink(near: near, far: far)
-    try await eventually { Files.names(in: scratch.path) == [] }
+    try await waitUntil { Files.names(in: scratch.path) == [] }
     #expect(arrived.withLock { $0 } == ["unnoted", "z", "m", "a"])
     await spool.close()
   }
@@ -57,18 +58,18 @@ import Testing
     var late = AlteredSink(base: store)
     late.onWrite = { base, name, bytes in
       step.withLock { $0 = 1 }
-      try await eventually { step.withLock { $0 == 2 } }
+      try await waitUntil { step.withLock { $0 == 2 } }
       try await base.write(name, bytes)
       step.withLock { $0 = 3 }
     }
     let spool = SpoolingBackupSink(near: near, far: late)
     try await spool.write("a", [1])
-    try await eventually { step.withLock { $0 == 1 } }
+    try await waitUntil { step.withLock { $0 == 1 } }
     let deleting = Task { try await spool.delete("a") }
     try await Task.sleep(for: .milliseconds(50))
     step.withLock { $0 = 2 }
     try await deleting.value
-    try await eventually { step.withLock { $0 == 3 } }
+    try await waitUntil { step.withLock { $0 == 3 } }
     #expect(try await store.names() + near.names() == [])
   }
 
@@ -86,7 +87,7 @@ import Testing
     far.fault = nil
     try await spool.drain()
     #expect(try await store.names() == ["stored"])
-    try await eventually { try await near.names() == [] }
+    try await waitUntil { try await near.names() == [] }
   }
 
   @Test func drainingWaitsForTheFarSinkAndCanBeCancelled() async throws {
@@ -94,7 +95,7 @@ import Testing
     let spool = SpoolingBackupSink(near: near, far: far)
     for name in ["a", "b"] { try await spool.write(name, [1]) }
     let (given, patient) = (Task { await failure { try await spool.drain() } }, Task { try await spool.drain() })
-    try await eventually { far.failures >= 3 }
+    try await waitUntil { far.failures >= 3 }
     #expect(try await spool.names() == ["a", "b"])
     given.cancel()
     #expect(await given.value?.code == .unavailable)

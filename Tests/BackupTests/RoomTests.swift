@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisClusterDirectory
 import BorealisSystem
@@ -27,12 +28,12 @@ import Testing
   private func rewrite(_ id: Int, of cluster: Cluster) async throws {
     try await cluster.writer.execute("REPLACE INTO t VALUES ($1, randomblob(250000))", id)
     // The log is not to be lost for being written faster than it is archived.
-    try await eventually("the backup has taken it, or is full") {
+    try await waitUntil("the backup has taken it, or is full") {
       await cluster.status().backup.map { $0.trouble != nil || $0.backlogBytes < 500_000 } ?? false
     }
   }
   private func expectRestorable(_ cluster: Cluster) async throws {
-    try await eventually("the backup goes on") { (try? await cluster.archive()) != nil }
+    try await waitUntil("the backup goes on") { (try? await cluster.archive()) != nil }
     let last = "SELECT sum(unicode(hex(v)) * id) + count(*) FROM t"
     let clone = try await cluster.clone("last")
     #expect(try await clone.writer.number(last) == cluster.writer.number(last))
@@ -85,7 +86,7 @@ import Testing
   }
 
   @Test func theSpoolStaysInTheClustersFile() async throws {
-    try await withTemporaryDirectory { directory in
+    try await withTemporaryPath { directory in
       try ClusterDirectory.prepare(directory)
       var file = ClusterFile(identifier: "shop", readers: 0, size: InstanceClass.localSmall.name)
       (file.backupTo, file.backupSpool) = (directory + "/far", true)

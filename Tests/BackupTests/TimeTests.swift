@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisSystem
 import Foundation
@@ -53,7 +54,7 @@ import Testing
     await #expect(throws: SQLError.self) { try await open.execute("COMMIT", parameters: []) }
     #expect(try await cluster.reader.number(count) == 3000)
     try await fill(cluster, 5)
-    try await eventually("the pages are copied") { await cluster.hasTold(.copied) }
+    try await waitUntil("the pages are copied") { await cluster.hasTold(.copied) }
     #expect(try await cluster.writer.number(count) == 3005)
     try await cluster.backtrack(to: .lsn(report.from.lsn))
     #expect(try await cluster.writer.number("SELECT count(*) FROM later") == 0)
@@ -62,7 +63,7 @@ import Testing
   }
 
   @Test func aRestoredClusterOutlivesItsBackup() async throws {
-    try await withTemporaryDirectory { directory in
+    try await withTemporaryPath { directory in
       let cluster = try await shop(
         Storage(.files(at: directory + "/a")), Backup(to: .directory(directory + "/backups")))
       try await fill(cluster, 5000)
@@ -80,7 +81,7 @@ import Testing
       let described = ClusterConfiguration("b") { Storage(.files(at: directory + "/b")) }
       let restored = try await Cluster.restore(described, from: .directory(directory + "/far"), to: .snapshot("full"))
       try await fill(restored, 1)
-      try await eventually("the pages are copied") { await restored.hasTold(.copied) }
+      try await waitUntil("the pages are copied") { await restored.hasTold(.copied) }
       await restored.stop()
       try FileManager.default.removeItem(atPath: directory + "/far")
       let again = try await Cluster.start(described)
@@ -134,7 +135,7 @@ import Testing
     try await fill(cluster, 10)
     let early = SystemClock.wallClock
     try await cluster.failover()
-    try await eventually("the trouble is shown") { await cluster.status().backup?.trouble != nil }
+    try await waitUntil("the trouble is shown") { await cluster.status().backup?.trouble != nil }
     sink.fault = nil
     let then = try await cluster.clone("then", at: .time(early))
     #expect(try await then.writer.number(count) == 10)
@@ -142,12 +143,12 @@ import Testing
 
     sink.fault = .away
     try await fill(cluster, 1)
-    try await eventually("the trouble is shown") { await cluster.status().backup?.trouble != nil }
+    try await waitUntil("the trouble is shown") { await cluster.status().backup?.trouble != nil }
     for _ in 0..<40 { try await cluster.writer.execute("REPLACE INTO t VALUES (0, randomblob(4000000))") }
     let lost = SystemClock.wallClock
     try await fill(cluster, 1)
     sink.fault = nil
-    try await eventually("the gap is told") { cluster.recentEvents.contains { $0.description.contains("has a gap") } }
+    try await waitUntil("the gap is told") { cluster.recentEvents.contains { $0.description.contains("has a gap") } }
     let now = try await cluster.clone("now")
     #expect(try await now.writer.number(count) == 13)
     await now.stop()
@@ -171,7 +172,7 @@ import Testing
       try await cluster.writer.execute("REPLACE INTO t VALUES (0, randomblob(500000))")
       moments.append(try await cluster.archive().time)
       // Nothing here depends on how fast a full copy is.
-      try await eventually("room is made") { try await cluster.backups().summary().bytes < 13 << 20 }
+      try await waitUntil("room is made") { try await cluster.backups().summary().bytes < 13 << 20 }
     }
     var refused = 0
     for moment in moments {
@@ -190,7 +191,7 @@ import Testing
   }
 
   @Test func aCopiedDirectoryGetsAHistoryOfItsOwn() async throws {
-    try await withTemporaryDirectory { directory in
+    try await withTemporaryPath { directory in
       let backup = Backup(to: .directory(directory + "/backups"))
       await (try await shop(Storage(.files(at: directory + "/a"), replication: .single), backup)).stop()
       try FileManager.default.copyItem(atPath: directory + "/a", toPath: directory + "/b")

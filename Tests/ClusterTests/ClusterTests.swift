@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Testing
 
@@ -226,7 +227,7 @@ struct ClusterTests {
 
   @Test("a cluster on files is there again when it is started again")
   func onFiles() async throws {
-    try await withTemporaryDirectory { directory in
+    try await withTemporaryPath { directory in
       let first = try await Cluster.files("orders", at: directory)
       try await first.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
       try await first.writer.execute("INSERT INTO t VALUES (7)")

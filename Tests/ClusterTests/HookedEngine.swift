@@ -64,16 +64,6 @@ final class HookedInstance: EngineInstance {
   func inject(_ fault: EngineFault) { inner.inject(fault) }
 }
 
-/// What a test tells an engine, or the other way round.
-final class Flag: Sendable {
-  private let value: Atomic<Bool>
-  init(_ isOn: Bool) { value = Atomic(isOn) }
-  var isOn: Bool {
-    get { value.load(ordering: .acquiring) }
-    set { value.store(newValue, ordering: .releasing) }
-  }
-}
-
 /// Counts something, from anywhere.
 final class Counter: Sendable {
   private let count = Atomic(0)

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Foundation
 import Synchronization

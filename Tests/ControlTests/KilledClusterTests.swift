@@ -1,4 +1,5 @@
 #if canImport(Glibc)
+  import BorealisTestSupport
   import Borealis
   import BorealisClusterDirectory
   import BorealisControl
@@ -10,7 +11,6 @@
   /// `borealis up` that is killed, and what others do until the next one.
   @Suite("Clusters whose process was killed", .timeLimit(.minutes(20)))
   struct KilledClusterTests {
-    private final class Flag: Sendable { let isRaised = Mutex(false) }
     /// A run of the tool, whose output goes to a file.
     private final class Run: @unchecked Sendable {
       // @unchecked: one task at a time uses it.
@@ -66,7 +66,7 @@
       let scripts = (1...2).map { i in
         Task {
           var failures: [String] = []
-          while !end.isRaised.withLock({ $0 }) {
+          while !end.isOn {
             let result = try await run(["sql", "--cluster", directory, "SELECT 1"], output: "\(directory).\(i)")
             // What was under way when the process was killed.
             let isCut = ["before it replied", "from the cluster failed", "closed the socket"].contains {
@@ -82,7 +82,7 @@
         up = try Run(["up", directory], output: directory + ".0")
         #expect(try await up.says("Ctrl-C stops it"), "\(up.text)")
       }
-      end.isRaised.withLock { $0 = true }
+      end.isOn = true
       for script in scripts { #expect(try await script.value == []) }
 
       up.kill()

@@ -72,11 +72,15 @@ struct StartTests {
       lease = nil
       let killed = try #require(refusal(directory))
       #expect(killed.reason == .killed && killed.description.contains("was killed"))
-      // Only root can give a directory away.
-      guard geteuid() == 0 else { return }
+    }
+  }
+
+  @Test(.enabled(if: geteuid() == 0, "only root can change the owner of a directory"))
+  func rootMayUseTheDirectoryOfAnotherUser() async throws {
+    try await withDirectory { directory in
+      try ClusterFile(identifier: "orders", readers: 0, size: "local.small").save(in: directory)
       #expect(chown(directory, 12_345, 12_345) == 0)
-      // Root may use it all the same.
-      #expect(refusal(directory)?.reason == .killed)
+      #expect(refusal(directory)?.reason == .notRunning)
     }
   }
 

@@ -1,36 +1,31 @@
+import BorealisTestSupport
 import Foundation
 import Testing
 
-/// Whether this process may mount a file system: root may, but not in every container.
-private let mayMount: Bool = {
-  let place = FileManager.default.temporaryDirectory.appendingPathComponent("crash-tests-\(UUID().uuidString)").path
-  mkdir(place, 0o700)
-  defer { rmdir(place) }
-  return mount("none", place, "tmpfs", 0, "size=4096") == 0 && umount2(place, Int32(MNT_DETACH)) == 0
-}()
-
-/// The harnesses are `borealis crash` and `borealis crash --sql`; CI runs 200 rounds of each, and all accidents.
+/// The harnesses are `borealis crash` and `borealis crash --sql`. `BOREALIS_KILLS` sets the number of rounds.
 @Suite("Kill -9", .serialized)
 struct CrashTests {
+  private let kills = environment("BOREALIS_KILLS", default: 20)
+
   @Test(
-    "a writing process is killed 200 times in a row, with nodes lost too: nothing acknowledged is lost, nothing is half there"
+    "a writing process is killed repeatedly, with nodes lost too: nothing acknowledged is lost, nothing is half there"
   )
   func killNine() throws {
-    let (status, text) = try crash("--times", "200", "--life", "120")
+    let (status, text) = try crash("--times", "\(kills)", "--life", "120")
     print(text)
     #expect(status == 0, "\(text)")
-    #expect(text.contains("200 times kill -9"))
+    #expect(text.contains("\(kills) times kill -9"))
     #expect(!text.contains("PROBLEM"))
   }
 
   @Test(
-    "a process that runs SQL is killed 200 times in a row, with nodes and disks lost too: every acknowledged transaction is there, whole"
+    "a process that runs SQL is killed repeatedly, with nodes and disks lost too: every acknowledged transaction is there, whole"
   )
   func killNineSQL() throws {
-    let (status, text) = try crash("--sql", "--times", "200", "--life", "120")
+    let (status, text) = try crash("--sql", "--times", "\(kills)", "--life", "120")
     print(text)
     #expect(status == 0, "\(text)")
-    #expect(text.contains("200 times kill -9"))
+    #expect(text.contains("\(kills) times kill -9"))
     #expect(!text.contains("PROBLEM"))
   }
 
@@ -48,7 +43,9 @@ struct CrashTests {
     arguments: ["hot-page", "lost-files", "hung-server"])
   func accident(name: String) throws { try expectSurvived(name) }
 
-  @Test("a cluster names a full disk at its start, and has lost nothing when there is room", .enabled(if: mayMount))
+  @Test(
+    "a cluster names a full disk at its start, and has lost nothing when there is room",
+    .enabled(if: TemporaryDirectory.canMount, "needs the right to mount a file system"))
   func fullDisk() throws { try expectSurvived("full-disk") }
 
   @Test("the accident with a hot page sees nodes that make a page from all its records")

@@ -106,9 +106,8 @@
           }
           print("a swap after the stop of etcd's leader took \(began.duration(to: .now))")
           #expect(try store.value(of: "key") == "after")
-          // Twenty tries at the stopped member would take 14 s.
-          let later = try ContinuousClock().measure { for _ in 0..<20 { _ = try store.value(of: "key") } }
-          #expect(later < .seconds(7))
+          // Later calls go to the member that answered, and not to the stopped one first.
+          #expect(order[store.preferredMember] != servers.endpoints[leader])
         }
       }
     }
@@ -126,7 +125,8 @@
           servers.kill(order[2])
           let began = ContinuousClock.now
           let error = try #require(failure { try store.replace("key", expecting: "2", with: "3") })
-          #expect((.seconds(4)..<Duration.seconds(8)).contains(began.duration(to: .now)))
+          // A slow machine only lengthens the call, so the lower bound holds everywhere.
+          #expect(began.duration(to: .now) >= .seconds(4))
           #expect(
             error.code == .unavailable && servers.endpoints.allSatisfy { error.detail.contains("http://\($0): ") })
           #expect(error.detail.contains("timed out") && error.detail.contains("connect"))

@@ -18,18 +18,3 @@ func makeFiles(_ change: (inout FileSystemOptions) -> Void = { _ in }) throws ->
   change(&options)
   return (try VolumeFileSystem.format(on: space, options: options), space)
 }
-
-/// A directory of its own, removed at the end.
-final class TemporaryDirectory {
-  let path: String
-  init() throws {
-    path = NSTemporaryDirectory() + "/borealis-fs-test-\(UUID().uuidString)"
-    try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-  }
-  deinit { try? FileManager.default.removeItem(atPath: path) }
-}
-
-/// A number of the environment, so that a longer campaign needs no edit.
-func environment(_ name: String, default value: UInt64) -> UInt64 {
-  ProcessInfo.processInfo.environment[name].flatMap { UInt64($0) } ?? value
-}

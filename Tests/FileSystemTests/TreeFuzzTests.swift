@@ -47,6 +47,7 @@ struct TreeFuzzTests {
     for i in 0..<20 { try files.unlink(FileName("file \(i)"), in: .root) }
     try files.unmount()
     let pages = UInt64(space.objects[ObjectID(1)] ?? 0)
+    var mountedCount = 0
     for _ in 0..<40 {
       let damaged = OverlaySpace(on: space, limit: .mebibytes(4))
       var transaction = MiniTransaction(pageSize: 2048)
@@ -60,6 +61,7 @@ struct TreeFuzzTests {
       var options = FileSystemOptions()
       options.reclaiming = .byHand
       guard let mounted = try? VolumeFileSystem.mount(damaged, options: options) else { continue }
+      mountedCount += 1
       _ = try? mounted.check()
       _ = try? mounted.list(.root)
       for i in 0..<60 {
@@ -69,5 +71,6 @@ struct TreeFuzzTests {
       }
       _ = try? mounted.reclaim()
     }
+    #expect(mountedCount >= 10, "too few damaged volumes were mounted to exercise the operations")
   }
 }

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisGlobal
 import BorealisSystem
 import Foundation

@@ -1,19 +1,10 @@
+import BorealisTestSupport
 import BorealisLeadership
 import BorealisSystem
 import Foundation
 import Testing
 
 @testable import BorealisMachines
-
-/// Waits until `condition` holds, generously; an error counts as not yet.
-func eventually(_ what: String, _ condition: () async throws -> Bool) async throws {
-  struct Late: Error { let what: String }
-  let deadline = ContinuousClock.now + .seconds(120)
-  while (try? await condition()) != true {
-    guard ContinuousClock.now < deadline else { throw Late(what: what) }
-    try await Task.sleep(for: .milliseconds(10))
-  }
-}
 
 /// What `body` throws, as text.
 func refusal(of body: () async throws -> Void) async -> String {

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisFileSystem
 import BorealisMount
@@ -11,7 +12,6 @@ import Testing
 /// What a mount refuses where it is told that there is little room.
 @Suite("Mount: room", .serialized)
 struct RoomTests {
-  private final class Flag: Sendable { let isShort = Atomic(false) }
 
   /// Runs `dd` on a file of the mount; what it said where it failed, nil where it did not.
   private static func write(
@@ -26,9 +26,9 @@ struct RoomTests {
 
   @Test func filesThatAreNotSmallGrowNoMore() throws {
     let flag = Flag()
-    let mounted = try Mounted { $0.refusesGrowth = { flag.isShort.load(ordering: .relaxed) } }
+    let mounted = try Mounted { $0.refusesGrowth = { flag.isOn } }
     #expect(try Self.write(mounted, "table", kibibytes: 1500, at: 0) == nil)
-    flag.isShort.store(true, ordering: .relaxed)
+    flag.isOn = true
     let refused = try Self.write(mounted, "table", kibibytes: 8, at: 1500)
     #expect(refused?.contains("No space left on device") == true, "\(refused ?? "it was written")")
     let allocated = try Programs.run(["fallocate", "-l", "2M", mounted.path("table")])
@@ -42,7 +42,7 @@ struct RoomTests {
     #expect(try Self.write(mounted, "log", kibibytes: 8, at: 4000) == nil)
     // Room can be made, and comes back.
     #expect(try Mounted.shell("truncate -s 8K \(mounted.path("table")) && rm \(mounted.path("log"))"))
-    flag.isShort.store(false, ordering: .relaxed)
+    flag.isOn = false
     #expect(try Self.write(mounted, "table", kibibytes: 2000, at: 0) == nil)
     #expect(try Self.write(mounted, "table", kibibytes: 8, at: 2000) == nil)
     try mounted.expectSound()

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisMount
 import Foundation
@@ -92,29 +93,7 @@ final class Started {
   func signal(_ number: Int32) { kill(process.processIdentifier, number) }
 }
 
-/// A directory of its own, removed at the end with what is mounted in it.
-final class TemporaryDirectory {
-  let path: String
-
-  init(in parent: String = NSTemporaryDirectory()) throws {
-    let made = parent + "/borealis-mount-\(UUID().uuidString)"
-    try FileManager.default.createDirectory(atPath: made, withIntermediateDirectories: true)
-    path = URL(fileURLWithPath: made).resolvingSymlinksInPath().path
-    chmod(path, 0o755)
-  }
-  deinit {
-    for line in ((try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? "").split(separator: "\n") {
-      let parts = line.split(separator: " ")
-      if parts.count > 1, parts[1].hasPrefix(path) { umount2(String(parts[1]), Int32(MNT_FORCE | MNT_DETACH)) }
-    }
-    try? FileManager.default.removeItem(atPath: path)
-  }
-  /// A new directory in it.
-  func make(_ name: String) throws -> String {
-    let below = path + "/" + name
-    try FileManager.default.createDirectory(atPath: below, withIntermediateDirectories: true)
-    return below
-  }
+extension TemporaryDirectory {
   /// One on a disk, to compare a mount with: `/tmp` may be in memory, where calls are missing that a mount has.
   static func onDisk() throws -> TemporaryDirectory {
     var found: TemporaryDirectory?
@@ -186,9 +165,4 @@ final class Mounted {
   }
   /// Takes the write quorum away.
   func loseQuorum() { for node in 0..<3 { fleet.stop(NodeID(UInt32(node))) } }
-}
-
-/// A number of the environment, so that a longer campaign needs no edit.
-func environment(_ name: String, default value: Int) -> Int {
-  ProcessInfo.processInfo.environment[name].flatMap { Int($0) } ?? value
 }

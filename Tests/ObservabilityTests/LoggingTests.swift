@@ -1,4 +1,5 @@
 #if Observability
+  import BorealisTestSupport
   import Borealis
   import BorealisObservability
   import Logging
@@ -33,18 +34,6 @@
     }
   }
 
-  /// Waits until `condition` holds, generously.
-  func eventually(_ what: Comment, _ condition: () async throws -> Bool) async throws {
-    let deadline = ContinuousClock.now + .seconds(300)
-    while try await !condition() {
-      guard ContinuousClock.now < deadline else {
-        Issue.record(what)
-        return
-      }
-      try await Task.sleep(for: .milliseconds(5))
-    }
-  }
-
   /// SQLite that says something as it starts, like a server.
   struct TalkingEngine: ComputeEngine {
     let name = "talking"
@@ -60,13 +49,13 @@
     func events() async throws {
       let (cluster, entries) = (try await Cluster.inMemory("orders"), MemoryLogHandler.Entries())
       let logging = Task { await cluster.log(to: Logger(label: "test") { _ in MemoryLogHandler(entries) }) }
-      try await eventually("the past is written") { entries.all("clusterStarted").count == 1 }
+      try await waitUntil("the past is written") { entries.all("clusterStarted").count == 1 }
       try await cluster.addReader(identifier: "extra")
       try await cluster.remove("extra")
       try await cluster.chaos.stopNode(NodeID(5))
       try await cluster.chaos.startNode(NodeID(5))
       try await cluster.chaos.killWriter()
-      try await eventually("a failover is written") { entries.all("failoverCompleted").count == 1 }
+      try await waitUntil("a failover is written") { entries.all("failoverCompleted").count == 1 }
       await cluster.stop()
       await logging.value
 
@@ -109,9 +98,9 @@
           Writer()
         })
       let logging = Task { await cluster.log(to: Logger(label: "test") { _ in MemoryLogHandler(entries) }) }
-      try await eventually("the writer's line") { entries.all("serverLog").count == 1 }
+      try await waitUntil("the writer's line") { entries.all("serverLog").count == 1 }
       try await cluster.addReader()
-      try await eventually("the reader's line") { entries.all("serverLog").count == 2 }
+      try await waitUntil("the reader's line") { entries.all("serverLog").count == 2 }
       await cluster.stop()
       await logging.value
       let lines = entries.all("serverLog")
@@ -125,7 +114,7 @@
     func cancellation() async throws {
       let (cluster, entries) = (try await Cluster.inMemory("orders", readers: 0), MemoryLogHandler.Entries())
       let logging = Task { await cluster.log(to: Logger(label: "test") { _ in MemoryLogHandler(entries) }) }
-      try await eventually("the past is written") { entries.all("clusterStarted").count == 1 }
+      try await waitUntil("the past is written") { entries.all("clusterStarted").count == 1 }
       logging.cancel()
       await logging.value
       try await cluster.addReader()

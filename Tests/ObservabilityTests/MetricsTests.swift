@@ -1,4 +1,5 @@
 #if Observability
+  import BorealisTestSupport
   import Borealis
   import BorealisObservability
   import CoreMetrics
@@ -33,13 +34,13 @@
       try await observed { cluster, factory in
         try await cluster.writer.execute("CREATE TABLE t AS SELECT zeroblob(100000) AS v")
         for label in ["borealis_memory_used_bytes", "borealis_working_set_bytes", "borealis_processors_used"] {
-          try await eventually("a load is measured") {
+          try await waitUntil("a load is measured") {
             _ = try await cluster.writer.rows("SELECT v FROM t")
             return last(factory, label, of("orders-1")) ?? 0 > 0
           }
         }
         #expect(last(factory, "borealis_capacity_acu", of("orders-1")) == 0.125)
-        try await eventually("writes are billed") {
+        try await waitUntil("writes are billed") {
           counted(factory, "borealis_volume_write_ios_total", [("cluster", "orders")]) > 0
         }
       }
@@ -50,18 +51,18 @@
       try await observed { cluster, factory in
         try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         for i in 1...9 { try await cluster.writer.execute("INSERT INTO t VALUES (?)", i) }
-        try await eventually("ten commits") { counted(factory, "borealis_commits_total", of("orders-1")) == 10 }
+        try await waitUntil("ten commits") { counted(factory, "borealis_commits_total", of("orders-1")) == 10 }
         #expect(counted(factory, "borealis_commits_total", of("orders-2")) == 0)
         let timer = try factory.expectTimer("borealis_commit_duration", of("orders-1"))
         #expect(!timer.values.isEmpty && timer.values.allSatisfy { $0 > 0 })
         let open = try await cluster.instance("orders-2").connect()
         _ = try await open.rows("SELECT 1")
         _ = try await open.rows("SELECT 2")
-        try await eventually("queries") { counted(factory, "borealis_queries_total", of("orders-2")) == 2 }
-        try await eventually("a connection") { last(factory, "borealis_connections", of("orders-2")) == 1 }
+        try await waitUntil("queries") { counted(factory, "borealis_queries_total", of("orders-2")) == 2 }
+        try await waitUntil("a connection") { last(factory, "borealis_connections", of("orders-2")) == 1 }
         open.close()
-        try await eventually("no connection") { last(factory, "borealis_connections", of("orders-2")) == 0 }
-        try await eventually("no lag") { last(factory, "borealis_reader_lag_records", of("orders-2")) == 0 }
+        try await waitUntil("no connection") { last(factory, "borealis_connections", of("orders-2")) == 0 }
+        try await waitUntil("no lag") { last(factory, "borealis_reader_lag_records", of("orders-2")) == 0 }
         #expect(last(factory, "borealis_reader_lag_milliseconds", of("orders-2")) == 0)
       }
     }
@@ -72,25 +73,25 @@
         let whole = [("cluster", "orders")]
         try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         let vdl = Double(await cluster.status().vdl)
-        try await eventually("the VDL") {
+        try await waitUntil("the VDL") {
           last(factory, "borealis_volume_durable_lsn", whole).map { $0 >= vdl } == true
         }
         #expect(last(factory, "borealis_volume_epoch", whole) == 1)
         let node = whole + [("node", "n0")]
-        try await eventually("bytes of a node") {
+        try await waitUntil("bytes of a node") {
           last(factory, "borealis_node_used_bytes", node).map { $0 > 0 } == true
         }
         try await cluster.chaos.stopNode(NodeID(0))
-        try await eventually("a node is down") { last(factory, "borealis_node_running", node) == 0 }
+        try await waitUntil("a node is down") { last(factory, "borealis_node_running", node) == 0 }
         try await cluster.chaos.startNode(NodeID(0))
-        try await eventually("a node is back") { last(factory, "borealis_node_running", node) == 1 }
+        try await waitUntil("a node is back") { last(factory, "borealis_node_running", node) == 1 }
 
         try await cluster.failover()
         try await cluster.writer.execute("INSERT INTO t VALUES (1)")
         let planned = whole + [("cause", "planned")]
-        try await eventually("a failover") { counted(factory, "borealis_failovers_total", planned) == 1 }
+        try await waitUntil("a failover") { counted(factory, "borealis_failovers_total", planned) == 1 }
         #expect(try factory.expectTimer("borealis_failover_duration", planned).values.count == 1)
-        try await eventually("the writer has changed") {
+        try await waitUntil("the writer has changed") {
           last(factory, "borealis_instance_is_writer", of("orders-2")) == 1
             && last(factory, "borealis_instance_is_writer", of("orders-1")) == 0
         }
@@ -102,10 +103,10 @@
       try await observed(readers: 0) { cluster, factory in
         try await cluster.writer.execute("CREATE TABLE t (id INTEGER PRIMARY KEY)")
         for i in 1...9 { try await cluster.writer.execute("INSERT INTO t VALUES (?)", i) }
-        try await eventually("ten commits") { counted(factory, "borealis_commits_total", of("orders-1")) == 10 }
+        try await waitUntil("ten commits") { counted(factory, "borealis_commits_total", of("orders-1")) == 10 }
         try await cluster.chaos.killWriter()
         try await cluster.writer.execute("INSERT INTO t VALUES (10)")
-        try await eventually("an eleventh") { counted(factory, "borealis_commits_total", of("orders-1")) == 11 }
+        try await waitUntil("an eleventh") { counted(factory, "borealis_commits_total", of("orders-1")) == 11 }
       }
     }
 
@@ -113,9 +114,9 @@
     func removal() async throws {
       let (cluster, factory) = (try await Cluster.inMemory("orders"), TestMetrics())
       let reporting = Task { await ClusterMetrics(cluster, interval: .milliseconds(5), factory: factory).run() }
-      try await eventually("a reader's figures") { last(factory, "borealis_connections", of("orders-2")) != nil }
+      try await waitUntil("a reader's figures") { last(factory, "borealis_connections", of("orders-2")) != nil }
       try await cluster.remove("orders-2")
-      try await eventually("they are gone") { last(factory, "borealis_connections", of("orders-2")) == nil }
+      try await waitUntil("they are gone") { last(factory, "borealis_connections", of("orders-2")) == nil }
       await cluster.stop()
       // Ends by itself.
       await reporting.value

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisComputeEngine
 import BorealisCore
@@ -29,8 +30,11 @@ extension PostgreSQLTests {
       #expect(error?.message.contains("No space left on device") == true)
       #expect(error?.isOutcomeUnknown == false)
     }
-    /// How long the engine believes what it has heard of the room, and some more.
-    private static func untilNoticed() async throws { try await Task.sleep(for: .milliseconds(300)) }
+    /// Waits until the writer has measured the free space again, and refuses or allows growth.
+    private static func waitUntilGrowth(isRefused: Bool, on writer: TestWriter) async throws {
+      let limit = try #require(writer.instance.attachment()?.database.limit)
+      try await eventually("the writer notices the free space") { limit.refusesGrowth == isRefused }
+    }
 
     /// What people meet: the error comes before the disks are full, from the statement that needs the room.
     @Test func whoNeedsMoreRoomIsToldAndEverythingElseGoesOn() async throws {
@@ -49,7 +53,7 @@ extension PostgreSQLTests {
         #expect((shown[.systemFreeSize] as? NSNumber)?.uint64Value == 9 << 30)
 
         room.withLock { $0.free = .mebibytes(500) }
-        try await Self.untilNoticed()
+        try await Self.waitUntilGrowth(isRefused: true, on: writer)
         let error = await #expect(throws: SQLError.self) { try await writer.execute(Self.fill(2001...4000)) }
         Self.expectRefused(error)
         // Nothing of the statement is left; changes in place, new segments of the log and checkpoints go on.
@@ -69,7 +73,7 @@ extension PostgreSQLTests {
         // What makes room is possible.
         try await next.execute("CREATE TABLE kept AS SELECT id FROM big; DROP TABLE big")
         room.withLock { $0.free = .gibibytes(2) }
-        try await Self.untilNoticed()
+        try await Self.waitUntilGrowth(isRefused: false, on: next)
         try await next.execute("CREATE TABLE big (id int PRIMARY KEY, v text)")
         try await next.execute(Self.fill(1...4000))
         #expect(try await next.value("SELECT count(*) FROM big") == 4000)
@@ -94,7 +98,7 @@ extension PostgreSQLTests {
         try await writer.execute("CREATE UNLOGGED TABLE g (b text)")
         Self.expectRefused(await #expect(throws: SQLError.self) { try await writer.execute(rows(45_000)) })
         try await writer.execute("DROP TABLE g; CREATE TABLE g (b text)")
-        try await Self.untilNoticed()
+        try await Self.waitUntilGrowth(isRefused: false, on: writer)
         // What is written out counts no more.
         for _ in 0..<5 {
           try await writer.execute(rows(9000))
@@ -153,13 +157,15 @@ extension PostgreSQLTests {
       limit.begin()
       #expect(!limit.refusesGrowth)
       room.withLock { $0.free = .mebibytes(5) }
-      try await Self.untilNoticed()
+      try await eventually("growth is refused") { limit.refusesGrowth }
       #expect(limit.refusesGrowth && limit.refusesGrowth)
       #expect(
         told.withLock { $0.count == 1 && $0[0]?.hasPrefix("free space for table growth: 5 MiB") == true })
       room.withLock { $0.free = .gibibytes(9) }
-      try await Self.untilNoticed()
-      limit.lookAgain()
+      try await eventually("growth is allowed again") {
+        limit.lookAgain()
+        return told.withLock { $0.count > 1 }
+      }
       #expect(told.withLock { $0.count == 2 && $0[1] == nil })
     }
 

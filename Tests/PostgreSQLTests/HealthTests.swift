@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisComputeEngine
 import BorealisCore
 import Foundation

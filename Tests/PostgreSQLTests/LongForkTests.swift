@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisComputeEngine
 import BorealisCore
@@ -70,7 +71,7 @@ extension PostgreSQLTests {
 
     // MARK: A cluster
 
-    private final class Flag: Sendable {
+    private final class Progress: Sendable {
       let isOver = Atomic(false)
       /// What each observer has seen change, and, by no name, what was appended.
       let counts = Mutex<[String: Int]>([:])
@@ -84,13 +85,13 @@ extension PostgreSQLTests {
     }
     private static let keys = 6
     private static func append(
-      _ endpoint: ClusterEndpoint, client: Int, until flag: Flag
+      _ endpoint: ClusterEndpoint, client: Int, until progress: Progress
     ) async throws -> [History.Append] {
       var appends: [History.Append] = []
       var generator = DeterministicGenerator(seed: UInt64(client))
       let connection = try await endpoint.connect()
       defer { connection.close() }
-      while !flag.isOver.load(ordering: .relaxed) {
+      while !progress.isOver.load(ordering: .relaxed) {
         let element = client * 1_000_000 + appends.count
         let first = generator.index(keys)
         let second = generator.index(keys)
@@ -102,21 +103,22 @@ extension PostgreSQLTests {
           WHERE k IN (SELECT k FROM lists WHERE k = ANY(ARRAY\(chosen)) ORDER BY k FOR UPDATE)
           """, parameters: [])
         appends.append(History.Append(element: element, keys: chosen, acknowledgedAt: SystemClock.now.nanoseconds))
-        flag.count("")
+        progress.count("")
       }
       return appends
     }
     private static func observe(
-      _ endpoint: ClusterEndpoint, as observer: String, isCurrent: Bool = false, until flag: Flag, looks: Int = .max
+      _ endpoint: ClusterEndpoint, as observer: String, isCurrent: Bool = false, until progress: Progress,
+      looks: Int = .max
     ) async throws -> [History.Observation] {
       var observations: [History.Observation] = []
       let connection = try await endpoint.connect()
       defer { connection.close() }
-      while !flag.isOver.load(ordering: .relaxed), observations.count < looks {
+      while !progress.isOver.load(ordering: .relaxed), observations.count < looks {
         let began = SystemClock.now.nanoseconds
         let rows = try await connection.rows("SELECT array_to_string(v, ',') FROM lists ORDER BY k", parameters: [])
         let lists = try rows.map { row in try row.get(0, as: String.self).split(separator: ",").compactMap { Int($0) } }
-        if observations.last?.lists != lists { flag.count(observer) }
+        if observations.last?.lists != lists { progress.count(observer) }
         observations.append(
           History.Observation(observer: observer, isCurrent: isCurrent, beganAt: began, lists: lists))
         // So that what is to be compared stays little.
@@ -164,35 +166,35 @@ extension PostgreSQLTests {
       }
     }
     private static func run(_ cluster: Cluster, _ readers: [String]) async throws -> History {
-      let flag = Flag()
+      let progress = Progress()
       return try await withThrowingTaskGroup(of: History.self) { group in
         for client in 1...6 {
-          group.addTask { History(appends: try await append(cluster.writer, client: client, until: flag)) }
+          group.addTask { History(appends: try await append(cluster.writer, client: client, until: progress)) }
         }
         for (name, endpoint) in [("writer", cluster.writer)]
           + readers.map({ ($0, cluster.instance(InstanceIdentifier($0))) })
         {
           group.addTask {
             History(
-              observations: try await observe(endpoint, as: name, isCurrent: name == "writer", until: flag))
+              observations: try await observe(endpoint, as: name, isCurrent: name == "writer", until: progress))
           }
         }
         group.addTask {
           // Each connection of the reader endpoint is with a reader, not always with the same.
           var seen = History()
-          while !flag.isOver.load(ordering: .relaxed) {
+          while !progress.isOver.load(ordering: .relaxed) {
             seen.observations += try await observe(
-              cluster.reader, as: "connection \(seen.observations.count)", until: flag, looks: 50)
-            flag.count("connections")
+              cluster.reader, as: "connection \(seen.observations.count)", until: progress, looks: 50)
+            progress.count("connections")
           }
           return seen
         }
         group.addTask {
           // A machine that stands still meanwhile gets more time.
-          for second in 1...300 where second <= 3 || !flag.isEnough(["writer"] + readers) {
+          for second in 1...300 where second <= 3 || !progress.isEnough(["writer"] + readers) {
             try await Task.sleep(for: .seconds(1))
           }
-          flag.isOver.store(true, ordering: .relaxed)
+          progress.isOver.store(true, ordering: .relaxed)
           return History()
         }
         var whole = History()

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore

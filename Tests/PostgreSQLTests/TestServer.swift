@@ -100,19 +100,6 @@ func withServers(_ body: (TestServers) async throws -> Void) async throws {
   await servers.end()
 }
 
-/// Waits until a condition holds.
-func eventually(_ what: Comment, seconds: Double = 300, _ condition: () async throws -> Bool) async throws {
-  let deadline = Date().addingTimeInterval(seconds)
-  while true {
-    if (try? await condition()) == true { return }
-    guard Date() < deadline else {
-      Issue.record(what)
-      return
-    }
-    try await Task.sleep(for: .milliseconds(20))
-  }
-}
-
 extension PostgreSQLServer {
   /// Runs statements on a connection of the cluster's own.
   @discardableResult

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisClusterModel
 import BorealisComputeEngine
@@ -92,15 +93,12 @@ extension PostgreSQLTests {
       WHERE c.relam = (SELECT oid FROM pg_am WHERE amname = 'btree') AND c.relpersistence = 'p'
       """
 
-    private final class Flag: Sendable {
-      let isOver = Atomic(false)
-    }
     /// Queries until told to stop, each of which must see whole transactions.
     private static func query(_ reader: PostgreSQLEngineInstance, until flag: Flag) async throws -> Int {
       let connection = try await reader.connect()
       defer { connection.close() }
       var count = 0
-      while !flag.isOver.load(ordering: .relaxed) {
+      while !flag.isOn {
         let plain = try await connection.rows(
           "SELECT count(*), sum(v), min(length(pad)), max(length(pad)) FROM t", parameters: [])[0]
         #expect(plain.values == [.integer(Int64(rows)), .text("0"), .integer(600), .integer(600)])
@@ -172,7 +170,7 @@ extension PostgreSQLTests {
             if case .integer(let bytes) = rows[0].values[0] { written = bytes }
             highest = max(highest, reader.overlayStatistics?.bytes ?? .max)
           }
-          flag.isOver.store(true, ordering: .relaxed)
+          flag.isOn = true
           queries = try await group.reduce(0, +)
           print("\(passes) passes, \(written >> 20) MiB of log; the overlay held \(highest >> 20) MiB at most")
           #expect(written >= Int64(2 * limit))

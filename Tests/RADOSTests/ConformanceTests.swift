@@ -1,4 +1,5 @@
 #if RADOS
+  import BorealisTestSupport
   import Borealis
   import BorealisConformance
   import BorealisRADOS
@@ -44,7 +45,7 @@
             loaded.withLock { $0 = result }
           }
           let whileFull = Result {
-            try eventually("the writer knows") { volume.statistics.rejects > 0 }
+            try blockUntil("the writer knows") { volume.statistics.rejects > 0 }
             try #require(try volume.get() == 7 && loaded.withLock { $0 == nil })
             let refusal = failure { try StorageFleet.rados(try TestCeph.options()) }
             try #require(refusal?.code == .noSpace, "\(String(describing: refusal))")

@@ -1,4 +1,5 @@
 #if RADOS
+  import BorealisTestSupport
   import Borealis
   import BorealisRADOS
   import BorealisSystem
@@ -57,19 +58,10 @@
       let marks = zip(
         ["nearfull", "backfillfull", "full"], isFull ? ["0.0001", "0.0002", "0.0003"] : ["0.85", "0.9", "0.95"])
       for (mark, ratio) in marks { try run("ceph osd set-\(mark)-ratio \(ratio)") }
-      try eventually("the disks are \(isFull ? "" : "not ")full") {
+      try blockUntil("the disks are \(isFull ? "" : "not ")full") {
         let map = try run("ceph osd dump")
         return map.matches(of: /exists,full/).count == (isFull ? 3 : 0) && map.contains("hashpspool,full") == isFull
       }
-    }
-  }
-
-  /// Waits until something is so, two minutes at most.
-  func eventually(_ what: String, _ isSo: () throws -> Bool) throws {
-    let deadline = ContinuousClock.now + .seconds(120)
-    while try !isSo() {
-      try #require(ContinuousClock.now < deadline, "it has not come true that \(what)")
-      usleep(50_000)
     }
   }
 

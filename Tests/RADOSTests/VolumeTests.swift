@@ -1,4 +1,5 @@
 #if RADOS
+  import BorealisTestSupport
   import Borealis
   import BorealisRADOS
   import BorealisSystem
@@ -91,7 +92,7 @@
         #expect(rows == 2)
       }
       try await blockingTest {
-        try eventually("the first cluster knows") {
+        try blockUntil("the first cluster knows") {
           first.recentEvents.contains { if case .volumeTaken = $0.kind { true } else { false } }
         }
       }

@@ -1,4 +1,5 @@
 #if Router
+  import BorealisTestSupport
   import Borealis
   import BorealisSystem
   import NIOCore
@@ -38,7 +39,7 @@
     func hangsUp() async throws {
       try await scripted({ _ in }) { router in
         for _ in 0..<200 { #expect(try client(router).isCut) }
-        try await eventually("nothing is open") { router.statistics[0].open == 0 }
+        try await waitUntil("nothing is open") { router.statistics[0].open == 0 }
         #expect(router.statistics[0].accepted == 200)
       }
     }
@@ -59,9 +60,9 @@
             #expect(client.isCut)
           }
         }
-        try await eventually("all are heard") { heard.withLock { $0.count } == 100 }
+        try await waitUntil("all are heard") { heard.withLock { $0.count } == 100 }
         #expect(heard.withLock { $0 } == [Int](repeating: 16, count: 100))
-        try await eventually("nothing is open") { router.statistics[0].open == 0 }
+        try await waitUntil("nothing is open") { router.statistics[0].open == 0 }
       }
     }
 
@@ -82,9 +83,9 @@
         #expect(speaker.send(Array("hello\n".utf8)))
         speaker.endOutput()
         let patient = try client(router)
-        try await eventually("all wait") { router.statistics[0].waiting == 22 }
+        try await waitUntil("all wait") { router.statistics[0].waiting == 22 }
         silent = []
-        try await eventually("the silent ones are gone") { router.statistics[0].waiting == 2 }
+        try await waitUntil("the silent ones are gone") { router.statistics[0].waiting == 2 }
         try await cluster.addReader()
         #expect(speaker.line() == "orders-2 reader" && speaker.line() == "hello" && speaker.isCut)
         #expect(patient.line() == "orders-2 reader")
@@ -120,7 +121,7 @@
           usleep(1000)
         }
         #expect(received.count == answer.count && received == answer)
-        try await eventually("nothing is open") { router.statistics[0].open == 0 }
+        try await waitUntil("nothing is open") { router.statistics[0].open == 0 }
       }
     }
 
@@ -139,7 +140,7 @@
           let block = [UInt8](repeating: 7, count: 1 << 20)
           for _ in 0..<16 { #expect(client.sendAll(block)) }
         }
-        try await eventually("all is heard") { heard.withLock { $0 } == 16 << 20 }
+        try await waitUntil("all is heard") { heard.withLock { $0 } == 16 << 20 }
       }
     }
 
@@ -155,7 +156,7 @@
         let idle = try client(router)
         #expect(idle.send([1]) && idle.isCut)
         // The client does not close: it is the router that does.
-        try await eventually("it is gone") { router.statistics[0].open == 0 }
+        try await waitUntil("it is gone") { router.statistics[0].open == 0 }
         withExtendedLifetime(idle) {}
       }
     }

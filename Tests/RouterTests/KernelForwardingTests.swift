@@ -1,4 +1,5 @@
 #if Router
+  import BorealisTestSupport
   import Borealis
   import BorealisSystem
   import Foundation
@@ -68,7 +69,7 @@
         #expect(reader.line() == "orders-2 reader")
         // Its server takes no notice of its end, and would go on talking.
         try await cluster.chaos.killWriter()
-        try await eventually("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
+        try await waitUntil("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
         #expect(old.isCut)
         #expect(reader.isCut, "it writes now")
       }
@@ -111,10 +112,10 @@
         try await cluster.setEndpoint(CustomEndpoint("late", .reader, .allExcept([])))
         let route = try await router.open(Route(try cluster.endpoint("late"), waitMilliseconds: 120_000))
         let client = try #require(LineClient(route.address))
-        try await eventually("it waits") { router.statistics[2].waiting == 1 }
+        try await waitUntil("it waits") { router.statistics[2].waiting == 1 }
         try await cluster.addReader()
         #expect(client.line() == "orders-2 reader")
-        try await eventually("the next one needs no relay") {
+        try await waitUntil("the next one needs no relay") {
           let isServed = LineClient(route.address)?.line() == "orders-2 reader"
           let count = await router.forwarded(route)
           return isServed && count > 0
@@ -158,9 +159,9 @@
         isRefused.withLock { $0 = true }
         // The old one's server goes on, and takes whoever is led there.
         try await cluster.chaos.killWriter()
-        try await eventually("a failover") { await cluster.failoverReports.count == 1 }
-        try await eventually("somebody is told") { troubles.withLock { $0 } > 0 }
-        try await eventually("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
+        try await waitUntil("a failover") { await cluster.failoverReports.count == 1 }
+        try await waitUntil("somebody is told") { troubles.withLock { $0 } > 0 }
+        try await waitUntil("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
         #expect(router.statistics[0].accepted > 0, "the relay has seen nobody")
       }
     }
@@ -186,13 +187,13 @@
         let server = cluster.writer.currentEngine
         isRefused.withLock { $0 = true }
         try await cluster.chaos.killWriter()
-        try await eventually("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
+        try await waitUntil("the endpoint leads to the new writer") { line(router, 0) == "orders-2 writer" }
         // All events of the failover have passed by then.
         let count = refusals.withLock { $0 }
-        try await eventually("it is tried again and again") { refusals.withLock { $0 } > count + 2 }
+        try await waitUntil("it is tried again and again") { refusals.withLock { $0 } > count + 2 }
         #expect(old.send([65, 10]) && old.line() == "A", "its server goes on")
         isRefused.withLock { $0 = false }
-        try await eventually("it is cut") { old.isCut }
+        try await waitUntil("it is cut") { old.isCut }
         withExtendedLifetime(server) {}
       }
     }

@@ -3,15 +3,6 @@
   import BorealisSystem
   import Testing
 
-  /// Waits until something holds, five minutes at most.
-  func eventually(_ what: Comment, _ condition: () async throws -> Bool) async throws {
-    let deadline = ContinuousClock.now + .seconds(300)
-    while try await !condition() {
-      try #require(ContinuousClock.now < deadline, what)
-      try await Task.sleep(for: .milliseconds(10))
-    }
-  }
-
   /// A client with a plain socket; its calls block, for ten seconds at most.
   final class LineClient {
     private let socket: Int32

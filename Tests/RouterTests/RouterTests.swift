@@ -1,4 +1,5 @@
 #if Router
+  import BorealisTestSupport
   import Borealis
   import BorealisRouter
   import BorealisSystem
@@ -81,9 +82,9 @@
       let (isArmed, isChosen, hasMoved) = (Flag(), Flag(), Flag())
       // The router asks the writer that it has chosen where it listens: it hears that when the writer is another one.
       let engine = EchoEngine(onAddress: {
-        guard isArmed.isSet, !isChosen.isSet else { return }
-        isChosen.set()
-        while !hasMoved.isSet { usleep(1000) }
+        guard isArmed.isOn, !isChosen.isOn else { return }
+        isChosen.isOn = true
+        while !hasMoved.isOn { usleep(1000) }
       })
       let cluster = try await Cluster.start(
         ClusterConfiguration("orders") {
@@ -92,19 +93,14 @@
           Reader()
         })
       let router = try await EndpointRouter.start(cluster, [Route(cluster.writer)], forwarding: .relay)
-      isArmed.set()
+      isArmed.isOn = true
       let client = try await connect(router, 0)
-      try await eventually("the old writer is chosen") { isChosen.isSet }
+      try await waitUntil("the old writer is chosen") { isChosen.isOn }
       let moved = try? await cluster.failover()
-      hasMoved.set()
+      hasMoved.isOn = true
       #expect(moved?.newWriter == "orders-2" && client.line() == "orders-2 writer")
       await router.stop()
       await cluster.stop()
-    }
-    private final class Flag: Sendable {
-      private let value = Mutex(false)
-      var isSet: Bool { value.withLock { $0 } }
-      func set() { value.withLock { $0 = true } }
     }
 
     @Test("many bytes arrive whole and in order though the client reads late; a half-closed connection goes on")
@@ -139,7 +135,7 @@
         // Its server takes no notice of its end.
         try await cluster.chaos.killWriter()
         // Until the cluster has noticed, the old one takes connections: they are cut with the others.
-        try await eventually("the endpoint leads to the new writer") {
+        try await waitUntil("the endpoint leads to the new writer") {
           let new = try await connect(router, 0)
           return new.line() == "orders-2 writer"
         }
@@ -171,10 +167,10 @@
       let connection = try await cluster.writer.connect()
       try await connection.execute("BEGIN IMMEDIATE")
       let moving = Task { try await cluster.failover() }
-      try await eventually("it has begun") { cluster.writer.members.isEmpty }
+      try await waitUntil("it has begun") { cluster.writer.members.isEmpty }
       // The router has heard of it when a client that came later waits.
       let late = try await connect(router, 0)
-      try await eventually("new clients wait") { router.statistics[0].waiting == 1 }
+      try await waitUntil("new clients wait") { router.statistics[0].waiting == 1 }
       #expect(client.send([65, 10]) && client.line() == "A")
       try await connection.execute("COMMIT")
       _ = try await moving.value
@@ -204,7 +200,7 @@
         let router = try await EndpointRouter.start(
           cluster, [Route(try cluster.endpoint("late"), waitMilliseconds: 120_000)], forwarding: .relay)
         let clients = try (0..<300).map { _ in try #require(LineClient(router.routes[0].address)) }
-        try await eventually("all wait") { router.statistics[0].waiting == 300 }
+        try await waitUntil("all wait") { router.statistics[0].waiting == 300 }
         try await cluster.addReader()
         for client in clients { #expect(client.line() == "orders-2 reader") }
         #expect(router.statistics[0].waiting == 0 && router.statistics[0].open == 300)
@@ -267,7 +263,7 @@
       limit.rlim_cur = rlim_t(next) + 9
       setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
       for client in clients { try #require(client.connect(router.routes[0].address)) }
-      try await eventually("somebody is told") { !told.withLock { $0.isEmpty } }
+      try await waitUntil("somebody is told") { !told.withLock { $0.isEmpty } }
       let before = router.statistics[0].failed
       try await Task.sleep(for: .seconds(2))
       // Each client that waits tries three times a second, and accepting is tried once.
@@ -276,7 +272,7 @@
       let texts = told.withLock { $0.map(\.description) }
       #expect(texts.allSatisfy { $0.contains("ulimit -n") }, "\(texts)")
       clients = []
-      try await eventually("a client is served again") {
+      try await waitUntil("a client is served again") {
         LineClient(router.routes[0].address)?.line() == "orders-1 writer"
       }
       limit = old
@@ -308,10 +304,10 @@
       limit.rlim_cur = rlim_t(next) + 200
       setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
       for client in clients { try #require(client.connect(router.routes[0].address)) }
-      try await eventually("no more are accepted") { router.statistics[0].failed > 0 }
+      try await waitUntil("no more are accepted") { router.statistics[0].failed > 0 }
       // Its server needs some.
       try await cluster.addReader()
-      try await eventually("some are served") { router.statistics[0].open > 0 }
+      try await waitUntil("some are served") { router.statistics[0].open > 0 }
       withExtendedLifetime(clients) {}
       await router.stop()
       await cluster.stop()

@@ -122,16 +122,15 @@ struct WaitingTests {
 
   @Test("PRAGMA busy_timeout says how long a session waits, and not how long at each try")
   func busyTimeout() throws {
+    // The session starts with a timeout of one day, so this test hangs if the PRAGMA has no effect.
     let one = try Instance()
     defer { one.fleet.stop() }
     let holder = try SQLiteSession(one.vfs, "/a.db")
     try holder.execute("CREATE TABLE t (v); BEGIN IMMEDIATE")
-    let other = try SQLiteSession(one.vfs, "/a.db", busyTimeoutMilliseconds: 20_000)
+    let other = try SQLiteSession(one.vfs, "/a.db", busyTimeoutMilliseconds: 86_400_000)
     try other.execute("PRAGMA busy_timeout = 50")
-    let start = ContinuousClock.now
     let error = #expect(throws: SQLiteError.self) { try other.execute("INSERT INTO t VALUES (1)") }
     #expect(error?.code == SQLITE_BUSY)
-    #expect(ContinuousClock.now - start < .seconds(20))
     #expect("\(try other.query("PRAGMA busy_timeout")[0][0])" == "50")
   }
 }

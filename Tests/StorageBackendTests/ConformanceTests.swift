@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisConformance
 import BorealisCore
 import BorealisFileStorageBackend

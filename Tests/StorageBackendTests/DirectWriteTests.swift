@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisCore
 import BorealisFileStorageBackend
 import BorealisStorageBackend

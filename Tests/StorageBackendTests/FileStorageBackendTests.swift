@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisCore
 import BorealisFileStorageBackend
 import BorealisStorageBackend
@@ -86,12 +87,9 @@ import Testing
   }
 
   /// The real thing, on a file system of 2 MiB; the same write succeeds once there is space.
-  @Test func aFullFileSystemRefusesAndHeals() throws {
+  @Test(.enabled(if: TemporaryDirectory.canMount, "needs the right to mount a file system"))
+  func aFullFileSystemRefusesAndHeals() throws {
     let place = try TemporaryDirectory(mounting: 2 << 20)
-    if !place.isMounted {
-      print("no right to mount: a full disk was tried as a file size limit only (aFileSizeLimitRefusesAndHeals)")
-      return
-    }
     let backend = try FileStorageBackend(directory: "\(place.path)/node")
     let bytes = [UInt8](repeating: 7, count: 256 << 10)
     var written: UInt64 = 0

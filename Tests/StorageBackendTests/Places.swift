@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisConformance
 import BorealisCore
 import BorealisFileStorageBackend
@@ -5,42 +6,9 @@ import BorealisStorageBackend
 import BorealisSystem
 import Synchronization
 
-/// A directory that is removed with the object; on a small file system of its own when that can be mounted.
-final class TemporaryDirectory: Sendable {
-  let path: String
-  let isMounted: Bool
-
-  /// With `mounting`, a tmpfs of that many bytes is mounted where the process may do so.
-  init(mounting bytes: UInt64? = nil) throws {
-    var template = Array("/tmp/borealis-test-XXXXXX".utf8CString)
-    guard mkdtemp(&template) != nil else { throw TestFailure("no temporary directory: errno \(errno)") }
-    path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    isMounted = bytes.map { [path] in mount("none", path, "tmpfs", 0, "size=\($0)") == 0 } ?? false
-  }
-  deinit {
-    if isMounted { _ = umount2(path, Int32(MNT_DETACH)) }
-    removeTree(path)
-  }
-  /// Whether this process may mount.
-  static let canMount: Bool = (try? TemporaryDirectory(mounting: 1 << 20).isMounted) ?? false
-}
-
 struct TestFailure: Error, CustomStringConvertible {
   let description: String
   init(_ description: String) { self.description = description }
-}
-
-private func removeTree(_ path: String) {
-  if let directory = opendir(path) {
-    while let entry = readdir(directory) {
-      let name = withUnsafePointer(to: &entry.pointee.d_name) { pointer in
-        String(cString: UnsafeRawPointer(pointer).assumingMemoryBound(to: CChar.self))
-      }
-      if name != "." && name != ".." { removeTree("\(path)/\(name)") }
-    }
-    closedir(directory)
-  }
-  _ = remove(path)
 }
 
 extension StorageBackend {

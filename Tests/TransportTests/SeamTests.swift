@@ -1,16 +1,10 @@
+import BorealisTestSupport
 import Borealis
 import BorealisConformance
 import BorealisSystem
 import Foundation
 import Synchronization
 import Testing
-
-func withTemporaryDirectory<T>(_ body: (String) throws -> T) throws -> T {
-  let path = NSTemporaryDirectory() + "borealis-\(UUID().uuidString)"
-  try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-  defer { try? FileManager.default.removeItem(atPath: path) }
-  return try body(path)
-}
 
 /// The suites of transports and metadata stores: what is built in passes, and what is broken does not.
 @Suite struct SeamTests {

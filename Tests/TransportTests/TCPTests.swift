@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisConformance
 import BorealisSystem
@@ -6,15 +7,6 @@ import Synchronization
 import Testing
 
 @testable import BorealisTCP
-
-func eventually(_ what: String, _ condition: () -> Bool) throws {
-  struct Late: Error { let what: String }
-  let deadline = Date() + 120
-  while !condition() {
-    guard Date() < deadline else { throw Late(what: what) }
-    usleep(5000)
-  }
-}
 
 /// The settings of processes of one cluster, with bundles in a directory where they encrypt.
 struct TestNetwork {
@@ -54,7 +46,7 @@ private final class Tally: MessageReceiver {
   private let node = PeerID.node(NodeID(0))
   private func arrives(_ bytes: [UInt8] = [1], from sender: TCPTransport, at tally: Tally) throws {
     let before = tally.count
-    try eventually("a message arrives") {
+    try blockUntil("a message arrives") {
       sender.send(bytes, to: node)
       return tally.count > before
     }
@@ -92,7 +84,7 @@ private final class Tally: MessageReceiver {
         if reason.hasPrefix("format levels") { options.versions = 2...3 }
         if reason == "TLS" { options.security = .loopback }
       }
-      try eventually("it is refused") {
+      try blockUntil("it is refused") {
         near.send([1], to: node)
         return near.trouble(with: address).map { reason == "TLS" || $0.code == .refused && $0.detail.contains(reason) }
           ?? false
@@ -155,7 +147,7 @@ private final class Tally: MessageReceiver {
       let (far, tally) = (try TCPTransport(network.options()), Tally())
       let (near, address) = (try network.host(dialling: far.address), try #require(far.address))
       near.register(.node(NodeID(5)), tally)
-      try eventually("it is refused") {
+      try blockUntil("it is refused") {
         far.send([1], to: .node(NodeID(5)))
         return near.trouble(with: address)?.detail.contains("not that of a storage node") == true
       }
@@ -220,9 +212,9 @@ private final class Tally: MessageReceiver {
       far.register(node, tally)
       let address = try #require(far.address)
       let hosts = try ["orders", "", "shop"].map { name in try network.host(dialling: address) { $0.cluster = name } }
-      for host in hosts { try eventually("it is connected") { host.peers() == [node] } }
+      for host in hosts { try blockUntil("it is connected") { host.peers() == [node] } }
       far.adopt(cluster: "orders")
-      try eventually("the other cluster is sent away") {
+      try blockUntil("the other cluster is sent away") {
         hosts[2].trouble(with: address)?.detail.contains("cluster 'orders'") == true && hosts[2].peers().isEmpty
       }
       for host in hosts[..<2] { try arrives(from: host, at: tally) }
@@ -235,11 +227,11 @@ private final class Tally: MessageReceiver {
       var options = try network.options()
       let (first, tally) = (try TCPTransport(options), Tally())
       let near = try network.host(dialling: first.address)
-      try eventually("its process has no such peer") { !near.isListening(node) }
+      try blockUntil("its process has no such peer") { !near.isListening(node) }
       first.register(node, tally)
       try arrives(from: near, at: tally)
       first.stop()
-      try eventually("nobody listens") { !near.isListening(node) }
+      try blockUntil("nobody listens") { !near.isListening(node) }
       options.listening = first.address
       let second = try TCPTransport(options)
       second.register(node, tally)
@@ -279,7 +271,7 @@ private final class Tally: MessageReceiver {
       try arrives(from: try network.host(dialling: address), at: tally)
       var rest = [UInt8](repeating: 0, count: 100)
       for socket in sockets {
-        try eventually("a stranger is sent away") { recv(socket, &rest, rest.count, 0) == 0 || errno == ECONNRESET }
+        try blockUntil("a stranger is sent away") { recv(socket, &rest, rest.count, 0) == 0 || errno == ECONNRESET }
       }
     }
   }

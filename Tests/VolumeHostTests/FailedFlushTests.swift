@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Foundation
 import Synchronization
@@ -55,7 +56,7 @@ struct FailedFlushTests {
       else { return }
       isDurable.store(true, ordering: .sequentiallyConsistent)
     }
-    #expect(eventually { isDurable.load(ordering: .sequentiallyConsistent) })
+    #expect(becomesTrue { isDurable.load(ordering: .sequentiallyConsistent) })
     #expect(disks.withLock { $0.count } > 6)
     #expect(try volume.bytes(page(1)).first == 2)
     volume.close()

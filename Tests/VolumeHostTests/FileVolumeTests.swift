@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Foundation
 import Testing
@@ -79,7 +80,7 @@ struct FileVolumeTests {
     try FileManager.default.removeItem(atPath: "\(directory.path)/zone-\(lost.zone)/node-\(lost.node.value)")
     let group = ProtectionGroupID(0)
     try volume.change(group, to: .replace(lost.node, with: SegmentMember(node: NodeID(6), zone: lost.zone)))
-    let done = try eventually {
+    let done = try becomesTrue {
       try volume.waitUntilDurable(try volume.write { $0.write(page(1000), at: 0, [1]) })
       let configuration = try #require(volume.configurations.first)
       return configuration.pending == nil && configuration.index(of: lost.node) == nil
@@ -155,7 +156,7 @@ extension FileVolumeTests {
     #expect(again.configurations[0].rule.members.count == 4)
     for i in 0..<100 { #expect(try again.bytes(page(UInt64(i)))[0] == UInt8(i + 1)) }
     try again.waitUntilDurable(try again.write { $0.write(page(200), at: 0, [7]) })
-    let healed = try eventually {
+    let healed = try becomesTrue {
       try again.waitUntilDurable(try again.write { $0.write(page(201), at: 0, [8]) })
       let configuration = again.configurations[0]
       return configuration.pending == nil && configuration.rule.members.count == 6

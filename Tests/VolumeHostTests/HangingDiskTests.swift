@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisTransport
 import BorealisWire
@@ -82,10 +83,10 @@ struct HangingDiskTests {
       host.receive(message)
       hasReturned.store(true, ordering: .sequentiallyConsistent)
     }
-    #expect(eventually { hasReturned.load(ordering: .sequentiallyConsistent) })
-    #expect(eventually { disk.waiting > 0 }, "another thread reads the disk for it")
+    #expect(becomesTrue { hasReturned.load(ordering: .sequentiallyConsistent) })
+    #expect(becomesTrue { disk.waiting > 0 }, "another thread reads the disk for it")
     disk.setHanging(false)
-    #expect(eventually { disk.waiting == 0 })
+    #expect(becomesTrue { disk.waiting == 0 })
     volume.close()
     fleet.stop()
   }
@@ -108,7 +109,7 @@ struct HangingDiskTests {
     Thread.detachNewThread {
       for i in UInt64(0)..<500 where (try? volume.bytes(page(i)).first) == 1 { found.add(1, ordering: .relaxed) }
     }
-    #expect(eventually { found.load(ordering: .relaxed) == 500 })
+    #expect(becomesTrue { found.load(ordering: .relaxed) == 500 })
     disk.setHanging(false)
     volume.close()
     fleet.stop()
@@ -136,22 +137,22 @@ struct HangingDiskTests {
     Thread.detachNewThread {
       if (try? volume.bytes(page(0)).first) == 1 { finished.add(1, ordering: .relaxed) }
     }
-    #expect(eventually { disk.waiting > 0 })
+    #expect(becomesTrue { disk.waiting > 0 })
     Thread.detachNewThread {
       guard let lsn = try? volume.write({ $0.write(page(499), at: 0, [2]) }) else { return }
       if (try? volume.waitUntilDurable(lsn)) != nil { finished.add(1, ordering: .relaxed) }
     }
-    #expect(eventually { finished.load(ordering: .relaxed) == 1 }, "the only copy acknowledges a commit")
+    #expect(becomesTrue { finished.load(ordering: .relaxed) == 1 }, "the only copy acknowledges a commit")
     for i in UInt64(1)...24 {
       Thread.detachNewThread {
         if (try? volume.bytes(page(3 * i)).first) == 1 { finished.add(1, ordering: .relaxed) }
       }
     }
-    #expect(eventually { disk.waiting >= 16 })
+    #expect(becomesTrue { disk.waiting >= 16 })
     usleep(100_000)
     #expect(disk.waiting == 16)
     disk.setHanging(false)
-    #expect(eventually { finished.load(ordering: .relaxed) == 26 })
+    #expect(becomesTrue { finished.load(ordering: .relaxed) == 26 })
     volume.close()
     fleet.stop()
   }
@@ -176,7 +177,7 @@ struct HangingDiskTests {
     let volume = try Volume.create(on: fleet)
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [1]) })
     disk.setHanging(true)
-    #expect(eventually { disk.waiting > 0 })
+    #expect(becomesTrue { disk.waiting > 0 })
     let committed = Atomic<Int>(0)
     // On a thread of its own: where commits hang, this test must not.
     Thread.detachNewThread {
@@ -187,11 +188,11 @@ struct HangingDiskTests {
         committed.add(1, ordering: .sequentiallyConsistent)
       }
     }
-    #expect(eventually { committed.load(ordering: .sequentiallyConsistent) == 200 })
+    #expect(becomesTrue { committed.load(ordering: .sequentiallyConsistent) == 200 })
     disk.setHanging(false)
     let group = ProtectionGroupID(0)
     #expect(
-      eventually {
+      becomesTrue {
         let complete = fleet.host(NodeID(1))?.status(of: group)?.scl
         return complete != nil && fleet.host(NodeID(0))?.status(of: group)?.scl == complete
       })

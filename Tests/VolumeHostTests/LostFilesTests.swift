@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Foundation
 import Synchronization
@@ -37,7 +38,7 @@ struct LostFilesTests {
     #expect(load.goesOn())
     for node in fleet.topology.prefix(3) { try FileManager.default.removeItem(atPath: Self.place(node, in: directory)) }
     #expect(RepairTests.comesToRest(volume, [3, 4, 5, 6, 7, 8]), "\(volume.configurations)")
-    #expect(eventually { Set(log.lost(.isDown)) == [0, 1, 2] })
+    #expect(becomesTrue { Set(log.lost(.isDown)) == [0, 1, 2] })
     #expect(log.lost(.servesReads).isEmpty)
     #expect(fleet.startFailure(of: NodeID(0))?.code == .lost)
     #expect(load.goesOn())
@@ -65,7 +66,7 @@ struct LostFilesTests {
       try FileManager.default.copyItem(atPath: "\(place)/pages", toPath: "\(place)/copy")
       rename("\(place)/copy", "\(place)/pages")
     }
-    let isMissed = eventually {
+    let isMissed = becomesTrue {
       // Again and again: the node may just have been making room at the log's end.
       if kind == "cut", log.lost(.isDown).isEmpty { truncate("\(place)/log", 4096) }
       return log.lost(.isDown) == [4] && fleet.host(NodeID(4)) == nil
@@ -88,8 +89,8 @@ struct LostFilesTests {
     try volume.waitUntilDurable(try volume.write { $0.write(page(1), at: 0, [3]) })
     let log = FleetLog(fleet)
     try FileManager.default.moveItem(atPath: place, toPath: place + ".old")
-    #expect(eventually { log.lost(.servesReads) == [0] })
-    #expect(eventually { log.events.contains { if case .fileLost = $0 { true } else { false } } })
+    #expect(becomesTrue { log.lost(.servesReads) == [0] })
+    #expect(becomesTrue { log.events.contains { if case .fileLost = $0 { true } else { false } } })
     let last = try volume.write { $0.write(page(2), at: 0, [4]) }
     Thread.sleep(forTimeInterval: 0.5)
     #expect(volume.vdl < last)
@@ -115,7 +116,7 @@ struct LostFilesTests {
           if case .fileRestored(let path) = $0 { (path as NSString).lastPathComponent } else { nil }
         })
     }
-    #expect(eventually { restored() == Set(names) }, "\(log.events)")
+    #expect(becomesTrue { restored() == Set(names) }, "\(log.events)")
     volume.close()
     fleet.stop()
     fleet = try StorageFleet.files(at: directory.path)

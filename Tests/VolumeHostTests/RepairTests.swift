@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Foundation
 import Synchronization
@@ -51,7 +52,7 @@ final class Load: Sendable {
   /// Whether commits go on.
   func goesOn() -> Bool {
     let before = commits
-    return eventually { commits > before + 20 }
+    return becomesTrue { commits > before + 20 }
   }
   func stop() throws {
     isStopping.store(true, ordering: .relaxed)
@@ -92,7 +93,7 @@ struct RepairTests {
   }
   /// Whether the group comes to have these members, and no change under way.
   static func comesToRest(_ volume: Volume, _ nodes: Set<UInt32>) -> Bool {
-    eventually { volume.configurations.first?.pending == nil && members(volume) == nodes }
+    becomesTrue { volume.configurations.first?.pending == nil && members(volume) == nodes }
   }
 
   @Test("a lost disk is replaced by a spare without anybody asking, under load; its node comes back as nobody")
@@ -118,7 +119,7 @@ struct RepairTests {
     // Its disk turns up again.
     try FileManager.default.moveItem(atPath: directory.path + "/elsewhere", toPath: place)
     try fleet.start(lost.node)
-    #expect(eventually { fleet.host(lost.node)?.status(of: Self.group) == nil }, "the segment is dropped")
+    #expect(becomesTrue { fleet.host(lost.node)?.status(of: Self.group) == nil }, "the segment is dropped")
     #expect(load.goesOn())
     try load.stop()
     #expect(try load.missing(in: volume) == 0)
@@ -139,7 +140,7 @@ struct RepairTests {
     let load = Load(volume)
     #expect(load.goesOn())
     fleet.stop(NodeID(0))
-    #expect(eventually { !log.plans.isEmpty })
+    #expect(becomesTrue { !log.plans.isEmpty })
     fleet.stop(NodeID(4))
     #expect(load.goesOn())
     #expect(Self.comesToRest(volume, [1, 2, 3, 5, 6, 7]), "\(volume.configurations)")
@@ -239,6 +240,6 @@ struct RepairTests {
     #expect(load.goesOn())
     try load.stop()
     #expect(log.plans.isEmpty && Self.members(volume) == [0, 1, 2, 3, 4, 5])
-    #expect(eventually { (fleet.host(NodeID(1))?.status(of: Self.group)?.scl ?? .zero) >= volume.vdl })
+    #expect(becomesTrue { (fleet.host(NodeID(1))?.status(of: Self.group)?.scl ?? .zero) >= volume.vdl })
   }
 }

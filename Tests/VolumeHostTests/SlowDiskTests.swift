@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import BorealisCore
 import Foundation
@@ -97,9 +98,9 @@ struct SlowDiskTests {
   func readsSideBySide() throws {
     let readers = try Readers()
     readers.start()
-    #expect(eventually { readers.reads.most >= 4 }, "\(readers.reads.most) at once")
+    #expect(becomesTrue { readers.reads.most >= 4 }, "\(readers.reads.most) at once")
     readers.end()
-    #expect(eventually { readers.running.load(ordering: .relaxed) == 0 })
+    #expect(becomesTrue { readers.running.load(ordering: .relaxed) == 0 })
     #expect(readers.wrong.load(ordering: .relaxed) == 0)
     readers.volume.close()
     readers.fleet.stop()
@@ -109,27 +110,20 @@ struct SlowDiskTests {
   func hangingReadsDoNotHoldUpTheEnd() throws {
     let readers = try Readers()
     readers.start()
-    #expect(eventually { readers.reads.most >= 4 })
+    #expect(becomesTrue { readers.reads.most >= 4 })
     readers.reads.hang()
-    #expect(eventually { readers.reads.isHanging })
+    #expect(becomesTrue { readers.reads.isHanging })
     readers.end()
     let isStopped = Flag()
     Thread.detachNewThread {
       readers.volume.close()
       readers.fleet.stop()
-      isStopped.raise()
+      isStopped.isOn = true
     }
-    #expect(eventually { isStopped.isRaised })
+    #expect(becomesTrue { isStopped.isOn })
     readers.reads.goOn()
-    #expect(eventually { readers.running.load(ordering: .relaxed) == 0 && isStopped.isRaised })
+    #expect(becomesTrue { readers.running.load(ordering: .relaxed) == 0 && isStopped.isOn })
   }
-}
-
-/// Raised once.
-private final class Flag: Sendable {
-  private let value = Atomic(false)
-  var isRaised: Bool { value.load(ordering: .relaxed) }
-  func raise() { value.store(true, ordering: .relaxed) }
 }
 
 @Suite("Folding beside those who read")

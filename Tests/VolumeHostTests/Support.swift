@@ -1,16 +1,6 @@
 import Borealis
 import Foundation
 
-/// A directory of its own, removed at the end.
-final class TemporaryDirectory {
-  let path: String
-  init() throws {
-    path = NSTemporaryDirectory() + "/borealis-test-\(UUID().uuidString)"
-    try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
-  }
-  deinit { try? FileManager.default.removeItem(atPath: path) }
-}
-
 extension Volume {
   /// The whole page, at the head or at a read point.
   func bytes(_ page: PageID, at readPoint: LSN? = nil) throws(VolumeError) -> [UInt8] {
@@ -35,16 +25,6 @@ extension VolumeReaderHost {
     if let failure { throw failure }
     return Array(buffer.prefix(count))
   }
-}
-
-/// Polls until `condition` holds; generous, since machines are slow and shared.
-func eventually(seconds: Double = 300, _ condition: () throws -> Bool) rethrows -> Bool {
-  let deadline = Date().addingTimeInterval(seconds)
-  while Date() < deadline {
-    if try condition() { return true }
-    Thread.sleep(forTimeInterval: 0.01)
-  }
-  return try condition()
 }
 
 /// Page `index` of object 1.

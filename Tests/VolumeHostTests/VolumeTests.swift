@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import Borealis
 import Testing
 
@@ -106,7 +107,7 @@ struct VolumeTests {
     try volume.waitUntilDurable(stuck)
     try fleet.startZone(ZoneID(2))
     #expect(
-      eventually {
+      becomesTrue {
         fleet.topology.allSatisfy { node in
           (fleet.host(node.node)?.status(of: ProtectionGroupID(0))?.scl ?? .zero) >= stuck
         }
@@ -223,7 +224,7 @@ struct VolumeTests {
     #expect(oldReader != nil && oldVolume != nil)
     reader = nil
     volume = nil
-    #expect(eventually { oldReader == nil && oldVolume == nil })
+    #expect(becomesTrue { oldReader == nil && oldVolume == nil })
   }
 
   @Test(

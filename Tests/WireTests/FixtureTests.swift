@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisCore
 import BorealisWire
 import Foundation
@@ -36,7 +37,7 @@ import Testing
     return try #require(parseHex(try String(contentsOf: url, encoding: .utf8)), "\(name) is not a hex dump")
   }
 
-  @Test(.enabled(if: ProcessInfo.processInfo.environment["BOREALIS_WRITE_FIXTURES"] == "1"))
+  @Test(.enabled(if: ProcessInfo.processInfo.environment["BOREALIS_WRITE_FIXTURES"] == "1", "writes missing fixtures"))
   func writeMissing() throws {
     for fixture in Self.expected {
       let url = Self.directory.appending(path: fixture.name)

@@ -17,6 +17,8 @@
 
     private let access: EtcdAccess
     private let lastMember = Atomic(0)
+    /// The index of the endpoint that the next call tries first.
+    package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
     /// Whether the last call has failed: members that are busy never recover from handshakes that are all given up.
     private let hasFailed = Atomic(false)
     private let idle = Mutex<[EtcdConnections]>([])
@@ -66,7 +68,7 @@
       connections.isPatient = hasFailed.load(ordering: .relaxed)
       let end = ContinuousClock.now + Self.callLimit
       var reasons = access.addresses.map { _ in "no response" }
-      var next: Int? = lastMember.load(ordering: .relaxed)
+      var next: Int? = preferredMember
       if connections.isPatient, let failed = next {
         next = firstToServe(.probe(key), on: connections, after: failed, before: end, &reasons)
       }

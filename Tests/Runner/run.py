@@ -1,0 +1,134 @@
+#!/usr/bin/env python3
+"""Runs a tier of the tests, or single parts, with the programs in a build directory. parts.py lists the parts."""
+
+import argparse
+import os
+import pathlib
+import signal
+import subprocess
+import sys
+import time
+
+import changes
+from execution import Executor, Result
+from part import Part, Tier
+from parts import EXPECTED_SKIPS, LONG_BUDGET_SECONDS, PARTS
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+# The exit code of install-dependencies.sh for a program that cannot be installed on this machine.
+UNAVAILABLE = 3
+
+
+def select(name: str) -> list[Part]:
+    """The parts of a tier, the long parts whose sources changed, or one part."""
+    if name != "changed":
+        found = [part for part in PARTS if name in (part.name, part.tier.value)]
+        return found or sys.exit(f"There is no tier or part '{name}'. Run 'make test-list' to see them all.")
+    base = changes.base_commit(ROOT)
+    lines = changes.changed_lines(ROOT, base) if base else None
+    parts = select(Tier.LONG.value)
+    if lines is None:
+        print("The base commit is unknown, so every long part counts as changed.")
+    else:
+        parts = changes.affected(parts, lines)
+        print(f"Since {base}, the sources of {len(parts)} long parts have changed.")
+    chosen, deferred = changes.within_budget(parts, LONG_BUDGET_SECONDS)
+    if deferred:
+        names = ",".join(part.name for part in deferred)
+        print(f"NOT RUN, because they exceed the time budget. Run them with: make test PART={names}")
+    return chosen
+
+
+def unavailable(parts: list[Part]) -> dict[Part, str]:
+    """Installs what the parts need, and returns the reason for each part that cannot run on this machine."""
+    reasons = {part: "it needs root" for part in parts if part.needs_root and os.geteuid() != 0}
+    for group in sorted({group for part in parts if part not in reasons for group in part.needs}):
+        code = subprocess.run([ROOT / "Tests/install-dependencies.sh", group], check=False).returncode
+        if code == UNAVAILABLE:
+            reasons |= {part: f"{group} cannot be installed" for part in parts if group in part.needs}
+        elif code != 0:
+            sys.exit(code)
+    return reasons
+
+
+def environment(build: pathlib.Path, seed: int) -> dict[str, str]:
+    """The environment of the parts. It keeps S3 clients away from the user's account and from Amazon's hosts."""
+    inherited = {name: value for name, value in os.environ.items() if not name.startswith("AWS_")}
+    return inherited | {
+        "BUILD": str(build),
+        "BOREALIS": str(build / "borealis"),
+        "SEED": str(seed),
+        "NO_COLOR": "1",
+        "PYTHONUNBUFFERED": "1",
+        "AWS_EC2_METADATA_DISABLED": "true",
+    }
+
+
+def show(result: Result, progress: str) -> None:
+    lines = result.log.read_text(errors="replace").splitlines()
+    note = f"{result.failure}; see {result.log}" if result.failure else "".join(lines[-1:])[:90]
+    verdict = "FAILED" if result.failure else "ok"
+    print(f"{progress} {verdict:6} {result.part.name:24} {result.wall:4.0f} s {result.cpu:4.0f} s CPU  {note}")
+    if result.failure:
+        issues = [line for line in lines if line.startswith(("✘", "↳"))][:60]
+        rest = [line for line in lines if not line.startswith(("✘", "↳", "◇", "✔"))][-40:]
+        print("\n".join("    " + line[:1000] for line in issues + rest))
+
+
+def run(parts: list[Part], build: pathlib.Path, is_strict: bool) -> bool:
+    """Runs the parts and prints a summary. Returns whether the run has passed."""
+    reasons = unavailable(parts)
+    parts = [part for part in parts if part not in reasons]
+    logs = build / "test-logs"
+    logs.mkdir(exist_ok=True)
+    seed = changes.first_seed(ROOT)
+    print(f"Running {len(parts)} parts. New simulator seeds start at {seed}; SEED={seed} repeats them.")
+    executor = Executor(ROOT, logs, environment(build, seed))
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: executor.interrupted.set())
+    results: list[Result] = []
+
+    def report(result: Result) -> None:
+        results.append(result)
+        show(result, f"[{len(results):2}/{len(parts)}]")
+
+    began = time.monotonic()
+    executor.run_all(parts, report)
+    skips = [f"{part.name}: {reason}" for part, reason in reasons.items()]
+    skips += [
+        f"{result.part.name}: {test}"
+        for result in results
+        for test in result.skipped
+        if not any(reason in test for reason in EXPECTED_SKIPS)
+    ]
+    for skip in skips:
+        print(f"SKIPPED {skip}")
+    failed = [result.part.name for result in results if result.failure]
+    print(
+        f"{len(results) - len(failed)} of {len(parts)} parts passed in {time.monotonic() - began:.0f} s, "
+        f"with {sum(result.cpu for result in results):.0f} s of CPU time. Their output is in {logs}."
+    )
+    if failed:
+        print(f"To repeat the failed parts, run: make test PART={','.join(failed)} SEED={seed}")
+    if skips and is_strict:
+        print("The run fails, because CI is set and tests were skipped.")
+    return not failed and len(results) == len(parts) and not (skips and is_strict)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("build", type=pathlib.Path, nargs="?", help="the build directory; without it, list the parts")
+    parser.add_argument("names", nargs="?", default="quick", help="quick, ci, long, changed or parts, with commas")
+    options = parser.parse_args()
+    sys.stdout.reconfigure(line_buffering=True)
+    if options.build is None:
+        print(f"{'part':24} {'tier':6} {'usual':>7} {'timeout':>8}")
+        for part in PARTS:
+            print(f"{part.name:24} {part.tier.value:6} {part.seconds:5} s {part.timeout:6} s")
+        return
+    parts = list(dict.fromkeys(part for name in options.names.split(",") for part in select(name)))
+    sys.exit(0 if run(parts, options.build.resolve(), is_strict=bool(os.environ.get("CI"))) else 1)
+
+
+if __name__ == "__main__":
+    main()

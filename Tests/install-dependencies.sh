@@ -1,0 +1,113 @@
+#!/bin/bash
+# install-dependencies.sh GROUP...: installs the missing programs and headers of each group.
+#
+#   sqlite    the SQLite header, which is all that the library and the demo need
+#   server    the headers for the command line tool, PostgreSQL, and the programs that the tests call
+#   rados     the librados header
+#   ceph      the Ceph daemons            etcd       the etcd server and client
+#   minio     an S3 server                linters    ruff and shellcheck
+#   package   the Debian package tools    hosts      the tools that boot containers with systemd
+#   nftables  the packet filter           stress     fio and stress-ng
+#
+# Debian packages are installed only as root; other users are told what to install. No service is started.
+# The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
+set -euo pipefail
+root=$(cd "$(dirname "$0")/.." && pwd)
+PATH=$PATH:/usr/sbin:/sbin
+ruff_version=0.17.8
+packages=()
+
+has() { command -v "$1" >/dev/null; }
+program() { has "$1" || packages+=("$2"); } # program NAME PACKAGE
+header() {                                  # header GLOB PKG_CONFIG_NAME PACKAGE
+  compgen -G "/usr/include/$1" >/dev/null || pkg-config --exists "$2" 2>/dev/null || packages+=("$3")
+}
+wants() { [[ " ${packages[*]} " == *" $1 "* ]]; }
+
+install_packages() {
+  if [ ${#packages[@]} = 0 ] || [ "$(uname)" = Darwin ]; then return; fi
+  if [ "$(id -u)" != 0 ]; then
+    echo "Some packages are missing. Run 'sudo apt-get install ${packages[*]}', and then try again." >&2
+    exit 1
+  fi
+  # Debian starts a service when it installs one. This policy forbids that, unless the machine has its own policy.
+  local policy=/usr/sbin/policy-rc.d
+  if [ ! -e $policy ] && [ ! -L $policy ]; then
+    trap 'rm -f /usr/sbin/policy-rc.d' EXIT
+    trap 'exit 1' HUP INT TERM
+    printf '#!/bin/sh\nexit 101\n' >$policy
+    chmod 755 $policy
+  fi
+  export DEBIAN_FRONTEND=noninteractive
+  apt-get update -q
+  if wants postgresql; then
+    # Borealis needs the programs of PostgreSQL, but not the default cluster that Debian would create.
+    apt-get install -y -q --no-install-recommends postgresql-common
+    echo "create_main_cluster = false" >>/etc/postgresql-common/createcluster.conf
+  fi
+  apt-get install -y -q --no-install-recommends "${packages[@]}"
+  if wants etcd-server; then
+    update-rc.d etcd disable
+    if [ -d /run/systemd/system ]; then systemctl disable --now etcd; fi
+  fi
+  packages=()
+}
+
+# Debian has no S3 server, so MinIO comes from conda-forge.
+install_minio() {
+  if [ -x "$root/.build-s3/bin/minio" ] || has minio; then return; fi
+  local conda
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
+    echo "MinIO is missing. Put 'minio' on the PATH, or install micromamba." >&2
+    exit 3
+  fi
+  rm -rf "$root/.build-s3"
+  if ! "$conda" create -q -y -p "$root/.build-s3" --override-channels -c conda-forge minio-server; then
+    echo "MinIO could not be installed from conda-forge. Put 'minio' on the PATH." >&2
+    exit 3
+  fi
+}
+
+install_ruff() {
+  if [ "$("$root/.build-tools/bin/ruff" --version 2>/dev/null)" = "ruff $ruff_version" ]; then return; fi
+  python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+  install_packages
+  python3 -m venv "$root/.build-tools"
+  "$root/.build-tools/bin/pip" install -q --disable-pip-version-check "ruff==$ruff_version"
+}
+
+for group in "$@"; do
+  case $group in
+  sqlite) header sqlite3.h sqlite3 libsqlite3-dev ;;
+  server)
+    header sqlite3.h sqlite3 libsqlite3-dev
+    header fuse3/fuse_lowlevel.h fuse3 libfuse3-dev
+    header postgresql/libpq-fe.h libpq libpq-dev
+    header '*/curl/curl.h' libcurl libcurl4-openssl-dev
+    header openssl/evp.h libcrypto libssl-dev
+    compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || program postgres postgresql
+    program psql postgresql-client
+    program fusermount3 fuse3
+    program openssl openssl
+    program python3 python3
+    program ss iproute2
+    program zstd zstd
+    # udev lets every user open /dev/fuse. A container has no udev.
+    if [ "$(id -u)" = 0 ] && [ -c /dev/fuse ]; then chmod 666 /dev/fuse; fi
+    ;;
+  rados) header rados/librados.h rados librados-dev ;;
+  ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
+  etcd) program etcd etcd-server; program etcdctl etcd-client ;;
+  minio) install_minio ;;
+  linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff ;;
+  package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
+  hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
+  nftables) program nft nftables ;;
+  stress) program fio fio; program stress-ng stress-ng ;;
+  *)
+    echo "install-dependencies.sh: there is no group '$group'" >&2
+    exit 1
+    ;;
+  esac
+done
+install_packages

@@ -1,0 +1,33 @@
+#!/bin/bash
+# lint-scripts.sh [--format]: checks the Python scripts with ruff and the shell scripts with shellcheck.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+Tests/install-dependencies.sh linters
+
+# These scripts are older than the check. Remove a script from the list when you clean it up, and add none.
+exempt=(
+  Modules/Server/Debian/{link.sh,make.sh}
+  Tests/Capacity/use.py
+  Tests/Ceph/{cluster.sh,proofs.py}
+  Tests/Large/{kills,memory}.py
+  Tests/Machines/{clients,fleet,hosts,nodes,proxy,regions,run}.py
+  Tests/Package/{first-hour,three-hosts}.sh
+  Tests/Released/{cli-compat,client,run}.sh
+  Tests/Time/rounds.py
+  Tests/mount-stress.sh
+)
+scripts() {
+  find Modules Plugins Examples Tests -name '.build*' -prune -o -name "$1" -print | sort |
+    grep -vxF -f <(printf '%s\n' "${exempt[@]}")
+}
+mapfile -t python < <(scripts '*.py')
+mapfile -t shell < <(scripts '*.sh')
+ruff() { .build-tools/bin/ruff "$@" --isolated --no-cache --line-length 120 --target-version py310 "${python[@]}"; }
+
+if [ "${1:-}" = --format ]; then
+  ruff format
+  exit
+fi
+ruff check --select E,F,W,B,UP,ANN001,ANN2
+ruff format --check
+shellcheck .ci/run "${shell[@]}"
