@@ -12,7 +12,7 @@ struct FollowerTests {
 
   @Test func whatAStandbyReadsIsWhatItsReplaySays() throws {
     var (moves, dropped) = (0, 0)
-    for seed in 1...environment("BOREALIS_FS_SEEDS", default: 12) {
+    for seed in 1...environment("BOREALIS_FS_SEEDS", default: UInt64(12)) {
       var world = try FollowerWorld(seed: seed)
       do {
         for _ in 0..<Self.steps { try world.step() }

@@ -6,8 +6,8 @@ import Testing
 @Suite("Many files on a volume of files")
 struct LargeDirectoryTests {
   /// `BOREALIS_FS_FILES=450000` for the real figure; `BOREALIS_FS_BYTES=1` for a page of data in each.
-  static let count = Int(environment("BOREALIS_FS_FILES", default: 4000))
-  static let bytes = Int(environment("BOREALIS_FS_BYTES", default: 1))
+  static let count = environment("BOREALIS_FS_FILES", default: 4000)
+  static let bytes = environment("BOREALIS_FS_BYTES", default: 1)
 
   private func measure<T>(_ what: String, each count: Int? = nil, _ body: () throws -> T) rethrows -> (T, Double) {
     let start = ContinuousClock.now

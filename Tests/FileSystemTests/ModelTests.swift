@@ -4,8 +4,8 @@ import Testing
 
 @Suite("File system against a plain model")
 struct ModelTests {
-  static let seeds = environment("BOREALIS_FS_SEEDS", default: 24)
-  static let first = environment("BOREALIS_FS_FIRST_SEED", default: 1)
+  static let seeds = environment("BOREALIS_FS_SEEDS", default: UInt64(24))
+  static let first = environment("BOREALIS_FS_FIRST_SEED", default: UInt64(1))
 
   @Test("random operations, then every kind of prefix", arguments: first..<(first + seeds))
   func randomOperations(seed: UInt64) throws {

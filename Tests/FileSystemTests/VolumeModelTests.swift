@@ -8,7 +8,7 @@ import Testing
 struct VolumeModelTests {
   @Test(
     "random operations with the writer crashing in between",
-    arguments: 1...environment("BOREALIS_FS_VOLUME_SEEDS", default: 4))
+    arguments: 1...environment("BOREALIS_FS_VOLUME_SEEDS", default: UInt64(4)))
   func randomOperations(seed: UInt64) throws {
     let fleet = try StorageFleet.inMemory(configuration: StorageNodeConfiguration(pageSize: 4096))
     defer { fleet.stop() }

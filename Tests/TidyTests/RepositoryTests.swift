@@ -38,6 +38,9 @@ import Testing
   @Test func functionsAreShort() { expectNone(Self.files.flatMap { TidyRules.functionLength($0) }) }
   @Test func declarationsHaveUsers() { expectNone(TidyRules.unused(Self.files)) }
   @Test func machinesAreDeterministic() { expectNone(Self.files.flatMap { TidyRules.determinism($0) }) }
+  @Test func messagesUseStandardTerms() {
+    expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inMessagesOf:)))
+  }
   @Test func importsFollowTheArrows() {
     expectNone(Self.files.flatMap { TidyRules.layering($0, Self.manifest) })
     expectNone(TidyRules.arrows(Self.manifest))

@@ -6,11 +6,15 @@ struct SourceText {
   let lines: [Substring]
   /// The same lines with blanks for comments and for what stands inside string literals.
   let code: [String]
+  /// The text of the string literals without their interpolations, line by line.
+  let literals: [(line: Int, text: String)]
 
   init(path: String, text: String) {
     self.path = path
     lines = text.split(separator: "\n", omittingEmptySubsequences: false)
-    code = SourceText.blank(text).split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+    let blanked = SourceText.blank(text)
+    code = blanked.code.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+    literals = blanked.literals
   }
 
   /// Number of lines; a final line feed does not begin another.
@@ -43,7 +47,7 @@ struct SourceText {
   }
 
   /// Replaces comments and the contents of string literals by blanks; line feeds stay.
-  private static func blank(_ text: String) -> String {
+  private static func blank(_ text: String) -> (code: String, literals: [(line: Int, text: String)]) {
     let source = Array(text.utf8)
     var out: [UInt8] = []
     out.reserveCapacity(source.count)
@@ -51,8 +55,17 @@ struct SourceText {
     var i = 0
     func at(_ k: Int) -> UInt8 { k < source.count ? source[k] : 0 }
     func starts(_ word: String, at k: Int) -> Bool { Array(word.utf8).enumerated().allSatisfy { at(k + $0) == $1 } }
+    var literals: [(line: Int, text: String)] = []
+    var (literal, line, parentheses) = ([UInt8](), 1, 0)
+    func endLiteral() {
+      if !literal.isEmpty { literals.append((line, String(decoding: literal, as: UTF8.self))) }
+      (literal, parentheses) = ([], 0)
+    }
     func skip(_ count: Int) {
-      for k in i..<min(i + count, source.count) { out.append(source[k] == 10 ? 10 : 32) }
+      for k in i..<min(i + count, source.count) {
+        out.append(source[k] == 10 ? 10 : 32)
+        if source[k] == 10 { line += 1 }
+      }
       i += count
     }
     while i < source.count {
@@ -72,6 +85,7 @@ struct SourceText {
             state = .string(hashes: hashes, isMultiline: isMultiline)
             skip(hashes + (isMultiline ? 3 : 1))
           } else {
+            if source[i] == 10 { line += 1 }
             out.append(source[i])
             i += 1
           }
@@ -93,18 +107,31 @@ struct SourceText {
         let marks = String(repeating: "#", count: hashes)
         let end = (isMultiline ? "\"\"\"" : "\"") + marks
         if starts("\\" + marks, at: i), at(i + 1 + hashes) != 10 {
+          if parentheses == 0 { literal.append(UInt8(ascii: "#")) }
+          if at(i + 1 + hashes) == UInt8(ascii: "(") { parentheses += 1 }
           skip(hashes + 2)
         } else if starts(end, at: i) {
+          endLiteral()
           state = .code
           skip(end.utf8.count)
         } else if source[i] == 10, !isMultiline {
+          endLiteral()
           state = .code
           skip(1)
         } else {
+          if source[i] == 10 {
+            endLiteral()
+          } else if parentheses == 0 {
+            literal.append(source[i])
+          } else if source[i] == UInt8(ascii: "(") {
+            parentheses += 1
+          } else if source[i] == UInt8(ascii: ")") {
+            parentheses -= 1
+          }
           skip(1)
         }
       }
     }
-    return String(decoding: out, as: UTF8.self)
+    return (String(decoding: out, as: UTF8.self), literals)
   }
 }

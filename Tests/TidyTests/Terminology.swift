@@ -1,0 +1,40 @@
+/// The rule that the manual and the program's messages use the terms of the field.
+enum Terminology {
+  /// Words that a user would not search for, each with the term to use instead.
+  static let replacements: [(avoid: String, use: String)] = [
+    ("nobody", "name the subject"), ("somebody", "name the subject"), ("everybody", "name the subject"),
+    ("whoever", "name the subject"), ("anew", "again"), ("mend", "repair"), ("mends", "repairs"),
+    ("mended", "repaired"), ("desk", "management service"), ("heir", "clone"), ("heirs", "clones"),
+    ("parcel", "replication batch"), ("parcels", "replication batches"), ("seam", "protocol"), ("seams", "protocols"),
+    ("door", "front end"), ("folding", "coalescing"), ("in good order", "gracefully"), ("under way", "in progress"),
+    ("time limit", "timeout"), ("time limits", "timeouts"), ("sign of life", "heartbeat"), ("is heard", "is reachable"),
+    ("no room", "no free space"), ("make room", "free some space"), ("trouble", "problem"), ("troubles", "problems"),
+  ]
+  /// Texts that scripts written for a release match, and which therefore cannot change.
+  static let released = ["last sign of life"]
+
+  /// Checks one line of prose. Code spans are skipped, because JSON keys and identifiers keep their spelling.
+  static func violations(in line: some StringProtocol, path: String, number: Int) -> [Violation] {
+    let prose = line.split(separator: "`", omittingEmptySubsequences: false).enumerated()
+      .filter { $0.offset.isMultiple(of: 2) }.map(\.element).joined(separator: " code ")
+    let words = SourceText.words(prose.lowercased()[...])
+    guard words.count > 1, !released.contains(where: { prose.contains($0) }) else { return [] }
+    let text = words.joined(separator: " ")
+    return replacements.filter { avoid, _ in
+      words.contains(avoid.prefix { $0 != " " }) && " \(text) ".contains(" \(avoid) ")
+    }.map { Violation(path: path, line: number, message: "'\($0.avoid)' is not a standard term; use: \($0.use)") }
+  }
+
+  /// Checks a page of the manual, including the program output that it shows.
+  static func violations(inPage text: String, path: String) -> [Violation] {
+    text.split(separator: "\n", omittingEmptySubsequences: false).enumerated().flatMap { index, line in
+      // An example that reads a JSON key names that key.
+      line.contains("jq ") ? [] : violations(in: line, path: path, number: index + 1)
+    }
+  }
+
+  /// Checks the string literals of a source file that contain a space, and so are neither keys nor names.
+  static func violations(inMessagesOf file: SourceText) -> [Violation] {
+    file.literals.filter { $0.text.contains(" ") }.flatMap { violations(in: $0.text, path: file.path, number: $0.line) }
+  }
+}
