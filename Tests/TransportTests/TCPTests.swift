@@ -118,7 +118,7 @@ private final class Tally: MessageReceiver {
       ]
       let bytes: [UInt8] = frames.reduce(into: []) { $1.encode(into: &$0) }
       try #require(write(socket, bytes, bytes.count) == bytes.count)
-      try eventually("the message is counted") {
+      try blockUntil("the message is counted") {
         far.remoteProcesses[sender] == RemoteProcess(release: "0.2.0", unknownMessages: 1)
       }
     }
@@ -135,7 +135,7 @@ private final class Tally: MessageReceiver {
       let old = try network.host(dialling: address) { $0.versions = 1...1 }
       try arrives(from: old, at: tally)
       far.raiseFormatLevel(to: 2)
-      try eventually("the older process is refused") {
+      try blockUntil("the older process is refused") {
         old.trouble(with: address)?.detail.contains("format levels 2 to 2") == true && old.peers().isEmpty
       }
       try arrives(from: try network.host(dialling: address) { $0.versions = 1...2 }, at: tally)
@@ -252,7 +252,7 @@ private final class Tally: MessageReceiver {
       let (before, message) = (near.statistics.dropped, [UInt8](repeating: 1, count: 1 << 20))
       for _ in 0..<200 { near.send(message, to: node) }
       #expect(near.statistics.dropped - before > 100)
-      try eventually("it is given up") { near.trouble(with: proxy.address)?.detail.contains("no heartbeat") == true }
+      try blockUntil("it is given up") { near.trouble(with: proxy.address)?.detail.contains("no heartbeat") == true }
       #expect(near.isListening(node))
       proxy.play(.none)
       try arrives(from: near, at: tally)
