@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisLeadership
 import BorealisSystem
 import Foundation

@@ -1,3 +1,4 @@
+import BorealisTestSupport
 import BorealisSystem
 import Testing
 
