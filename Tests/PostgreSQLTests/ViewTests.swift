@@ -502,7 +502,7 @@ extension PostgreSQLTests {
         let reader = try await pair.reader()
         let there = try await reader.connect()
         defer { there.close() }
-        func goOn(_ what: Comment, until isDone: (ViewStatistics) -> Bool) async throws {
+        func goOn(_ what: String, until isDone: (ViewStatistics) -> Bool) async throws {
           var rounds = 0
           try await eventually(what, seconds: 300) {
             rounds += 1
