@@ -232,7 +232,7 @@
         let servers = try answers.map { answer in try ScriptedServer { _ in answer } }
         defer { for server in servers + [target] { server.stop() } }
         let error = try #require(failure { try EtcdStore(endpoints: servers.map(\.endpoint)).value(of: "key") })
-        for reason in ["status 307", "status 200, '{}'", "larger than 4 MiB"] { #expect(error.detail.contains(reason)) }
+        for reason in ["status 307", "status 200: '{}'", "larger than 4 MiB"] { #expect(error.detail.contains(reason)) }
         #expect(target.connections.withLock { $0 } == 0)
       }
     }

@@ -31,7 +31,7 @@ class Part:
     skip: str = ""  # A regular expression that excludes Swift tests.
     width: int = 0  # How many Swift tests run at a time; 0 means no limit.
     computes: bool = False  # The part never waits, so it runs at low priority beside the others.
-    alone: bool = False  # The part runs after all others, with the machine to itself.
+    alone: bool = False  # The part runs after all others, because etcd's timeouts expire on a crowded machine.
     needs: tuple[str, ...] = ()  # Groups of install-dependencies.sh.
     needs_root: bool = False
     sources: tuple[str, ...] = ()  # CI runs a long part when a file below one of these paths has changed.
@@ -42,7 +42,10 @@ class Part:
         words = [self.command]
         if self.width > 1:
             words.append(f"env SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH={self.width}")
-        words += ['"$BUILD/borealisPackageTests.xctest" --testing-library swift-testing --filter', shlex.quote(self.tests)]
+        words += [
+            '"$BUILD/borealisPackageTests.xctest" --testing-library swift-testing --filter',
+            shlex.quote(self.tests),
+        ]
         if self.skip:
             words += ["--skip", shlex.quote(self.skip)]
         if self.width == 1:

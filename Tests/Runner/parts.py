@@ -1,23 +1,175 @@
-"""The table of all test parts. Documentation/Internals/Testing.md explains the tiers."""
+"""The table of all test parts. Documentation/Internals/Testing.md explains the tiers.
+
+The numbers of each part are its usual wall time beside other parts on two cores, and its timeout, in seconds.
+"""
+
+import os
 
 from part import Part, Tier
 
 QUICK, CI, LONG = Tier.QUICK, Tier.CI, Tier.LONG
-LONG_BUDGET_SECONDS = 1500
+# CI runs long parts until their usual times add up to this.
+LONG_BUDGET_SECONDS = 600
+# The tests with these reasons are skipped on a machine that can run everything else.
 EXPECTED_SKIPS = ("this process may forward", "writes missing fixtures")
 
-def sim(name, options, seeds):
-    return Part(f"sim-{name}", QUICK, 20, 900, f'"$BOREALIS" sim {options} --seed "$SEED" --seeds {seeds}', computes=True)
+# Source folders.
+BASE = ("Modules/Base/",)
+VOLUME = (*BASE, "Modules/Storage/StorageNode", "Modules/Storage/Volume", "Modules/Protocols/ReplicationPolicy/")
+DISKS = ("Modules/Protocols/StorageBackend/", "Modules/Storage/StorageFleet/", "Plugins/StorageBackend/Files/")
+FILES = ("Modules/Storage/FileSystem/",)
+MOUNT = (*FILES, "Plugins/FileSystemMounter/")
+BACKUP = ("Modules/Storage/Archive/", "Modules/Storage/Backup/")
+SQLITE = (*FILES, "Plugins/ComputeEngine/SQLite/")
+POSTGRESQL = (*MOUNT, "Plugins/ComputeEngine/PostgreSQL/", "Tests/PostgreSQLTests/")
+HOSTS = ("Modules/ControlPlane/", "Modules/Library/Machines/", "Plugins/Transport/", "Plugins/MetadataStore/Etcd/")
+REGIONS = ("Modules/Storage/Global/", "Modules/Library/Machines/Regions/")
+SIMULATOR = ("Modules/Testing/Simulation/",)
+CEPH = ("Plugins/StorageBackend/RADOS/", "Tests/Ceph/", "Tests/RADOSTests/")
 
+# Swift tests that are too slow for the quick tier.
+SLOW_MODELS = r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests|^VolumeTests\.RecoveryModelTests"
+SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
+SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
+SLOW_PG_READERS = PG + (
+    r"PostgreSQLTests/(ViewTests/(aWriterThatRewrites|aTableMadeSince|aFastLoad|aReaderThatStandsStill)"
+    r"|ClusterTests/(aReaderWaitsForSavepoints|aReaderThatCannotGoOn))"
+)
+SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}"
+PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
+S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
+CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
+CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
+
+WITH_CEPH = "Tests/Ceph/cluster.sh run"
+BUILD_PACKAGE = (
+    'rm -rf "$folder"; Modules/Server/Debian/link.sh "$BUILD" "$folder/borealis"; '
+    'Modules/Server/Debian/make.sh "$folder/borealis" "$folder"'
+)
+
+
+def targets(*names: str) -> str:
+    """Selects all tests of these test targets."""
+    return rf"^({'|'.join(names)})Tests\."
+
+
+def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
+    """A simulator campaign on new seeds: a tenth of them in the quick tier, and `seeds` others in the long tier."""
+    run = f'"$BOREALIS" sim {option} --threads 1'
+    length = f'if [ -n "${{SIM_MINUTES:-}}" ]; then n="--minutes $SIM_MINUTES"; else n="--seeds {seeds}"; fi'
+    long = f'{length}; {run} --seed "$((SEED + {seeds}))" $n'
+    timeout = 1800 + 60 * int(os.environ.get("SIM_MINUTES") or 0)
+    return [
+        Part(f"sim-{name}", QUICK, seconds // 10, 900, f'{run} --seed "$SEED" --seeds {seeds // 10}', computes=True),
+        Part(f"sim-{name}-long", LONG, seconds, timeout, long, computes=True, sources=sources + SIMULATOR),
+    ]
+
+
+# Swift has one thread for each CPU. Tests of state machines never suspend, and clients of mounts and of the router
+# block, so neither shares a process with tests of clusters. `width` limits the clusters that run at a time, because
+# too many look like lost instances to each other.
+# fmt: off
 PARTS = [
-    *[Part(n.lower(), QUICK, 30, 1500, tests=rf"^{n}Tests\.", width=1, computes=True) for n in "Core Wire ReplicationPolicy StorageNode Volume Simulation Archive Tidy".split()],
-    *[Part(n.lower(), QUICK, 60, 1500, tests=rf"^{n}Tests\.", width=w) for n, w in [("Allocation",1),("Crash",1),("Etcd",4),("FileSystem",1),("Foundation",0),("GRDB",4),("SQLite",4),("Shell",4),("StorageBackend",0),("Transport",4),("VolumeHost",4),("Mount",0),("Router",1),("BackupSink",0),("Cluster",4),("ClusterSeam",4),("Control",4),("Machines",4),("Observability",4),("Backup",4)]],
-    Part("postgresql", QUICK, 900, 2500, tests=PG),
-    Part("rounds", QUICK, 50, 900, 'Tests/Time/rounds.py "$BOREALIS" sqlite 2; Tests/Time/rounds.py "$BOREALIS" postgresql 1'),
-    Part("capacity", QUICK, 50, 900, 'Tests/Capacity/use.py "$BOREALIS" 1'),
-    Part("hosts", QUICK, 50, 900, 'Tests/Machines/run.py "$BOREALIS" machine_lost'),
-    Part("regions", QUICK, 50, 900, 'Tests/Machines/regions.py "$BOREALIS" --rounds 1 --mebibytes 2'),
-    Part("released", QUICK, 50, 900, 'Tests/Released/run.sh "$BOREALIS"'),
-    Part("examples", QUICK, 50, 900, 'for e in Examples/*/; do time "$BUILD/$(basename "$e")"; echo $e; done'),
+    # Swift tests.
+    Part("state-machines", QUICK, 110, 900, computes=True, width=1, skip=SLOW_MODELS,
+         tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive")),
+    Part("simulation", QUICK, 160, 1200, tests=targets("Simulation"), computes=True, width=1),
+    Part("tidy", QUICK, 30, 600, tests=targets("Tidy"), computes=True, width=1),
+    Part("file-system", QUICK, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
+    Part("models-long", LONG, 210, 1800, tests=SLOW_MODELS, computes=True, width=1, sources=VOLUME + FILES),
+    Part("storage-backends", QUICK, 30, 900, tests=targets("StorageBackend")),
+    Part("volumes", QUICK, 90, 900, tests=targets("VolumeHost", "Transport"), width=4),
+    Part("crash", QUICK, 60, 900, tests=targets("Crash")),
+    Part("crash-long", LONG, 200, 1800, "env BOREALIS_KILLS=200", tests=r"^CrashTests\.CrashTests/killNine",
+         sources=VOLUME + DISKS + SQLITE),
+    Part("sqlite", QUICK, 110, 900, tests=targets("SQLite", "GRDB", "Foundation", "Shell"), width=4),
+    Part("mount", QUICK, 70, 900, tests=targets("Mount"), skip=SLOW_MOUNT),
+    Part("mount-long", LONG, 60, 900, tests=SLOW_MOUNT, sources=MOUNT),
+    Part("router", QUICK, 30, 900, tests=targets("Router"), width=1),
+    Part("backup-sinks", QUICK, 15, 600, tests=targets("BackupSink"), skip=S3_SERVER, width=1),
+    Part("s3", QUICK, 15, 600, tests=S3_SERVER, needs=("minio",)),
+    Part("clusters", QUICK, 90, 1200, tests=targets("Cluster", "ClusterSeam", "Observability", "Backup"), width=4),
+    Part("control", QUICK, 80, 1200, tests=targets("Control", "Machines"), width=4),
+    Part("etcd", QUICK, 15, 600, tests=targets("Etcd"), width=4, alone=True,
+         needs=("etcd",)),
+    Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
+    Part("postgresql-engine", QUICK, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
+    Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE, sources=POSTGRESQL),
+    Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS, sources=POSTGRESQL),
+    Part("ceph", QUICK, 35, 900, WITH_CEPH, tests=CEPH_QUICK, width=6, needs=("ceph",)),
+    Part("ceph-long", LONG, 100, 1500, WITH_CEPH, tests=targets("RADOS"), skip=f"{CEPH_QUICK}|{CEPH_FULL}", width=6,
+         needs=("ceph",), sources=CEPH + DISKS),
+    Part("ceph-full-pool", LONG, 40, 900, WITH_CEPH, tests=CEPH_FULL, needs=("ceph",), sources=CEPH),
+
+    # The simulator.
+    *campaign("pages", "", 1400, 130, VOLUME),
+    *campaign("sql", "--workload sql", 480, 130, VOLUME + FILES),
+    *campaign("large-commits", "--large-commits", 1000, 20, FILES),
+    *campaign("hosts", "--machines", 110, 30, ("Modules/ControlPlane/Leadership/",)),
+    *campaign("regions", "--regions", 200, 70, VOLUME + REGIONS),
+    *campaign("backup", "--backup", 1000, 200, VOLUME + BACKUP),
+
+    # The real programs, used from outside.
+    Part("restore", QUICK, 30, 900,
+         'Tests/Time/rounds.py "$BOREALIS" sqlite 2; Tests/Time/rounds.py "$BOREALIS" postgresql 1'),
+    Part("restore-long", LONG, 110, 1800,
+         'Tests/Time/rounds.py "$BOREALIS" sqlite 15; Tests/Time/rounds.py "$BOREALIS" postgresql 5',
+         sources=(*BACKUP, "Modules/Server/CommandLine/Backups/", "Tests/Time/")),
+    Part("capacity", QUICK, 35, 900, 'Tests/Capacity/use.py "$BOREALIS" 1; Tests/Capacity/predict.py "$BOREALIS"'),
+    Part("capacity-long", LONG, 50, 900, 'Tests/Capacity/use.py "$BOREALIS"',
+         sources=("Modules/ControlPlane/Cluster/", "Modules/Protocols/CapacityScaler/", "Plugins/Frontends/Router/")),
+    Part("large-transactions", QUICK, 5, 600, 'Tests/Large/kills.py "$BOREALIS" 32 1'),
+    Part("large-transactions-long", LONG, 90, 1500,
+         'Tests/Large/kills.py "$BOREALIS" 96 4; Tests/Large/memory.py "$BOREALIS" 256', sources=SQLITE),
+    Part("hosts", QUICK, 35, 900, 'Tests/Machines/run.py "$BOREALIS" machine_lost', alone=True,
+         needs=("etcd",)),
+    Part("hosts-long", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS"', alone=True,
+         needs=("etcd",),
+         sources=(*HOSTS, "Tests/Machines/")),
+    Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
+    Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
+    Part("ceph-proofs", LONG, 200, 1800,
+         f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
+         Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),
+    Part("benchmarks", LONG, 280, 1800,
+         'for kind in volume sqlite postgresql time capacity fleet global; do "$BOREALIS" bench $kind --trial; done',
+         alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
+    Part("examples", QUICK, 80, 900, 'for one in Examples/*/; do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
+
+    # The manual, and the tests themselves.
+    Part("manual", QUICK, 30, 900,
+         'Tests/Documentation/messages.py; Modules/Server/Debian/manual.py "$BOREALIS" --check; '
+         'Tests/Documentation/tutorials.py "$BUILD"'),
+    Part("api-reference", LONG, 20, 900, 'Tests/Documentation/docc.sh "$BUILD"', computes=True,
+         sources=("Modules/Library/Borealis/", "Modules/Protocols/", "Modules/ControlPlane/")),
+    Part("runner", QUICK, 5, 600, "python3 -m unittest discover -s Tests/Runner"),
+
+    # Earlier releases, and the package.
+    Part("released-clusters", QUICK, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
+    Part("released-cli", QUICK, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
+    Part("released-api", QUICK, 20, 600, 'Tests/Released/api.py "$BUILD"', computes=True),
+    Part("released-older-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
+    Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
+    Part("package", CI, 210, 1500,
+         f'folder=$BUILD/package; {BUILD_PACKAGE}; Tests/Package/first-hour.sh "$folder"/borealis_*.deb',
+         needs=("package", "etcd"), needs_root=True),
+    Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run",
+         sources=("Package.swift", "Tests/Released/client/")),
+    Part("mixed-releases", LONG, 900, 3600,
+         'old=$(Tests/Upgrade/build-release.sh); Tests/Upgrade/mixed.py "$BOREALIS" "$old"', alone=True,
+         needs=("etcd",),
+         sources=("Modules/Base/Wire/", "Modules/Library/Machines/", "Plugins/Transport/", "Tests/Upgrade/")),
+
+    # These run only in `make test-long` or by name, because they name no sources.
+    Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
+         needs=("etcd",)),
+    Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,
+         needs=("etcd", "nftables"),
+         needs_root=True),
+    Part("fresh-hosts", LONG, 600, 3600,
+         f'folder=$BUILD/hosts-package; {BUILD_PACKAGE}; Tests/Package/three-hosts.sh "$folder"/borealis_*.deb',
+         needs=("package", "hosts"), needs_root=True),
+    Part("mount-stress", LONG, 300, 1800, 'Tests/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
+# fmt: on

@@ -26,7 +26,7 @@ def select(name: str) -> list[Part]:
         return found or sys.exit(f"There is no tier or part '{name}'. Run 'make test-list' to see them all.")
     base = changes.base_commit(ROOT)
     lines = changes.changed_lines(ROOT, base) if base else None
-    parts = select(Tier.LONG.value)
+    parts = [part for part in PARTS if part.sources]
     if lines is None:
         print("The base commit is unknown, so every long part counts as changed.")
     else:

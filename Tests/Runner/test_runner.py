@@ -26,7 +26,7 @@ class TableTests(unittest.TestCase):
     def test_every_script_is_called_by_a_part(self) -> None:
         files = [path for pattern in ("*.sh", "*/*.sh", "*/*.py") for path in (ROOT / "Tests").glob(pattern)]
         unreached = {path for path in files if os.access(path, os.X_OK)} - {ROOT / "Tests/Runner/run.py"}
-        text = " ".join(part.command for part in PARTS) + " install-dependencies.sh"
+        text = " ".join(part.command for part in PARTS) + " install-dependencies.sh lint-scripts.sh"
         while reached := {path for path in unreached if re.search(rf"\b{re.escape(path.name)}", text)}:
             unreached -= reached
             text = " ".join(path.read_text() for path in reached)
@@ -35,7 +35,7 @@ class TableTests(unittest.TestCase):
     def test_names_are_unique_and_sources_exist(self) -> None:
         self.assertEqual(len({part.name for part in PARTS}), len(PARTS))
         for part in PARTS:
-            self.assertEqual(bool(part.sources), part.tier is Tier.LONG, part.name)
+            self.assertTrue(part.tier is Tier.LONG or not part.sources, part.name)
             self.assertEqual([source for source in part.sources if not (ROOT / source).exists()], [], part.name)
 
 
@@ -63,6 +63,8 @@ class ExecutionTests(unittest.TestCase):
 class SelectionTests(unittest.TestCase):
     def test_changed_parts_are_chosen_until_the_budget_is_used(self) -> None:
         a, b, c = (Part(name, Tier.LONG, 60, 600, sources=(f"Modules/{name}/",)) for name in "abc")
-        affected = changes.affected([a, b, c], {"Modules/a/x.swift": 1, "Modules/b/x.swift": 50, "Modules/c/y.swift": 0})
+        affected = changes.affected(
+            [a, b, c], {"Modules/a/x.swift": 1, "Modules/b/x.swift": 50, "Modules/c/y.swift": 0}
+        )
         self.assertEqual(affected, [b, a])
         self.assertEqual(changes.within_budget(affected, 100), ([b], [a]))

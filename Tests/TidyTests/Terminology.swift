@@ -10,8 +10,8 @@ enum Terminology {
     ("time limit", "timeout"), ("time limits", "timeouts"), ("sign of life", "heartbeat"), ("is heard", "is reachable"),
     ("no room", "no free space"), ("make room", "free some space"), ("trouble", "problem"), ("troubles", "problems"),
   ]
-  /// Texts that scripts written for a release match, and which therefore cannot change.
-  static let released = ["last sign of life"]
+  /// Texts that cannot change, because released scripts match them or they are the raw value of a released enum.
+  static let released = ["last sign of life", "nobody hears the writer's host"]
 
   /// Checks one line of prose. Code spans are skipped, because JSON keys and identifiers keep their spelling.
   static func violations(in line: some StringProtocol, path: String, number: Int) -> [Violation] {
