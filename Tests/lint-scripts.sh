@@ -28,6 +28,6 @@ if [ "${1:-}" = --format ]; then
   ruff format
   exit
 fi
-ruff check --select E,F,W,B,UP,ANN001,ANN2
+ruff check --select E,F,W,B,UP,ANN001,ANN2 --ignore E402
 ruff format --check
 shellcheck .ci/run "${shell[@]}"

@@ -11,7 +11,7 @@ import time
 
 import changes
 from execution import Executor, Result
-from part import Part, Tier
+from part import Part
 from parts import EXPECTED_SKIPS, LONG_BUDGET_SECONDS, PARTS
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]

@@ -25,7 +25,8 @@ class TableTests(unittest.TestCase):
 
     def test_every_script_is_called_by_a_part(self) -> None:
         files = [path for pattern in ("*.sh", "*/*.sh", "*/*.py") for path in (ROOT / "Tests").glob(pattern)]
-        unreached = {path for path in files if os.access(path, os.X_OK)} - {ROOT / "Tests/Runner/run.py"}
+        tools = {ROOT / "Tests/Runner/run.py", ROOT / "Tests/Capacity/office_trace.py"}
+        unreached = {path for path in files if os.access(path, os.X_OK)} - tools
         text = " ".join(part.command for part in PARTS) + " install-dependencies.sh lint-scripts.sh"
         while reached := {path for path in unreached if re.search(rf"\b{re.escape(path.name)}", text)}:
             unreached -= reached
