@@ -555,7 +555,9 @@ let package = Package(
 
 // MARK: - How the targets are built
 
-/// `make test` and `make demo` set this for their debug builds. It optimizes the storage path, where the simulator and
+/// `make test` and `make demo` set this for their debug builds.
+///
+/// It optimizes the storage path, where the simulator and
 /// the crash tests spend their time, and compiles the other targets in the way that is fastest from scratch.
 let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
 let optimizedFolders = [

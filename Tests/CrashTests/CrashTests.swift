@@ -2,7 +2,9 @@ import BorealisTestSupport
 import Foundation
 import Testing
 
-/// The harnesses are `borealis crash` and `borealis crash --sql`. `BOREALIS_KILLS` sets the number of rounds.
+/// The harnesses are `borealis crash` and `borealis crash --sql`.
+///
+/// `BOREALIS_KILLS` sets the number of rounds.
 @Suite("Kill -9", .serialized)
 struct CrashTests {
   private let kills = environment("BOREALIS_KILLS", default: 20)

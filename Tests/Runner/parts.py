@@ -9,7 +9,7 @@ from part import Part, Tier
 
 QUICK, CI, LONG = Tier.QUICK, Tier.CI, Tier.LONG
 # CI runs long parts until their usual times add up to this.
-LONG_BUDGET_SECONDS = 600
+LONG_BUDGET_SECONDS = 300
 # The tests with these reasons are skipped on a machine that can run everything else.
 EXPECTED_SKIPS = ("this process may forward", "writes missing fixtures")
 

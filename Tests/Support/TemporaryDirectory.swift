@@ -2,7 +2,9 @@ import Foundation
 
 /// A new directory that is removed, with everything that is mounted in it, when this object is released.
 public final class TemporaryDirectory: Sendable {
-  /// Whether this process may mount a file system. Root may, but not in every container.
+  /// Whether this process may mount a file system.
+  ///
+  /// Root may, but not in every container.
   public static let canMount = (try? TemporaryDirectory(mounting: 1 << 20).isMounted) ?? false
 
   /// The absolute path, without symbolic links.
@@ -10,7 +12,9 @@ public final class TemporaryDirectory: Sendable {
   /// Whether the directory is a file system of its own.
   public let isMounted: Bool
 
-  /// Creates the directory. With `bytes`, it is a tmpfs of that size if this process may mount one.
+  /// Creates the directory.
+  ///
+  /// With `bytes`, it is a tmpfs of that size if this process may mount one.
   public init(in parent: String = NSTemporaryDirectory(), mounting bytes: UInt64? = nil) throws {
     let made = parent + "/borealis-test-\(UUID().uuidString)"
     try FileManager.default.createDirectory(atPath: made, withIntermediateDirectories: true)

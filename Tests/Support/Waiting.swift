@@ -11,7 +11,9 @@ public struct WaitTimedOut: Error, CustomStringConvertible {
   }
 }
 
-/// Polls `condition` until it is true. An error of the condition counts as "not yet".
+/// Polls `condition` until it is true.
+///
+/// An error of the condition counts as "not yet".
 ///
 /// The timeouts in this file are long on purpose: they end a test that hangs, and never measure speed.
 public func eventually(
@@ -27,7 +29,9 @@ public func eventually(
   throw WaitTimedOut(what, seconds: seconds, file: file, line: line, lastError: lastError)
 }
 
-/// Polls `condition` until it is true. An error of the condition ends the wait.
+/// Polls `condition` until it is true.
+///
+/// An error of the condition ends the wait.
 public func waitUntil(
   _ what: String = "a condition", seconds: Double = 300, file: StaticString = #fileID, line: Int = #line,
   _ condition: () async throws -> Bool

@@ -7,7 +7,9 @@ import Testing
   /// Programs generate these pages, and only they may name dates and seeds.
   private static let reports = ["Documentation/Internals/PlantedBugs.md", "Documentation/Internals/Soak.md"]
 
-  /// Every Markdown page, by its path from the root. The DocC catalog has its own check of links.
+  /// Every Markdown page, by its path from the root.
+  ///
+  /// The DocC catalog has its own check of links.
   private static func pages() throws -> [(path: String, text: String)] {
     var paths = try FileManager.default.contentsOfDirectory(atPath: root.path)
     for folder in ["Documentation", "Modules", "Plugins", "Examples"] {

@@ -13,7 +13,9 @@ enum Terminology {
   /// Texts that cannot change, because released scripts match them or they are the raw value of a released enum.
   static let released = ["last sign of life", "nobody hears the writer's host"]
 
-  /// Checks one line of prose. Code spans are skipped, because JSON keys and identifiers keep their spelling.
+  /// Checks one line of prose.
+  ///
+  /// Code spans are skipped, because JSON keys and identifiers keep their spelling.
   static func violations(in line: some StringProtocol, path: String, number: Int) -> [Violation] {
     let prose = line.split(separator: "`", omittingEmptySubsequences: false).enumerated()
       .filter { $0.offset.isMultiple(of: 2) }.map(\.element).joined(separator: " code ")
