@@ -12,6 +12,10 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var earliest: UInt64?
   /// The latest restorable time, or nil if nothing can be restored yet.
   public var latest: UInt64?
+  /// The time of the last successful check of the destination's contents, or nil if there has been none.
+  ///
+  /// A running cluster checks about once a minute. While the last check is too old, `earliest` and `latest` are nil.
+  public var verifiedAt: UInt64?
   /// The number of log bytes that are durable on the volume but not yet archived.
   public var backlogBytes: UInt64 = 0
   /// The number of intervals between `earliest` and `latest` that cannot be restored.
