@@ -47,9 +47,9 @@ import Testing
       try await second.cluster.insert(1)
       try await eventually("the third host follows") { try await third.cluster.ids() == [1] }
       let error = await #expect(throws: SQLError.self) { try await reading.rows("SELECT hex(v) FROM unread") }
-      // A reader that is slow to follow the new writer is started anew, which ends the connection, too.
+      // A reader that is slow to follow the new writer is restarted, which ends the connection, too.
       let message = error?.message ?? ""
-      let isExplained = message.contains("retry the transaction") || message.contains("its writer; connect again")
+      let isExplained = message.contains("retry the transaction") || message.contains("; connect again")
       #expect(error?.isRetryable == true && isExplained, "\(message)")
     }
   }

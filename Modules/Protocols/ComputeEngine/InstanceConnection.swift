@@ -91,7 +91,7 @@ extension InstanceConnection {
   package func current() async throws(SQLError) -> Thread {
     guard let attachment = await settledAttachment() else {
       close()
-      throw lost("the instance has stopped")
+      throw lost("the instance has stopped; connect again")
     }
     let generation = attachment.generation
     let (known, isLost) = state.values.withLock { state -> (Thread?, Bool) in

@@ -155,6 +155,8 @@ extension SQLError {
     if error.isFenced, !error.isOutcomeUnknown {
       // SQLite blames the disk, and the volume's advice is for whoever has opened it, not for a client.
       message = "the transaction was aborted because another instance has become the writer; retry the transaction"
+    } else if error.volumeError?.code == .closed {
+      message = "the instance has stopped, or has changed its role or its writer; connect again"
     } else if let cause = error.isFenced ? "another instance has become the writer" : error.cause {
       message += " (\(cause))"
     }
