@@ -64,15 +64,22 @@ def environment(build: pathlib.Path, seed: int) -> dict[str, str]:
     }
 
 
+def excerpt(result: Result, count: int) -> str:
+    """The first issues of a failed part's Swift tests, or else the last lines of its output."""
+    lines = result.log.read_text(errors="replace").splitlines()
+    first = next((index for index, line in enumerate(lines) if line.startswith("✘")), len(lines))
+    issues = [line for line in lines[first:] if line.startswith(("✘", "↳"))][:count]
+    rest = [line for line in lines if not line.startswith(("↳", "◇", "✔"))][-count:]
+    return "\n".join("    " + line[:1000] for line in issues or rest)
+
+
 def show(result: Result, progress: str) -> None:
     lines = result.log.read_text(errors="replace").splitlines()
     note = f"{result.failure}; see {result.log}" if result.failure else "".join(lines[-1:])[:90]
     verdict = "FAILED" if result.failure else "ok"
     print(f"{progress} {verdict:6} {result.part.name:24} {result.wall:4.0f} s {result.cpu:4.0f} s CPU  {note}")
     if result.failure:
-        issues = [line for line in lines if line.startswith(("✘", "↳"))][:60]
-        rest = [line for line in lines if not line.startswith(("✘", "↳", "◇", "✔"))][-40:]
-        print("\n".join("    " + line[:1000] for line in issues + rest))
+        print(excerpt(result, 60))
 
 
 def run(parts: list[Part], build: pathlib.Path, is_strict: bool) -> bool:
@@ -108,6 +115,10 @@ def run(parts: list[Part], build: pathlib.Path, is_strict: bool) -> bool:
         f"{len(results) - len(failed)} of {len(parts)} parts passed in {time.monotonic() - began:.0f} s, "
         f"with {sum(result.cpu for result in results):.0f} s of CPU time. Their output is in {logs}."
     )
+    # The causes are repeated here, because a long log is often read only at its end.
+    for result in results:
+        if result.failure:
+            print(f"FAILED {result.part.name}: {result.failure}\n{excerpt(result, max(3, 12 // len(failed)))}")
     if failed:
         print(f"To repeat the failed parts, run: make test PART={','.join(failed)} SEED={seed}")
     if skips and is_strict:
