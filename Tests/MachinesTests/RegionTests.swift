@@ -273,7 +273,7 @@ import Testing
       await database.stop()
       let clusters = configuration.regionalClusters.map(\.cluster)
       #expect(await refusal { _ = try await Cluster.start(clusters[1]) }.contains("a secondary Region"))
-      #expect(await refusal { _ = try await Cluster.start(configuration) }.contains("GlobalDatabase.start"))
+      #expect(await refusal { _ = try await Cluster.start(configuration) }.contains("Deployment.start"))
       #expect(
         await refusal { _ = try await RegionHost.start(clusters[0], .init("ap", listening: "127.0.0.1:0")) }.contains(
           "Region 'eu'"))

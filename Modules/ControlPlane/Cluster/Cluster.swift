@@ -131,7 +131,7 @@ public actor Cluster {
   ) async throws(ClusterError) -> Cluster {
     do throws(ClusterConfigurationError) { try configuration.validate() } catch { throw .configuration(error) }
     guard configuration.regions.isEmpty else {
-      throw .refused("the configuration has Regions: start it with `GlobalDatabase.start`, from BorealisMachines")
+      throw .refused("the configuration has Regions: start it with `Deployment.start` from BorealisMachines")
     }
     start.enter("opening the storage nodes")
     var storage = configuration.storage

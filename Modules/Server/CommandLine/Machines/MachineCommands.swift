@@ -49,22 +49,28 @@ struct HostCommand: AsyncParsableCommand {
       Use the same --name, --engine, --replication and --backup-to on all hosts. The options are saved in cluster.json.
       """)
 
+  struct Options: ParsableArguments {
+    @Option(
+      help: ArgumentHelp(
+        "The address at which other hosts reach this one, such as 10.0.0.1:7401.", valueName: "address"))
+    var listen: String?
+    @Option(
+      help: ArgumentHelp(
+        "The etcd members, comma-separated, such as db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
+    var etcd: String?
+    @Option(
+      help: ArgumentHelp("This host's name, set at the first start. Default: the machine's name.", valueName: "name"))
+    var hostName: String?
+  }
+
   @Argument(help: "This host's directory.") var directory: String
-  @Option(
-    help: ArgumentHelp("The address at which other hosts reach this one, such as 10.0.0.1:7401.", valueName: "address"))
-  var listen: String?
-  @Option(
-    help: ArgumentHelp(
-      "The etcd members, comma-separated, such as db1:2379,db2:2379,db3:2379.", valueName: "addresses"))
-  var etcd: String?
-  @Option(
-    help: ArgumentHelp("This host's name, set at the first start. Default: the machine's name.", valueName: "name"))
-  var hostName: String?
+  @OptionGroup(title: "Host options") var host: Options
   @OptionGroup var options: ServiceOptions
 
   func run() async throws { try await options.run(in: directory, asHost: apply) }
 
   private func apply(to file: inout ClusterFile) throws {
+    let (listen, etcd, hostName) = (host.listen, host.etcd, host.hostName)
     guard file.nodes != nil, let listen = listen ?? file.host?.listen, let etcd = etcd.map(listed) ?? file.host?.etcd
     else {
       throw ValidationError("the first start of a host needs --nodes, --listen and --etcd")
