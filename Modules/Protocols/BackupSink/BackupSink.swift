@@ -31,11 +31,17 @@ public protocol BackupSink: Sendable {
   func delete(_ name: String) async throws(BackupSinkError)
   /// The maximum number of bytes that the sink can hold, or nil (the default) if no limit is known.
   var capacity: UInt64? { get }
+  /// Conditions that earlier calls have noticed and that an operator should know of, such as a versioned bucket.
+  ///
+  /// The text of a condition must not change, because each text is reported once. The default is an empty array.
+  var warnings: [String] { get }
 }
 
 extension BackupSink {
   /// No limit is known.
   public var capacity: UInt64? { nil }
+  /// The sink has no warnings.
+  public var warnings: [String] { [] }
 }
 
 /// The name and size of an object, as returned by `BackupSink.list`.
@@ -46,6 +52,10 @@ public struct BackupObject: Hashable, Sendable {
   public let name: String
   /// The size of the object in bytes.
   public let size: Int
+  /// Whether the object is in an archive storage class, from which it cannot be read until it is restored.
+  ///
+  /// Such an object counts as missing from the backup, but it is still deleted when it becomes obsolete.
+  public var isArchived = false
   /// Creates a list entry.
   public init(name: String, size: Int) { (self.name, self.size) = (name, size) }
 
@@ -86,7 +96,7 @@ public struct BackupSinkError: Error, Hashable, Sendable, CustomStringConvertibl
   }
   /// The kind of failure.
   public let code: Code
-  /// The object or the prefix.
+  /// The object or the prefix, or an empty string if the failure concerns the whole destination.
   public let name: String
   /// A human-readable description of the cause and the remedy.
   public let detail: String
@@ -98,5 +108,8 @@ public struct BackupSinkError: Error, Hashable, Sendable, CustomStringConvertibl
   /// Whether the same call may succeed later.
   public var isRetryable: Bool { code == .full || code == .unavailable }
   /// A one-line message with the object and the cause.
-  public var description: String { "backup object '\(name)': \(code.rawValue)\(detail.isEmpty ? "" : ": \(detail)")" }
+  public var description: String {
+    if name.isEmpty, !detail.isEmpty { return detail }
+    return "backup object '\(name)': \(code.rawValue)\(detail.isEmpty ? "" : ": \(detail)")"
+  }
 }

@@ -8,7 +8,11 @@ public struct BackupDestination: Sendable {
   public let address: String
   /// The sink that stores the backup objects.
   public let sink: any BackupSink
-  /// Opens other places of the same kind by their addresses; nil for an address of another kind.
+  /// The address together with everything else that identifies the store, such as an S3 endpoint and Region.
+  ///
+  /// This is the form that is saved, so that a process with other settings finds the same destination.
+  package var location: String
+  /// Opens other destinations of the same kind by their locations, and returns nil for one of another kind.
   let sibling: @Sendable (String) -> BackupDestination?
 
   /// Creates a backup destination.
@@ -21,7 +25,7 @@ public struct BackupDestination: Sendable {
   public init(
     _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupDestination? = { _ in nil }
   ) {
-    (self.address, self.sink, self.sibling) = (address, sink, sibling)
+    (self.address, location, self.sink, self.sibling) = (address, address, sink, sibling)
   }
   /// Creates an in-memory destination that holds at most `capacity` bytes.
   ///
@@ -35,8 +39,13 @@ public struct BackupDestination: Sendable {
 
 extension BackupDestination {
   var spool: SpoolingBackupSink? { sink as? SpoolingBackupSink }
-  /// The place as other processes see it.
-  var unspooled: BackupDestination { spool.map { BackupDestination(address, sink: $0.far, sibling: sibling) } ?? self }
+  /// The destination as other processes see it.
+  var unspooled: BackupDestination { spool.map { replacingSink(with: $0.far) } ?? self }
+  private func replacingSink(with sink: any BackupSink) -> BackupDestination {
+    var destination = BackupDestination(address, sink: sink, sibling: sibling)
+    destination.location = location
+    return destination
+  }
   /// Where the sink is a spool, forwards all that was written; throws the first failure.
   func forward() async throws(BackupError) {
     do { try await spool?.forward() } catch { throw BackupError(error, in: address) }
@@ -45,7 +54,7 @@ extension BackupDestination {
   ///
   /// The spool needs exclusive use of `near`.
   public func spooled(in near: any BackupSink) -> BackupDestination {
-    BackupDestination(address, sink: SpoolingBackupSink(near: near, far: sink), sibling: sibling)
+    replacingSink(with: SpoolingBackupSink(near: near, far: sink))
   }
 }
 
@@ -57,7 +66,7 @@ package struct KnownPlaces: Sendable {
   /// The place of an origin; `own` is that of the volume that names it.
   package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
-    if let found = places.first(where: { $0.address == address }) { return found }
+    if let found = places.first(where: { $0.location == address || $0.address == address }) { return found }
     for known in places { if let found = known.sibling(address) { return found } }
     throw BackupError(
       .notFound, "'\(address)' is not a known backup destination of this cluster; add it to `Backup.sources`")

@@ -47,7 +47,7 @@ extension BackupHistory {
     let name = hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8)
     try await hold(point, as: name, for: owner, expires: expires, places)
     return VolumeOrigin(
-      address: place.address, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
+      address: place.location, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
   }
   /// Lets the hold of an origin end after `window`: the volume no longer inherits it, but states in its own archive do.
   package func retire(_ origin: VolumeOrigin, after window: Duration, for owner: String, _ places: KnownPlaces)

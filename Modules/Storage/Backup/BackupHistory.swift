@@ -71,8 +71,13 @@ public struct BackupHistory: Sendable {
   }
   /// The sizes of the objects whose names begin with `prefix`.
   func sizes(_ prefix: String = "") async throws(BackupError) -> [String: Int] {
+    try await listing(prefix).sizes
+  }
+  /// The sizes of the objects whose names begin with `prefix`, and the names of those in an archive storage class.
+  func listing(_ prefix: String = "") async throws(BackupError) -> (sizes: [String: Int], archived: [String]) {
     let objects = try await Self.list("\(identifier)/\(prefix)", in: place)
-    return Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
+    let sizes = Dictionary(objects.map { (String($0.name.dropFirst(17)), $0.size) }) { first, _ in first }
+    return (sizes, objects.filter(\.isArchived).map { String($0.name.dropFirst(17)) })
   }
   /// The bytes of all objects in the place, also those of other histories.
   func bytesOfPlace() async throws(BackupError) -> UInt64 {
@@ -111,14 +116,15 @@ public struct BackupHistory: Sendable {
     return try decoding(name) { () throws(DecodeError) in try layer.get() }
   }
 
-  /// What there is to restore from: all objects but those that a collector has announced to delete.
+  /// What there is to restore from: all objects that are neither archived nor announced for deletion.
   package func map() async throws(BackupError) -> ArchiveMap {
     // The announcements are read first. One that has ended by then has deleted its objects before they are listed.
     var doomed: [String] = []
     for name in try await sizes(ArchiveName.trash).keys {
       doomed += try await (document(name) as TrashList?)?.names ?? []
     }
-    return ArchiveMap(try await sizes()).without(doomed)
+    let listed = try await listing()
+    return ArchiveMap(listed.sizes).without(doomed + listed.archived)
   }
   /// The snapshots or the holds, by their names within `folder`.
   func pins(in folder: String) async throws(BackupError) -> [(name: String, pin: ArchivePin)] {

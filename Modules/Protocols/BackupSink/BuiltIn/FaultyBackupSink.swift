@@ -38,6 +38,8 @@ public final class FaultyBackupSink: BackupSink {
   public var failures: Int { failed.load(ordering: .relaxed) }
   /// The capacity of the wrapped sink.
   public var capacity: UInt64? { base.capacity }
+  /// The warnings of the wrapped sink.
+  public var warnings: [String] { base.warnings }
 
   /// Writes, as far as the fault allows.
   public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {

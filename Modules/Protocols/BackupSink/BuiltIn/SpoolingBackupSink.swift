@@ -20,6 +20,8 @@ public final class SpoolingBackupSink: BackupSink {
 
   /// The capacity of `far`, where everything ends.
   public var capacity: UInt64? { spool.far.capacity }
+  /// The warnings of `far`.
+  public var warnings: [String] { spool.far.warnings }
   /// Bytes that `far` does not have yet; what a former process left counts as soon as `near` has been listed.
   public var backlogBytes: UInt64 { spool.backlogBytes }
   /// Why the last attempt to forward failed; nil where it succeeded.
