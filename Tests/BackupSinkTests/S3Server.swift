@@ -118,7 +118,8 @@
     private let listener: Int32
     private let port: UInt16
 
-    /// The heads of the requests so far.
+    var endpoint: String { "http://127.0.0.1:\(port)" }
+    /// The requests so far, with their bodies.
     var requests: [String] { state.withLock { $0.requests } }
     var connections: Int { state.withLock { $0.connections } }
 
@@ -154,10 +155,11 @@
       while recv(socket, &byte, 1, 0) == 1 {
         head.append(byte)
         guard head.suffix(4) == [13, 10, 13, 10] else { continue }
-        let text = String(decoding: head, as: UTF8.self)
+        var text = String(decoding: head, as: UTF8.self)
         head = []
         for _ in 0..<(text.firstMatch(of: /Content-Length: (\d+)/).flatMap { Int($0.1) } ?? 0) {
           recv(socket, &byte, 1, 0)
+          text.unicodeScalars.append(UnicodeScalar(byte))
         }
         let answer = state.withLock { state in
           state.requests.append(text)
@@ -179,7 +181,7 @@
     func sink(_ change: (inout S3BackupSink.Options) -> Void = { _ in }) throws -> S3BackupSink {
       var options = S3BackupSink.Options(
         bucket: "b", prefix: "p", credentials: .init(accessKey: "id", secretKey: "SECRET", sessionToken: "TOKEN"),
-        endpoint: "http://127.0.0.1:\(port)")
+        region: "eu-test-1", endpoint: endpoint)
       options.firstPause = .milliseconds(1)
       change(&options)
       return try S3BackupSink(options)

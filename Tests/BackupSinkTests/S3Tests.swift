@@ -71,12 +71,43 @@
       }
       try home.put("[profile shop]\nregion = eu-test-1\nendpoint_url = \(server.endpoint)".utf8, at: ".aws/config")
       try save(secret: "expired")
-      let environment = ["HOME": home.path, "AWS_PROFILE": "shop", "AWS_ENDPOINT_URL": server.endpoint]
+      let environment = home.awsEnvironment(["AWS_PROFILE": "shop", "AWS_ENDPOINT_URL": server.endpoint])
       let sink = try S3BackupSink(address: "s3://backups/from/files", environment: environment)
       #expect(await failure { try await sink.write("a", [1]) }?.code == .denied)
       try save(secret: S3Server.secretKey)
       try await sink.write("a", [1])
       #expect(try await sink.names() == ["a"])
+    }
+
+    @Test func aRealStoreAcceptsAnAssumedRole() async throws {
+      let home = Scratch()
+      let keys = "aws_access_key_id = \(S3Server.accessKey)\naws_secret_access_key = \(S3Server.secretKey)"
+      let config = "[default]\nrole_arn = arn:aws:iam::123456789012:role/backup\nsource_profile = default"
+      try home.put("\(config)\n\(keys)".utf8, at: ".aws/config")
+      let environment = home.awsEnvironment(["AWS_REGION": "eu-test-1", "AWS_ENDPOINT_URL": server.endpoint])
+      let options = try await onThread(throwing: {
+        try S3BackupSink.Options(address: "s3://backups/role", environment: environment)
+      })
+      #expect(options.credentials != server.options().credentials)
+      let sink = try S3BackupSink(options)
+      try await sink.write("a", [1])
+      #expect(try await sink.names() == ["a"])
+    }
+
+    @Test func aVersionedBucketCausesAWarning() async throws {
+      var options = server.options()
+      let plain = try S3BackupSink(options)
+      options.bucket = "versioned"
+      var create = S3Client.Request("PUT", body: [])
+      create.headers = ["x-amz-bucket-object-lock-enabled": "true"]
+      try await S3Client(options).send(create, for: "") { _ in }
+      let versioned = try S3BackupSink(options)
+      for sink in [plain, versioned] {
+        try await sink.write("a", [1])
+        try await sink.delete("a")
+      }
+      #expect(plain.warnings.isEmpty)
+      #expect(versioned.warnings.count == 1 && versioned.warnings.allSatisfy { $0.contains("noncurrent versions") })
     }
 
     @Test func aSpoolForwardsToIt() async throws {
@@ -162,6 +193,67 @@
       return "<?xml version=\"1.0\"?>\n<ListBucketResult xmlns=\"x\"><KeyCount/>\(more)\(entries)</ListBucketResult>"
     }
 
+    @Test func aMissingBucketIsCalledMissing() async throws {
+      let server = try ScriptedServer([.error(404, "NoSuchBucket")])
+      let text = await failure { try await server.sink().read("a", nil) }?.description ?? ""
+      #expect(text.contains("does not exist") && !text.contains("denied"))
+    }
+
+    @Test func theSigningTimeFollowsTheStore() async throws {
+      let skewed = Answer.error(403, "RequestTimeTooSkewed", headers: ["Date: Mon, 02 Jan 2006 15:04:05 GMT"])
+      let server = try ScriptedServer([skewed, .status(200), .status(200), .error(403, "RequestTimeTooSkewed")])
+      let sink = try server.sink { $0.attempts = 1 }
+      try await sink.write("a", [1])
+      try await sink.write("b", [1])
+      #expect(server.requests.map { $0.contains("x-amz-date: 20060102T") } == [false, true, true])
+      #expect(sink.warnings.contains { $0.contains("clock") })
+      let error = await failure { try await sink.write("c", [1]) }
+      #expect(error?.isRetryable == true && error?.detail.contains("clock") == true)
+    }
+
+    private static func list(classes: [(name: String, storageClass: String, more: String)]) -> Answer {
+      let entries = classes.map {
+        "<Contents><Key>p/\($0.name)</Key><Size>1</Size><StorageClass>\($0.storageClass)</StorageClass>\($0.more)</Contents>"
+      }
+      return .status(200, list([], entries.joined()))
+    }
+
+    @Test func glacierObjectsAreArchivedUntilTheyAreRestored() async throws {
+      func listing(_ restoring: String, _ restored: String) -> Answer {
+        Self.list(classes: [
+          ("a", "GLACIER", ""), ("b", "DEEP_ARCHIVE", restoring), ("c", "GLACIER", restored), ("d", "GLACIER_IR", ""),
+        ])
+      }
+      func status(_ isInProgress: Bool) -> String {
+        "<RestoreStatus><IsRestoreInProgress>\(isInProgress)</IsRestoreInProgress></RestoreStatus>"
+      }
+      let server = try ScriptedServer([
+        listing("", ""), listing(status(true), status(false)), .error(403, "InvalidObjectState"),
+      ])
+      let sink = try server.sink()
+      #expect(try await sink.list("", after: nil, limit: 9).map(\.isArchived) == [true, true, false, false])
+      #expect(server.requests.map { $0.contains("RestoreStatus") } == [false, true])
+      #expect(sink.warnings.contains { $0.contains("restore-object") })
+      let error = await failure { try await sink.read("a", nil) }
+      #expect(error?.code == .damaged && error?.detail.contains("restore-object") == true)
+    }
+
+    @Test func theTiersOfOldObjectsAreLookedUpOnce() async throws {
+      let (old, new) = (
+        "<LastModified>2020-01-01T00:00:00.000Z</LastModified>", "<LastModified>2999-01-01T00:00:00Z</LastModified>"
+      )
+      let tiering = "INTELLIGENT_TIERING"
+      let listing = Self.list(classes: [("a", tiering, old), ("b", tiering, old), ("c", tiering, new)])
+      let server = try ScriptedServer([
+        listing, .status(200, headers: ["x-amz-archive-status: ARCHIVE_ACCESS"]), .status(200), listing,
+      ])
+      let sink = try server.sink()
+      for _ in 0..<2 {
+        #expect(try await sink.list("", after: nil, limit: 9).map(\.isArchived) == [true, false, false])
+      }
+      #expect(server.requests.map { $0.hasPrefix("HEAD ") } == [false, true, true, false])
+    }
+
     @Test func shortPagesAreJoined() async throws {
       func more(_ token: String) -> String {
         "<IsTruncated>true</IsTruncated><NextContinuationToken>\(token)</NextContinuationToken>"
@@ -209,7 +301,7 @@
     private func options(_ address: String = "s3://shop", _ environment: [String: String]) throws
       -> S3BackupSink.Options
     {
-      try S3BackupSink.Options(address: address, environment: environment.merging(["HOME": home.path]) { $1 })
+      try S3BackupSink.Options(address: address, environment: home.awsEnvironment(environment))
     }
 
     @Test(
@@ -228,6 +320,14 @@
           "s3://shop", ["AWS_ENDPOINT_URL": "http://s3.test", "AWS_S3_ADDRESSING_STYLE": "virtual"],
           "http://shop.s3.test "
         ),
+        (
+          "s3+http://s3.test:9000/shop/a%3Fb?path=%2Fv1", ["AWS_ENDPOINT_URL": "http://other.test"],
+          "http://s3.test:9000/v1/shop a?b/"
+        ),
+        (
+          "s3+aws://shop/a?region=eu-west-1", ["AWS_ENDPOINT_URL": "http://other.test", "AWS_REGION": "x"],
+          "https://shop.s3.eu-west-1.amazonaws.com a/"
+        ),
       ] as [(String, [String: String], String)])
     func addressesLeadToTheStore(_ address: String, _ environment: [String: String], _ expected: String) throws {
       let bucket = try BucketAddress(options(address, keys.merging(environment) { $1 }))
@@ -242,7 +342,9 @@
         ("s3://shop", ["AWS_REGION": "a/b"]),
         ("s3://shop", ["AWS_ENDPOINT_URL": "https://id:SECRET@s3.test"]),
         ("s3://shop", ["AWS_SESSION_TOKEN": "SECRET\nb"]),
-        ("s3://shop", ["AWS_S3_ADDRESSING_STYLE": "other"]),
+        ("s3://shop", ["AWS_S3_ADDRESSING_STYLE": "other"]), ("s3://shop--use1-az4--x-s3", [:]),
+        ("s3+https://id:SECRET@s3.test/shop", [:]), ("s3+https://s3.test", [:]), ("s3+ftp://s3.test/shop", [:]),
+        ("s3+aws://shop?key=SECRET", [:]),
       ] as [(String, [String: String])])
     func malformedSettingsAreRefusedWithoutTheSecret(_ address: String, _ environment: [String: String]) async throws {
       let error = try #require(await failure { try BucketAddress(options(address, keys.merging(environment) { $1 })) })
@@ -286,6 +388,58 @@
       try home.put("[profile role]\nrole_arn = x".utf8, at: ".aws/config")
       let error = try #require(await failure { try options("s3://b", environment) })
       #expect(error.code == .denied && error.detail.contains(words))
+    }
+
+    @Test(arguments: ["s3://shop", "s3://My_shop/a/", "s3://shop/Söhne & 100%?x=#"], [nil, "http://[::1]:9000/v1/s3"])
+    func aSavedLocationKeepsItsStore(_ address: String, _ endpoint: String?) throws {
+      var environment = ["AWS_REGION": "eu-test-1", "AWS_S3_ADDRESSING_STYLE": "path"]
+      environment["AWS_ENDPOINT_URL"] = endpoint
+      let location = try S3Location(address).completed(by: AWSSettings(home.awsEnvironment(environment)))
+      let saved = try S3Location(location.text)
+      #expect(saved == location && saved.address == address)
+      // Release 0.2.0 refuses what has "://" and does not begin with "s3://", and so cannot misread the text.
+      #expect(location.text.hasPrefix("s3+") && location.text.contains("://"))
+      let other = ["AWS_ENDPOINT_URL": "http://other.test", "AWS_REGION": "eu-test-2"]
+      #expect(saved.completed(by: AWSSettings(home.awsEnvironment(other))) == location)
+    }
+
+    @Test func onlyAnotherEndpointMovesASavedLocation() throws {
+      let saved = try S3Location("s3+https://old.test/shop/a?region=eu-test-1")
+      func again(_ address: String, _ environment: [String: String]) throws -> String {
+        try S3Location(address).completed(by: AWSSettings(home.awsEnvironment(environment)), saved: saved).text
+      }
+      #expect(try again("s3://shop/a/", ["AWS_REGION": "eu-test-2"]) == saved.text)
+      let moved = try again("s3://shop/a", ["AWS_ENDPOINT_URL": "https://new.test"])
+      #expect(moved == "s3+https://new.test/shop/a?region=eu-test-1")
+      #expect(try again("s3+aws://shop/a?region=eu-test-2", [:]) == "s3+aws://shop/a?region=eu-test-2")
+      #expect(try again("s3://shop/b", [:]) == "s3+aws://shop/b")
+    }
+
+    @Test func defaultAddressesAreThoseOfAWS() throws {
+      func settings(_ environment: [String: String]) -> AWSSettings {
+        AWSSettings(environment.merging(["HOME": home.path]) { $1 })
+      }
+      #expect(settings([:]).metadataEndpoint == "http://169.254.169.254")
+      #expect(settings(["AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE": "IPv6"]).metadataEndpoint == "http://[fd00:ec2::254]")
+      #expect(settings(["AWS_EC2_METADATA_DISABLED": "TRUE"]).metadataEndpoint == nil)
+      let sts = settings([:]).endpoint(of: "sts", host: "sts", region: "cn-north-1")
+      #expect(sts == "https://sts.cn-north-1.amazonaws.com.cn")
+      let relative = try settings(["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/x"]).containerURL()
+      #expect(relative == "http://169.254.170.2/v2/x")
+      for url in ["http://169.254.170.23/v1", "http://[fd00:ec2::23]/v1", "https://agent.test/v1"] {
+        #expect(try settings(["AWS_CONTAINER_CREDENTIALS_FULL_URI": url]).containerURL() == url)
+      }
+      for url in ["http://agent.test/v1", "http://127.0.0.1.test/v1", "file:///v1"] {
+        #expect(throws: BackupSinkError.self) {
+          try settings(["AWS_CONTAINER_CREDENTIALS_FULL_URI": url]).containerURL()
+        }
+      }
+    }
+
+    @Test func theUserDatabaseHasTheHomeDirectoryOfAService() throws {
+      let files = ["AWS_SHARED_CREDENTIALS_FILE": home.path + "/none", "AWS_CONFIG_FILE": home.path + "/none"]
+      let expected = getpwuid(geteuid()).flatMap { $0.pointee.pw_dir }.map { String(cString: $0) }
+      #expect(AWSSettings(files).home == expected ?? "/")
     }
 
     @Test func printingShowsNoKey() throws {

@@ -13,6 +13,11 @@ final class Scratch: Sendable {
     try FileManager.default.createDirectory(at: file.deletingLastPathComponent(), withIntermediateDirectories: true)
     try Data(bytes).write(to: file)
   }
+
+  /// An environment with this home directory, in which the instance metadata service is disabled by default.
+  func awsEnvironment(_ variables: [String: String]) -> [String: String] {
+    ["HOME": path, "AWS_EC2_METADATA_DISABLED": "true"].merging(variables) { $1 }
+  }
 }
 
 func filled(_ count: Int, with byte: UInt8 = 7) -> [UInt8] { [UInt8](repeating: byte, count: count) }

@@ -50,7 +50,7 @@
       /// The key prefix within the bucket, which may be empty.
       public var prefix: String
       /// The credentials that sign requests.
-      public var credentials: Credentials
+      public var credentials: Credentials { didSet { renewal = nil } }
       /// The region that requests are signed for.
       public var region: String
       /// The endpoint, as `https://HOST[:PORT][/PATH]` or the same with `http`, or nil for AWS.
@@ -62,7 +62,11 @@
       /// Returns new credentials when the store rejects the current ones.
       ///
       /// It is called on a thread that may block.
-      public var renewCredentials: (@Sendable () -> Credentials?)?
+      public var renewCredentials: (@Sendable () -> Credentials?)? { didSet { renewal = nil } }
+      /// The lease and the source of credentials that were found in the environment and are renewed automatically.
+      var renewal: (lease: AWSLease, source: AWSCredentialCache.Source)?
+      /// Whether the Region comes from a saved location, so that `AWS_REGION` alone does not change it.
+      var isRegionSaved = false
       /// The number of times that a request is sent before its error is thrown.
       public var attempts = 5
       /// The maximum backoff after the first attempt.
@@ -89,10 +93,10 @@
         (self.region, self.endpoint) = (region, endpoint)
       }
 
-      /// Whether a proxy that the environment names would be the wrong way to the store.
-      var isOnThisMachine: Bool {
-        let host = endpoint.flatMap { URLComponents(string: $0)?.host }
-        return connectingTo != nil || ["127.0.0.1", "localhost", "::1", "[::1]"].contains(host)
+      var http: HTTPOptions {
+        HTTPOptions(
+          silenceLimit: silenceLimit, requestLimit: requestLimit, certificateAuthorities: certificateAuthorities,
+          isDirect: connectingTo != nil || endpoint.map(HTTPOptions.isLoopback) == true, connectingTo: connectingTo)
       }
     }
   }
@@ -121,6 +125,11 @@
           "invalid bucket name; use only letters, digits, '.', '-' and '_', and do not put credentials in the "
             + "address")
       }
+      guard !options.bucket.hasSuffix("--x-s3") else {
+        throw invalid(
+          "directory buckets (S3 Express One Zone) are not supported, because they do not list objects in order; use "
+            + "a general purpose bucket")
+      }
       guard isWord(options.region, "-_") else {
         throw invalid("invalid region name; use only letters, digits, '-' and '_'")
       }
@@ -135,7 +144,7 @@
       }
       folder = folders.map { $0 + "/" }.joined()
 
-      let amazon = "https://s3.\(options.region).amazonaws.com" + (options.region.hasPrefix("cn-") ? ".cn" : "")
+      let amazon = AWSSettings.amazonEndpoint(host: "s3", region: options.region)
       guard let parts = URLComponents(string: options.endpoint ?? amazon), let scheme = parts.scheme?.lowercased(),
         scheme == "http" || scheme == "https", let name = parts.encodedHost?.lowercased(), !name.isEmpty,
         parts.user == nil, parts.query == nil, parts.fragment == nil, (1...65535).contains(parts.port ?? 1)

@@ -1,13 +1,16 @@
 #if S3
   public import BorealisBackupSink
   public import Foundation
+  import Synchronization
 
   /// A backup sink for Amazon S3 and compatible object stores.
   ///
-  /// It uses only whole-object PUT, ranged GET, ListObjectsV2 and DELETE. It sends no conditional requests, so writing
-  /// different contents under an existing name replaces the object.
+  /// It uses only whole-object PUT, ranged GET, HEAD, ListObjectsV2 and DELETE. It sends no conditional requests, so
+  /// writing different contents under an existing name replaces the object.
   public final class S3BackupSink: BackupSink {
     private let client: S3Client
+    private let archive = S3ArchiveStatus()
+    private let isVersioned = Atomic(false)
 
     /// Creates a sink without sending a request.
     ///
@@ -16,6 +19,8 @@
 
     /// Creates a sink for `s3://BUCKET/PREFIX`, configured by the standard AWS environment variables and files.
     ///
+    /// The call blocks while it obtains credentials, as `Options.init(address:environment:)` describes.
+    ///
     /// - Throws: `.invalid` for a malformed address or setting, or `.denied` if no credentials are found.
     public convenience init(
       address: String, environment: [String: String] = ProcessInfo.processInfo.environment
@@ -23,9 +28,31 @@
       try self.init(Options(address: address, environment: environment))
     }
 
+    /// Warnings about a versioned bucket, archived objects and a wrong clock, once a request has revealed them.
+    public var warnings: [String] {
+      let versioned = """
+        the bucket \(client.address.url) is versioned, so deleted backup objects still take up space and outlive the \
+        retention period; add a lifecycle rule that expires only noncurrent versions and expired delete markers
+        """
+      let archived = """
+        some backup objects in \(client.address.url) are in an archive storage class and count as missing; to use \
+        them, \(S3Refusal.archiveAdvice)
+        """
+      let clock = """
+        this machine's clock differs from that of \(client.address.url), so the commit times in the backup may be \
+        wrong; synchronize the clocks with NTP
+        """
+      let conditions = [
+        (isVersioned.load(ordering: .relaxed), versioned), (archive.hasSeenArchived, archived),
+        (client.correctsClock, clock),
+      ]
+      return conditions.filter { $0.0 }.map { $0.1 }
+    }
+
     /// Uploads an object in one request, with two checksums for the store to verify.
     public func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
       try BackupObject.check(name, size: bytes.count)
+      defer { archive.forget(name) }
       try await client.send(.init("PUT", key: client.address.folder + name, body: bytes), for: name) { _ in }
     }
 
@@ -92,10 +119,16 @@
         // So more are asked for than are needed, and the end of the page is not used.
         let count = request.query["continuation-token"] == nil ? min(limit, 1000 - 64) + 64 : 1000
         request.query["max-keys"] = String(count)
+        request.headers = archive.listingHeaders
         let page = try await client.send(request, for: prefix) { response throws(BackupSinkError) in
           try self.page(in: response, prefix, after: found.last?.name ?? after ?? "")
         }
-        found += page.objects.prefix(limit - found.count)
+        if request.headers.isEmpty, archive.needsRestoreStatus(page.entries.map { $0.xml }) { continue }
+        for entry in page.entries.prefix(limit - found.count) {
+          var object = entry.object
+          object.isArchived = try await archive.isArchived(object.name, listedAs: entry.xml, client)
+          found.append(object)
+        }
         guard let next = page.next else { break }
         guard request.query.updateValue(next, forKey: "continuation-token") != next else {
           throw BackupSinkError(.unavailable, prefix, "the object store returned the same page of the listing twice")
@@ -107,7 +140,7 @@
     /// An answer that is no whole, ascending list is an error: who takes it for a short one thinks backups are gone.
     private func page(
       in response: HTTPResponse, _ prefix: String, after: String
-    ) throws(BackupSinkError) -> (objects: [BackupObject], next: String?) {
+    ) throws(BackupSinkError) -> (entries: [(object: BackupObject, xml: XMLText)], next: String?) {
       func strange(_ what: String) -> BackupSinkError {
         BackupSinkError(.unavailable, prefix, "\(client.address.url) returned \(what)")
       }
@@ -115,27 +148,33 @@
         throw strange("a response that is not an object listing; check that it is an S3 endpoint")
       }
       let folder = client.address.folder.utf8
-      var objects: [BackupObject] = []
+      var entries: [(object: BackupObject, xml: XMLText)] = []
       for entry in list.all("Contents") {
         guard let key = entry["Key"], let size = entry["Size"].flatMap({ Int($0) }), size >= 0,
           key.utf8.starts(with: Array(folder) + prefix.utf8)
         else { throw strange("a listing with entries outside the requested prefix") }
         let name = String(decoding: key.utf8.dropFirst(folder.count), as: UTF8.self)
         guard (try? BackupObject.check(name)) != nil else { continue }
-        guard name > objects.last?.name ?? after else { throw strange("a listing that is not in ascending order") }
-        objects.append(BackupObject(name: name, size: size))
+        guard name > entries.last?.object.name ?? after else {
+          throw strange("a listing that is not in ascending order")
+        }
+        entries.append((BackupObject(name: name, size: size), entry))
       }
-      guard list["IsTruncated"]?.lowercased() == "true" else { return (objects, nil) }
+      guard list["IsTruncated"]?.lowercased() == "true" else { return (entries, nil) }
       guard let next = list["NextContinuationToken"], !next.isEmpty else {
         throw strange("a truncated listing without a continuation token; check that it supports ListObjectsV2")
       }
-      return (objects, next)
+      return (entries, next)
     }
 
     /// Deletes one object.
     public func delete(_ name: String) async throws(BackupSinkError) {
       try BackupObject.check(name)
-      do { try await client.send(.init("DELETE", key: client.address.folder + name), for: name) { _ in } } catch {
+      archive.forget(name)
+      do throws(BackupSinkError) {
+        let response = try await client.send(.init("DELETE", key: client.address.folder + name), for: name) { $0 }
+        if response.headers["x-amz-delete-marker"] == "true" { isVersioned.store(true, ordering: .relaxed) }
+      } catch {
         guard error.code == .notFound else { throw error }
       }
     }

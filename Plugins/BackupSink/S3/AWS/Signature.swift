@@ -4,7 +4,9 @@
 
   /// Signature Version 4, made here because the libcurl of Debian 12 signs queries wrongly.
   struct Signature {
-    let credentials: S3BackupSink.Credentials
+    let credentials: AWSCredentials
+    /// The signing name of the service, such as `s3` or `sts`.
+    let service: String
     let region: String
     /// Seconds since 1970.
     let time: Int
@@ -22,7 +24,7 @@
       let names = sorted.map(\.key).joined(separator: ";")
       let request = [method, path, query, sorted.map { "\($0.key):\($0.value)\n" }.joined(), names, digest]
       let hashed = Self.hex(Self.digest(Array(request.joined(separator: "\n").utf8), EVP_sha256()))
-      let scope = [String(stamp.prefix(8)), region, "s3", "aws4_request"]
+      let scope = [String(stamp.prefix(8)), region, service, "aws4_request"]
       let key = scope.reduce(Array("AWS4\(credentials.secretKey)".utf8), Self.hmac)
       let text = ["AWS4-HMAC-SHA256", stamp, scope.joined(separator: "/"), hashed].joined(separator: "\n")
       let credential = ([credentials.accessKey] + scope).joined(separator: "/")
@@ -46,6 +48,14 @@
       var text = [UInt8](repeating: 0, count: 32)
       let count = Int(EVP_EncodeBlock(&text, sum, Int32(sum.count)))
       return sum.isEmpty ? nil : String(decoding: text[..<count], as: UTF8.self)
+    }
+
+    /// The SHA-1 digest of a text in hexadecimal digits, by which the AWS CLI names the files of its cache.
+    static func sha1(_ text: String) -> String { hex(digest(Array(text.utf8), EVP_sha1())) }
+
+    /// Encodes the fields of a query or a form, in the order of their names.
+    static func encode(fields: [String: String]) -> String {
+      fields.sorted { $0.key < $1.key }.map { "\($0.key)=\(encode($0.value))" }.joined(separator: "&")
     }
 
     /// Percent-encodes everything but letters, digits and `-._~`, as the signature demands.

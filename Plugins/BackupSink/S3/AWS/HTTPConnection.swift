@@ -17,6 +17,29 @@
     var status = 0
     var headers: [String: String] = [:]
     var body: [UInt8] = []
+
+    /// The server's time in seconds since 1970, or nil if the response has no valid `Date` header.
+    var serverTime: Int? { headers["date"].map { Int(curl_getdate($0, nil)) }.flatMap { $0 > 0 ? $0 : nil } }
+  }
+
+  /// The timeouts, the trusted certificates and the route of a request.
+  struct HTTPOptions: Sendable {
+    var silenceLimit: Duration
+    var requestLimit: Duration
+    /// The file of the only CA certificates that are trusted, or nil for those of the system.
+    var certificateAuthorities: String?
+    /// Whether a proxy that the environment names is bypassed.
+    var isDirect = false
+    /// The `ADDRESS:PORT` to connect to instead of the host of the URL.
+    var connectingTo: String?
+
+    /// Whether the host of a URL is the loopback.
+    static func isLoopback(_ url: String) -> Bool {
+      guard let host = URLComponents(string: url)?.host else { return false }
+      var address = in_addr()
+      return ["localhost", "::1", "[::1]"].contains(host)
+        || host.hasPrefix("127.") && inet_pton(AF_INET, host, &address) == 1
+    }
   }
 
   /// Why a request has no answer.
@@ -61,7 +84,7 @@
     }
 
     /// Sends a request and blocks until the answer is there; for a thread that ends afterwards.
-    func perform(_ request: HTTPRequest, _ options: S3BackupSink.Options) -> Result<HTTPResponse, HTTPFailure> {
+    func perform(_ request: HTTPRequest, _ options: HTTPOptions) -> Result<HTTPResponse, HTTPFailure> {
       // A peer that has closed the connection must not end the process.
       var signals = sigset_t()
       sigemptyset(&signals)
@@ -82,6 +105,7 @@
       configure(options)
       borealis_curl_text(easy, CURLOPT_URL, request.url)
       borealis_curl_text(easy, CURLOPT_CUSTOMREQUEST, request.method)
+      if request.method == "HEAD" { borealis_curl_number(easy, CURLOPT_NOBODY, 1) }
       borealis_curl_pointer(easy, CURLOPT_HTTPHEADER, headers)
       borealis_curl_pointer(easy, CURLOPT_CONNECT_TO, detour)
       borealis_curl_pointer(easy, CURLOPT_ERRORBUFFER, message)
@@ -107,7 +131,7 @@
           kind: kind, detail: String(cString: message[0] == 0 ? curl_easy_strerror(code) : UnsafePointer(message))))
     }
 
-    private func configure(_ options: S3BackupSink.Options) {
+    private func configure(_ options: HTTPOptions) {
       func milliseconds(_ limit: Duration) -> Int { Int(min(max(limit / .milliseconds(1), 1), 2e9)) }
       borealis_curl_number(easy, CURLOPT_NOSIGNAL, 1)
       borealis_curl_number(easy, CURLOPT_HTTP_VERSION, Int(CURL_HTTP_VERSION_1_1))
@@ -119,8 +143,12 @@
       borealis_curl_number(easy, CURLOPT_TIMEOUT_MS, milliseconds(options.requestLimit))
       borealis_curl_text(easy, CURLOPT_USERAGENT, "borealis")
       borealis_curl_close_on_exec(easy)
-      if let path = options.certificateAuthorities { borealis_curl_text(easy, CURLOPT_CAINFO, path) }
-      if options.isOnThisMachine { borealis_curl_text(easy, CURLOPT_NOPROXY, "*") }
+      if let path = options.certificateAuthorities {
+        borealis_curl_text(easy, CURLOPT_CAINFO, path)
+        // Without this, libcurl also trusts the directory of certificates that it was built with.
+        borealis_curl_text(easy, CURLOPT_CAPATH, nil)
+      }
+      if options.isDirect { borealis_curl_text(easy, CURLOPT_NOPROXY, "*") }
       for option in [CURLOPT_WRITEDATA, CURLOPT_HEADERDATA] {
         borealis_curl_pointer(easy, option, Unmanaged.passUnretained(self).toOpaque())
       }

@@ -1,0 +1,73 @@
+#if S3
+  import BorealisBackupSink
+  import BorealisSystem
+  import Foundation
+
+  // The program that a profile names in `credential_process`.
+  extension AWSCredentialChain {
+    private static let processSeconds: UInt64 = 60
+    private static let errorMark = "--- standard error ---"
+    /// Runs its arguments, and prints their standard error after a mark if they fail.
+    ///
+    /// `ChildProcess` merges both outputs, but only standard error may be shown, and only standard output is JSON.
+    private static let wrapper = """
+      { said=$("$@" 2>&1 >&3); code=$?; } 3>&1
+      [ $code = 0 ] || printf '\\n%s\\n%s\\n' '\(errorMark)' "$said"
+      exit $code
+      """
+
+    func fromProcess(_ command: String, of name: String) throws(BackupSinkError) -> AWSLease {
+      let origin = "the credential_process of the AWS profile '\(name)'"
+      guard let words = Self.words(of: command) else { throw .credentials("\(origin) has an unclosed quote") }
+      let environment = settings.environment.merging(["HOME": settings.home]) { $1 }
+      let program = Program(
+        path: "/bin/sh", arguments: ["-c", Self.wrapper, "sh"] + words,
+        directory: Files.isExecutable(".") ? "." : "/", environment: environment.map { "\($0)=\($1)" })
+      let lines = Guarded<[String]>([])
+      let child: ChildProcess
+      do throws(SystemError) {
+        child = try ChildProcess(
+          program, failing: SystemError.self,
+          onLine: { line in lines.withLock { if $0.count < 1000 { $0.append(line) } } })
+      } catch { throw .credentials("could not run \(origin): \(error)") }
+      guard let ending = child.waitForEnd(milliseconds: Self.processSeconds * 1000) else {
+        _ = child.whileThere { ProcessTree.kill($0) }
+        throw BackupSinkError(.unavailable, "", "\(origin) timed out after \(Self.processSeconds) s and was killed")
+      }
+      let output = lines.withLock { $0 }
+      guard ending == .exited(0) else {
+        let said = output.drop { $0 != Self.errorMark }.dropFirst().joined(separator: " ")
+        throw .credentials("\(origin) \(ending)" + (said.isEmpty ? "" : ": \(said.suffix(300))"))
+      }
+      let keys = Self.object(Array(output.joined(separator: "\n").utf8))
+      guard (keys["Version"] as? NSNumber)?.intValue == 1 else {
+        throw .credentials("\(origin) did not print a JSON object with \"Version\": 1")
+      }
+      return try AWSLease(
+        accessKey: keys["AccessKeyId"], secretKey: keys["SecretAccessKey"], token: keys["SessionToken"],
+        expiry: keys["Expiration"], from: origin)
+    }
+
+    /// Splits a command at spaces outside quotes, and expands nothing; returns nil if a quote is not closed.
+    private static func words(of command: String) -> [String]? {
+      var (words, rest) = ([String](), command[...])
+      var word: String?
+      var quote: Character?
+      while let character = rest.popFirst() {
+        if character == "\\", let next = rest.first, quote == nil || quote == "\"" && "\"\\".contains(next) {
+          word = (word ?? "") + String(rest.removeFirst())
+        } else if character == quote {
+          quote = nil
+        } else if quote == nil, character == "\"" || character == "'" {
+          (quote, word) = (character, word ?? "")
+        } else if quote == nil, character.isWhitespace {
+          if let finished = word.take() { words.append(finished) }
+        } else {
+          word = (word ?? "") + String(character)
+        }
+      }
+      if let word { words.append(word) }
+      return quote == nil ? words : nil
+    }
+  }
+#endif

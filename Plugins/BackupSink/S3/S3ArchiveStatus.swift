@@ -1,0 +1,61 @@
+#if S3
+  import BorealisBackupSink
+  import BorealisSystem
+  import Foundation
+
+  /// Finds out which listed objects are archived, so that they cannot be read until they are restored.
+  final class S3ArchiveStatus: Sendable {
+    /// Intelligent-Tiering archives an object only after 90 days without access.
+    private static let youngestArchived: TimeInterval = 89 * 86_400
+    /// How long the result of a HEAD request is used.
+    private static let validity = Duration.seconds(3600)
+
+    private struct State {
+      var hasSeenGlacier = false
+      var hasSeenArchived = false
+      var tiers: [String: (isArchived: Bool, checked: ContinuousClock.Instant)] = [:]
+    }
+    private let state = Guarded(State())
+
+    var hasSeenArchived: Bool { state.withLock { $0.hasSeenArchived } }
+
+    /// The headers of a listing.
+    ///
+    /// The restore status is requested only from a store that has listed a Glacier class, because others may refuse it.
+    var listingHeaders: [String: String] {
+      state.withLock { $0.hasSeenGlacier } ? ["x-amz-optional-object-attributes": "RestoreStatus"] : [:]
+    }
+    /// Whether these entries have to be listed with their restore status, which `listingHeaders` then requests.
+    func needsRestoreStatus(_ entries: [XMLText]) -> Bool {
+      guard entries.contains(where: Self.isGlacier) else { return false }
+      state.withLock { $0.hasSeenGlacier = true }
+      return true
+    }
+    private static func isGlacier(_ entry: XMLText) -> Bool {
+      ["GLACIER", "DEEP_ARCHIVE"].contains(entry["StorageClass"] ?? "")
+    }
+
+    func isArchived(_ name: String, listedAs entry: XMLText, _ client: S3Client) async throws(BackupSinkError) -> Bool {
+      var isArchived = Self.isGlacier(entry) && entry["IsRestoreInProgress"] != "false"
+      if entry["StorageClass"] == "INTELLIGENT_TIERING", let written = entry["LastModified"].flatMap(Date.init(aws:)),
+        -written.timeIntervalSinceNow > Self.youngestArchived
+      {
+        isArchived = try await isInArchiveTier(name, client)
+      }
+      if isArchived { state.withLock { $0.hasSeenArchived = true } }
+      return isArchived
+    }
+    /// A listing does not show the access tier, but HEAD does, and it does not count as an access.
+    private func isInArchiveTier(_ name: String, _ client: S3Client) async throws(BackupSinkError) -> Bool {
+      if let known = state.withLock({ $0.tiers[name] }), known.checked.duration(to: .now) < Self.validity {
+        return known.isArchived
+      }
+      let response = try await client.send(.init("HEAD", key: client.address.folder + name), for: name) { $0 }
+      let isArchived = response.headers["x-amz-archive-status"] != nil
+      state.withLock { $0.tiers[name] = (isArchived, .now) }
+      return isArchived
+    }
+    /// Drops what is known about an object that is replaced or deleted.
+    func forget(_ name: String) { state.withLock { $0.tiers[name] = nil } }
+  }
+#endif

@@ -1,0 +1,73 @@
+#if S3
+  import BorealisBackupSink
+
+  /// A response with which the store refuses a request.
+  struct S3Refusal {
+    static let archiveAdvice = """
+      restore them with `aws s3api restore-object`, and remove the lifecycle rule or the archive tier that applies to \
+      the backup
+      """
+    private static let transient = [
+      "SlowDown", "InternalError", "RequestTimeout", "OperationAborted", "IncompleteBody", "BadDigest",
+      "XAmzContentSHA256Mismatch",
+    ]
+
+    let response: HTTPResponse
+    private let document: XMLText?
+    /// The store's error code, or an empty string if it has sent none.
+    private let word: String
+
+    /// Returns nil for a response that the caller has to interpret.
+    init?(_ response: HTTPResponse, to request: S3Client.Request) {
+      let isSuccess = [200, 201, 204, 206].contains(response.status)
+      if request.method == "GET", isSuccess || response.status == 416 && request.range != nil { return nil }
+      // The response to HEAD has no body that could tell a missing object from other failures.
+      if request.method == "HEAD", response.status == 404 { return nil }
+      // Some stores send the status 200 early, and their failure after it.
+      let document = XMLText(response.body[...]).all("Error").first
+      if isSuccess, document == nil { return nil }
+      (self.response, self.document, word) = (response, document, document?["Code"] ?? "")
+    }
+
+    var isClockSkew: Bool { word == "RequestTimeTooSkewed" }
+    var isExpiredToken: Bool { ["ExpiredToken", "ExpiredTokenException", "TokenRefreshRequired"].contains(word) }
+
+    var code: BackupSinkError.Code {
+      let status = response.status
+      // Only the store's own code counts: the 404 of a proxy or of a wrong endpoint says nothing about the object.
+      if word == "NoSuchKey" { return .notFound }
+      // This is not `.notFound`, which would let an archived snapshot or hold pass for a deleted one.
+      if word == "InvalidObjectState" { return .damaged }
+      if status == 507 || word.hasSuffix("QuotaExceeded") || word.hasSuffix("StorageFull") { return .full }
+      if isClockSkew || isExpiredToken || Self.transient.contains(word) { return .unavailable }
+      if [200, 408, 429].contains(status) || status >= 500 && status != 501 { return .unavailable }
+      return ["KeyTooLongError", "EntityTooLarge"].contains(word) || status == 413 ? .invalid : .denied
+    }
+
+    /// The sink's error, which says what to do and contains no secret.
+    func error(
+      for name: String, at address: BucketAddress, _ options: S3BackupSink.Options, _ keys: AWSCredentials
+    ) -> BackupSinkError {
+      guard word != "NoSuchBucket" else {
+        return BackupSinkError(
+          code, "", "the bucket \(address.url) does not exist; create the bucket '\(options.bucket)' first")
+      }
+      // The rest of the response repeats the request, with its session token.
+      let said = keys.hidden(in: [word, document?["Message"] ?? ""].filter { !$0.isEmpty }.joined(separator: ": "))
+      var detail = "\(address.url) returned HTTP \(response.status)" + (said.isEmpty ? "" : " \(said.prefix(300))")
+      if let region = response.headers["x-amz-bucket-region"] ?? document?["Region"], region != options.region {
+        detail += "; the bucket is in region \(keys.hidden(in: region).prefix(40)), so set AWS_REGION to that region"
+        if options.isRegionSaved { detail += " and specify the destination again as s3://BUCKET/PREFIX" }
+      } else if word == "SignatureDoesNotMatch" || word == "InvalidAccessKeyId" {
+        detail += "; check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the credentials of the profile"
+      } else if word == "InvalidObjectState" {
+        detail += "; objects of the backup are in an archive storage class, so " + Self.archiveAdvice
+      } else if isClockSkew {
+        detail += "; this machine's clock differs from the store's, so synchronize the clocks with NTP"
+      } else if isExpiredToken {
+        detail += "; the session token has expired, so renew the credentials, or use a role that can be renewed"
+      }
+      return BackupSinkError(code, name, detail.asOneLine)
+    }
+  }
+#endif
