@@ -13,18 +13,22 @@ extension BackupDestination {
   ///   - capacity: The maximum size of the backup; the restorable window shrinks to fit it.
   /// - Returns: A destination to pass to `Backup`.
   public static func directory(_ path: String, capacity: ByteCount? = nil) -> BackupDestination {
+    directory(path, capacity: capacity, ofClusterIn: nil)
+  }
+  /// A directory whose mount point is recorded in the directory of a cluster, so that a restart notices its absence.
+  package static func directory(_ path: String, capacity: ByteCount?, ofClusterIn cluster: String?) -> BackupDestination
+  {
     let whole = absolute(path)
     let reserve = min(2 << 30, (DirectoryBackupSink.bytesOfDisk(at: whole) ?? 0) / 4)
-    return BackupDestination(
-      whole, sink: DirectoryBackupSink(at: whole, capacity: capacity?.value, keepingFree: reserve)
-    ) {
-      $0.hasPrefix("/") ? .directory($0) : nil
-    }
+    let sink = DirectoryBackupSink(
+      at: whole, capacity: capacity?.value, keepingFree: reserve, mountRecord: cluster.map { $0 + "/backup.mount" })
+    return BackupDestination(whole, sink: sink) { $0.hasPrefix("/") ? .directory($0) : nil }
   }
   /// The default destination of a cluster in files: the folder `backup` in its directory, up to a tenth of the disk.
   public static func beside(_ directory: String) -> BackupDestination {
     .directory(
-      directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) })
+      directory + "/backup", capacity: DirectoryBackupSink.bytesOfDisk(at: directory).map { ByteCount($0 / 10) },
+      ofClusterIn: directory)
   }
   /// The path from the root, without links as far as it exists: others find the place by it.
   private static func absolute(_ path: String) -> String {

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisS3
 import BorealisSystem
+import Foundation
 
 extension ClusterFile {
   /// What `backupTo` says where there is to be no backup.
@@ -10,17 +11,61 @@ extension ClusterFile {
   public func backup(in directory: String) throws(ControlError) -> Backup {
     var backup = backupTo == Self.noBackup ? Backup.off : Backup(window: .days(backupDays ?? 1))
     if let backupTo, backup.isOn {
-      // A path that somebody has written into the file is meant from there.
-      let isWhole = backupTo.hasPrefix("/") || backupTo.contains("://")
-      backup.place = try BackupDestination(written: isWhole ? backupTo : "\(directory)/\(backupTo)")
+      // A relative path in the file starts at the cluster's directory.
+      let path = backupTo.hasPrefix("/") ? backupTo : "\(directory)/\(backupTo)"
+      backup.place =
+        backupTo.contains("://")
+        ? try BackupDestination(saved: backupTo) : .directory(path, capacity: nil, ofClusterIn: directory)
     }
     backup.sources = [.ofAnyKind]
     return backup
   }
+
+  /// Sets `backupTo` to a destination that a user has specified, and returns whether it differs from the previous one.
+  ///
+  /// Only a new destination is refused for a lack of credentials, because services repeat the option at every start.
+  /// The same bucket and prefix at another endpoint count as the same destination in a store that has moved.
+  package mutating func setBackupDestination(_ written: String) throws(ControlError) -> Bool {
+    let previous = backupTo
+    #if S3
+      if let given = try? S3Location(written), let saved = previous.flatMap({ try? S3Location($0) }),
+        given.hasAddress(of: saved)
+      {
+        backupTo = given.completed(by: AWSSettings(ProcessInfo.processInfo.environment), saved: saved).text
+        return false
+      }
+    #endif
+    backupTo = written == Self.noBackup ? written : try BackupDestination(written: written).location
+    return backupTo != previous
+  }
+  /// A note for the user if the environment names an S3 endpoint that `backupTo` does not contain; blocks.
+  package var noteOnBackupEndpoint: String? {
+    #if S3
+      guard let saved = backupTo.flatMap({ try? S3Location($0) }), let plain = try? S3Location(saved.address) else {
+        return nil
+      }
+      let settings = AWSSettings(ProcessInfo.processInfo.environment)
+      let named = plain.completed(by: settings)
+      let option = "--backup-to \(ShellWord.quoted(saved.address))"
+      guard named.endpoint != nil, named.text != saved.completed(by: settings).text || !saved.namesStore else {
+        return nil
+      }
+      return saved.namesStore
+        ? "note: the backup goes to \(saved.text), whatever the AWS settings say; if the store has moved, pass \(option)"
+        : "note: cluster.json does not say which S3 store holds the backup; pass \(option) once to save the endpoint"
+    #else
+      return nil
+    #endif
+  }
+
   /// Puts the spool in front of the backup's place, where one is described.
   ///
   /// It begins to forward at once, so only the process that runs the cluster calls this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
+    // A host may not write to the destination for months, so one listing records the mount point of a directory now.
+    if host != nil, let sink = configuration.backup.place?.sink as? DirectoryBackupSink {
+      Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
+    }
     guard backupSpool == true, let place = configuration.backup.place else { return }
     configuration.backup.place = place.spooled(in: Self.spool(in: directory))
   }
@@ -35,17 +80,26 @@ extension ClusterFile {
 }
 
 extension BackupDestination {
-  /// A place as people write it: `s3://bucket/prefix`, or a directory.
-  public init(written address: String) throws(ControlError) {
+  /// Opens a destination that a user has specified: `s3://bucket/prefix`, or a directory.
+  ///
+  /// The call blocks while it obtains S3 credentials, and fails if there are none.
+  public init(written address: String) throws(ControlError) { try self.init(address, deferringCredentials: false) }
+  /// Opens a destination that is already in use; without S3 credentials, its calls fail until they appear.
+  package init(saved location: String) throws(ControlError) { try self.init(location, deferringCredentials: true) }
+
+  private init(_ address: String, deferringCredentials: Bool) throws(ControlError) {
     guard address.contains("://") else {
       self = .directory(address)
       return
     }
-    guard address.hasPrefix("s3://") else {
+    guard address.hasPrefix("s3://") || address.hasPrefix("s3+") else {
       throw ControlError("invalid backup destination '\(address)'; specify a directory or s3://bucket/prefix")
     }
     #if S3
-      do throws(BackupSinkError) { self = try .s3(address) } catch { throw ControlError("\(address): \(error.detail)") }
+      do throws(BackupSinkError) { self = try .s3(address, deferringCredentials: deferringCredentials) } catch {
+        // An invalid address may contain a secret.
+        throw ControlError(error.code == .invalid ? error.detail : "\(address): \(error.detail)")
+      }
     #else
       throw ControlError(
         "cannot access \(address): this program was built without the trait S3; build it with `make tool`")
@@ -54,7 +108,7 @@ extension BackupDestination {
   /// Holds nothing itself, and opens every address that people can write.
   public static var ofAnyKind: BackupDestination {
     BackupDestination("any", sink: InMemoryBackupSink(capacity: 0)) {
-      $0.hasPrefix("memory:") ? nil : try? BackupDestination(written: $0)
+      $0.hasPrefix("memory:") ? nil : try? BackupDestination(saved: $0)
     }
   }
 }

@@ -5,6 +5,9 @@ import BorealisSystem
 ///
 /// Slashes in an object's name separate subdirectories. Any number of sinks and processes may share the directory. Only
 /// its owner can read it, because backups contain all of the data.
+///
+/// If the file system that held the directory is no longer mounted, every call fails with `.unavailable`, so that the
+/// directory is not created again on the disk below.
 public final class DirectoryBackupSink: BackupSink {
   /// Objects up to this size are taken in spite of `capacity` and `keepingFree`: who wants to make room has to write a
   /// small object before he may delete.
@@ -25,6 +28,7 @@ public final class DirectoryBackupSink: BackupSink {
   public let capacity: UInt64?
   private let keepingFree: UInt64
   private let tree: ObjectTree
+  private let mount: MountGuard
   /// Names come and go only under this lock, so that the count is right.
   ///
   /// It is taken only on threads that may block.
@@ -35,8 +39,14 @@ public final class DirectoryBackupSink: BackupSink {
   ///
   /// The first write creates the directory. A write of more than 64 KiB fails with `.full` if the objects would exceed
   /// `capacity` bytes, or if less than `keepingFree` bytes would remain free on the disk.
-  public init(at path: String, capacity: UInt64? = nil, keepingFree: UInt64 = 0) {
-    (self.tree, self.capacity, self.keepingFree) = (ObjectTree(root: path), capacity, keepingFree)
+  public convenience init(at path: String, capacity: UInt64? = nil, keepingFree: UInt64 = 0) {
+    self.init(at: path, capacity: capacity, keepingFree: keepingFree, mountRecord: nil)
+  }
+  /// Creates a sink that keeps the directory's mount point in the file `mountRecord`, so that it outlasts a restart.
+  package init(at path: String, capacity: UInt64?, keepingFree: UInt64, mountRecord: String?) {
+    let tree = ObjectTree(root: path)
+    (self.tree, self.capacity, self.keepingFree) = (tree, capacity, keepingFree)
+    mount = MountGuard(tree.root, record: mountRecord)
   }
 
   /// Returns the size in bytes of the file system that holds `path` or its nearest existing parent, or nil if unknown.
@@ -76,7 +86,10 @@ public final class DirectoryBackupSink: BackupSink {
     _ name: String, _ body: @escaping @Sendable () throws(BackupSinkError) -> Value
   ) async throws(BackupSinkError) -> Value {
     try await turnstile.pass(for: name) { () throws(BackupSinkError) in
-      try await onThread { Result(catching: body) }.get()
+      try await onThread(throwing: { [mount] () throws(BackupSinkError) -> Value in
+        if let problem = mount.problem() { throw BackupSinkError(.unavailable, "", problem) }
+        return try body()
+      })
     }
   }
 

@@ -24,14 +24,14 @@ struct BackupOptions: ParsableArguments {
 
   func applied(to described: ClusterFile, in directory: String) throws(ControlError) -> ClusterFile {
     var file = described
-    if let backupTo {
-      file.backupTo = backupTo == ClusterFile.noBackup ? backupTo : try BackupDestination(written: backupTo).address
-    }
+    var isNewDestination = false
+    if let backupTo { isNewDestination = try file.setBackupDestination(backupTo) }
+    if let note = file.noteOnBackupEndpoint { tell(note) }
     if let backupSpool { file.backupSpool = backupSpool ? true : nil }
     if backupSpool == true, file.backupTo == nil || file.backupTo == ClusterFile.noBackup {
       throw ControlError("--backup-spool requires a backup destination; specify one with --backup-to")
     }
-    if file.backupTo != described.backupTo || file.backupSpool == nil, described.backupSpool == true,
+    if isNewDestination || file.backupSpool == nil, described.backupSpool == true,
       ClusterFile.hasSpooled(in: directory)
     {
       throw ControlError(

@@ -1,0 +1,75 @@
+import BorealisSystem
+
+/// Remembers the mount point below which a directory lies, and notices when nothing is mounted there.
+///
+/// The contents of a directory cannot tell a disk that is not mounted from one that was emptied or replaced, but the
+/// mount point can. All calls block.
+package final class MountGuard: Sendable {
+  private struct State {
+    var mountPoint: String?
+    var isRecorded = false
+  }
+  private let directory: String
+  private let record: String?
+  private let state = Guarded(State())
+
+  /// Creates a guard without accessing the disk.
+  ///
+  /// The file `record` keeps the mount point for later processes. It exists only while it is on another file system
+  /// than the directory, and removing it accepts the directory wherever it is then.
+  package init(_ directory: String, record: String?) { (self.directory, self.record) = (directory, record) }
+
+  /// Returns why the directory must not be used now, or nil after noting its current mount point.
+  package func problem() -> String? {
+    state.withLock { state -> String? in
+      guard let current = Self.mountPoint(of: directory) else { return nil }
+      let recorded = recordedMountPoint
+      if let expected = recorded ?? (state.isRecorded ? nil : state.mountPoint), expected != current,
+        expected.hasPrefix(current == "/" ? "/" : current + "/"), Self.mountPoint(of: expected) != expected
+      {
+        let remedy = record.flatMap { recorded == nil ? nil : "remove \($0)" } ?? "restart the cluster"
+        return """
+          \(directory) was on the file system at \(expected), which is not mounted; mount it, or \(remedy) if that \
+          file system is no longer used
+          """
+      }
+      if recorded == current {
+        state.isRecorded = true
+      } else if state.isRecorded || state.mountPoint != current {
+        state.isRecorded = save(current)
+      }
+      state.mountPoint = current
+      return nil
+    }
+  }
+
+  /// The mount point in the record, which has the directory in its first line and the mount point in its second.
+  private var recordedMountPoint: String? {
+    guard let text = record.flatMap({ Files.text(of: $0) }), text.hasPrefix(directory + "\n") else { return nil }
+    return String(text.dropFirst(directory.count + 1).dropLast())
+  }
+  private func save(_ mountPoint: String) -> Bool {
+    guard let record else { return false }
+    guard mountPoint != "/", mountPoint != Self.mountPoint(of: Files.parent(of: record)) else {
+      if recordedMountPoint != nil { unlink(record) }
+      return false
+    }
+    return (try? Files.write("\(directory)\n\(mountPoint)\n", to: record, mode: 0o600)) != nil
+  }
+
+  /// The mount point of the file system that holds a path or its nearest existing parent, or nil after an I/O error.
+  private static func mountPoint(of path: String) -> String? {
+    guard let resolved = realpath(path, nil) else {
+      guard errno == ENOENT, Files.parent(of: path) != path else { return nil }
+      return mountPoint(of: Files.parent(of: path))
+    }
+    defer { free(resolved) }
+    var point = String(cString: resolved)
+    var (own, above) = (stat(), stat())
+    guard stat(point, &own) == 0 else { return nil }
+    while point != "/", stat(Files.parent(of: point), &above) == 0, above.st_dev == own.st_dev {
+      point = Files.parent(of: point)
+    }
+    return point
+  }
+}
