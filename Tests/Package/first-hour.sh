@@ -57,6 +57,10 @@ grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.se
 # It ends with 0 after a misspelt setting, so any word of it counts.
 units=(borealis@orders.service borealis-{etcd,node,host,control}@orders.service borealis-machine@orders.target)
 said=$(systemd-analyze verify "${units[@]}" 2>&1) && ! grep -q borealis <<<"$said" || fail "systemd does not accept the units: $said"
+for script in postinst prerm postrm; do
+  dpkg-query --control-show borealis $script | grep systemd >/dev/null || fail "the package has no $script"
+done
+dpkg-query -W -f '${Depends}' borealis | grep -q ca-certificates || fail "the package does not depend on ca-certificates"
 
 start orders --readers 1
 lite() { borealis sql --cluster "$dir" --mode list "$1"; }

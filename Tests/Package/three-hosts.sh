@@ -30,7 +30,7 @@ directory=/var/lib/borealis/orders
 declare -A booted
 fail() { echo "three hosts, $engine: $*" >&2; exit 1; }
 init() { pgrep -P "${booted[$1]}" -x systemd; }
-on() { local host=$1; shift; nsenter --target "$(init "$host")" --all --root --wd env -i PATH=/usr/sbin:/usr/bin "$@"; }
+on() { local host=$1; shift; nsenter --target "$(init "$host")" --all --root --wd env -i PATH=/usr/sbin:/usr/bin AWS_EC2_METADATA_DISABLED=true "$@"; }
 await() { # await WHAT COMMAND...
   local deadline=$((SECONDS + 180))
   until "${@:2}" >"$work/said" 2>&1; do

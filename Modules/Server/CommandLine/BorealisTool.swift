@@ -21,7 +21,7 @@ struct BorealisTool: AsyncParsableCommand {
         borealis status /tmp/orders
       """,
     version: version,
-    subcommands: [PSQLFeed.self, NoCommand<BorealisTool>.self],
+    subcommands: [PSQLFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Backup and restore", subcommands: backups),

@@ -23,6 +23,7 @@ strip -o "$root/usr/bin/borealis" "$binary"
 strip -o "$root/usr/bin/borealis-lab" "$laboratory"
 chmod 755 "$root"/usr/bin/*
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
+for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root/DEBIAN/$script"; done
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 "$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
 "$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
@@ -40,7 +41,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $libraries, fuse3, iproute2, openssl
+Depends: $libraries, ca-certificates, fuse3, iproute2, openssl, tzdata
 Recommends: postgresql, postgresql-client
 Suggests: etcd-server
 Section: database

@@ -40,8 +40,17 @@ struct UpCommand: AsyncParsableCommand {
   @Argument(help: "The cluster directory.") var directory: String
   @OptionGroup var options: ServiceOptions
   @OptionGroup(title: "Global database options") var regions: RegionOptions
+  @Flag(help: "Fail instead of creating a cluster if the directory contains none. Use this option in services.")
+  var existing = false
 
   func run() async throws {
+    guard !existing || Files.exists(ClusterFile.path(in: directory)) else {
+      throw ControlError(
+        """
+        \(directory) contains no cluster, and --existing forbids creating one; mount its disk, or create the cluster \
+        first with `borealis up \(ShellWord.quoted(directory))`
+        """)
+    }
     var options = options
     options.first = try await onThread(throwing: { [first = options.first] in
       var first = first

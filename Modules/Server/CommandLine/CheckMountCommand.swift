@@ -1,0 +1,32 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// `borealis check-mount`, with which the systemd units wait for the disk that held their data directory.
+///
+/// The services create a missing directory, which is right at the first start and after the loss of its data. Below an
+/// empty mount point, it would give an empty cluster, node or etcd member.
+struct CheckMountCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "check-mount", abstract: "Fail if the file system that held a directory is not mounted.",
+    shouldDisplay: false)
+
+  @Argument(help: "The data directory, which need not exist.") var directory: String
+  @Option(help: "The directory in which the mount points are recorded.") var records = "/etc/borealis/mounts.d"
+  @Option(help: "The number of seconds to wait for the file system.") var wait: UInt16 = 30
+
+  func run() throws {
+    let name = directory.split(separator: "/").last ?? "root"
+    // A service must also start if /etc is read-only.
+    if !Files.exists(records) { try? Files.makeDirectory(records, mode: 0o700) }
+    let mount = MountGuard(directory, record: "\(records)/\(name)")
+    let deadline = ContinuousClock.now + .seconds(wait)
+    if wait > 0, let problem = mount.problem() { tell("waiting up to \(wait) s: \(problem)") }
+    while let problem = mount.problem() {
+      guard ContinuousClock.now < deadline else { throw ControlError(problem) }
+      ThreadSignal().wait(milliseconds: 200)
+    }
+  }
+}
