@@ -89,6 +89,7 @@ let package = Package(
       name: "CBorealisRelease", dependencies: ["CBorealisCommit"], path: "Modules/Base/Release", exclude: ["Commit"]),
     .target(name: "BorealisSystem", dependencies: ["CBorealisSystem"], path: "Modules/Base/System", exclude: ["C"]),
     .target(name: "BorealisCore", dependencies: ["BorealisSystem", "CBorealisSystem"], path: "Modules/Base/Core"),
+    .target(name: "BorealisParsing", dependencies: ["BorealisSystem"], path: "Modules/Base/Parsing"),
     .target(name: "BorealisWire", dependencies: ["BorealisCore"], path: "Modules/Base/Wire"),
     .target(
       name: "BorealisStorageBackend", dependencies: ["BorealisCore", "BorealisSystem"],
@@ -110,10 +111,11 @@ let package = Package(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
       path: "Modules/Protocols/EndpointResolver"),
     .target(
-      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore"],
+      name: "BorealisCapacityScaler", dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisParsing"],
       path: "Modules/Protocols/CapacityScaler"),
     .target(
-      name: "BorealisCost", dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore"],
+      name: "BorealisCost",
+      dependencies: ["BorealisCapacityScaler", "BorealisClusterModel", "BorealisCore", "BorealisParsing"],
       path: "Modules/ControlPlane/Cost"),
 
     // MARK: Storage: state machines and their drivers
@@ -186,7 +188,7 @@ let package = Package(
       name: "BorealisManagement",
       dependencies: [
         "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
-        "BorealisEndpointResolver",
+        "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
 
     // MARK: Test support
@@ -339,8 +341,8 @@ let package = Package(
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisRADOS", "BorealisS3", "BorealisSQLShell",
-        "BorealisSystem",
+        "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisParsing", "BorealisRADOS", "BorealisS3",
+        "BorealisSQLShell", "BorealisSystem",
       ],
       path: "Modules/Server/ClusterDirectory"),
     .target(
@@ -352,8 +354,7 @@ let package = Package(
       name: "BorealisService",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
-        "BorealisMount",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
+        "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Modules/Server/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
@@ -371,8 +372,8 @@ let package = Package(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
-        "BorealisMount", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService",
-        "BorealisSystem", "CBorealisStandardFiles",
+        "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),
 
@@ -422,7 +423,8 @@ let package = Package(
       ],
       path: "Tests/BackupTests"),
     .testTarget(
-      name: "ClusterSeamTests", dependencies: ["Borealis", "BorealisConformance", "BorealisMachines"],
+      name: "ClusterSeamTests",
+      dependencies: ["Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem"],
       path: "Tests/ClusterSeamTests"),
     .testTarget(
       name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem", "BorealisTestSupport"],

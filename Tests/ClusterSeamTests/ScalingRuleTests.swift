@@ -153,6 +153,34 @@ private let monday: UInt64 = 1_797_811_200
   func otherTextsAreRefused(text: String) {
     #expect(throws: ScalerError.self) { try BuiltInScalers.capacity(named: text) }
   }
+  @Test(arguments: [
+    ("serverless 0-16 pause 5m", "serverless 0-16 pause 300"), ("serverless 0.5-16 ACU", "serverless 0.5-16"),
+    ("predictive 0 to 16 ACUs pause 10 min lead 0.25h", "predictive 0-16 pause 600 lead 900"),
+    (
+      "serverless 0 - 4 pause 1h 30m; sat, sun 8-18 -05:00 2-4",
+      "serverless 0-4 pause 5400; sat,sun 08:00-18:00 -05:00 2-4"
+    ),
+    ("serverless 1-4; mon-fri 8-18 europe/berlin 4-16 ACU", "serverless 1-4; mon-fri 08:00-18:00 Europe/Berlin 4-16"),
+    ("serverless 1-4; daily 8-18 UTC 4-16", "serverless 1-4; daily 08:00-18:00 4-16"),
+  ])
+  func scalersAcceptUnitsAndTimeZones(written: String, name: String) throws {
+    try textsNameScalers(written: written, name: name)
+  }
+  @Test(arguments: ["4 GB", "4GiB", "4g", "4096 MB, 1 vCPU"]) func sizesAcceptCommonUnits(text: String) throws {
+    #expect(try BuiltInScalers.capacity(named: text).initial.memory == .gibibytes(4))
+  }
+  @Test(arguments: [
+    "serverless 0-4 pause 1.5s", "serverless 0-4 pause 1 30", "serverless 0-4 pause 5 months", "1,5 GB", "4 ACU",
+    "serverless 1-4; mon 8-9 Europe/Berln 2-8", "serverless 1-4; mon 8-9 Europe/../UTC 2-8", "4 GB, many processors",
+  ])
+  func doubtfulSpellingsAreRefused(text: String) { otherTextsAreRefused(text: text) }
+  @Test func aWindowInATimeZoneFollowsDaylightSavingTime() throws {
+    let window = try TimeWindow.daily(8..<9).in(timeZone: "Europe/Berlin")
+    // These are midnight UTC on 2026-12-21 and on 2026-07-01.
+    for (midnight, hour): (UInt64, UInt64) in [(1_797_811_200, 7), (1_782_864_000, 6)] {
+      #expect((0..<24).filter { window.contains(midnight + $0 * 3600) } == [hour])
+    }
+  }
   @Test func textsNameReaderScalers() throws {
     for name in ["1-8 cpu 0.6", "0-15 connections 100 cooldown 60/300; sat,sun 09:30-20:00 3-8"] {
       #expect(BuiltInScalers.name(of: try BuiltInScalers.readers(named: name)) == name)

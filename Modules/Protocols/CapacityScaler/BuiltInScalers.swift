@@ -1,5 +1,6 @@
 import BorealisClusterModel
 import BorealisCore
+import BorealisParsing
 
 /// A text that does not describe a valid scaler.
 public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -9,13 +10,14 @@ public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// Converts the built-in scalers to and from the texts of the command line and `cluster.json`.
 ///
-/// Letter case and extra spaces are ignored, and times are in seconds. These texts describe capacity scalers:
+/// Letter case and extra spaces are ignored, and a duration without a unit is in seconds. These texts describe capacity
+/// scalers:
 ///
 ///     db.r6g.large                                   an instance class; `db.` is optional
 ///     3 GiB, 2 processors                            a custom size
 ///     serverless 0.5-16                              a range in ACU; also serverless:0.5-16
-///     serverless 0-16 pause 600                      pauses after ten idle minutes
-///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16     with a schedule
+///     serverless 0-16 pause 10m                      pauses after ten idle minutes
+///     serverless 0.5-4; mon-fri 8-18 +01:00 4-16     with a schedule, which may also name a zone such as Europe/Berlin
 ///     predictive 0.5-16 lead 900                     also accepts `pause` and a schedule
 ///
 /// These texts describe reader scalers, all of which accept `connections` instead of `cpu`, a cooldown and a schedule:
@@ -41,9 +43,10 @@ public enum BuiltInScalers {
     }
     let invalid = ScalerError(
       description: "'\(text)' is not a valid capacity range; use a form such as 'serverless 0.5-16', "
-        + "'serverless 0-16 pause 300', 'predictive 0.5-16 lead 600' or 'serverless 0.5-4; mon-fri 8-18 4-16'")
+        + "'serverless 0-16 pause 5m', 'predictive 0.5-16 lead 10m' or 'serverless 0.5-4; mon-fri 8-18 4-16'")
     // Both keywords have ten letters.
-    guard let (words, schedule) = parts(plain.dropFirst(10).drop { $0 == ":" }, of: Double.self),
+    let body = plain.dropFirst(10).drop { $0 == ":" }.replacing(/([0-9]) ?acus?\b/.wordBoundaryKind(.simple)) { $0.1 }
+    guard let (words, schedule) = try parts(body, of: Double.self),
       let range = words.first.flatMap({ self.range($0, of: Double.self) }),
       let settings = settings(words.dropFirst(), among: isPredictive ? ["pause", "lead"] : ["pause"])
     else { throw invalid }
@@ -62,7 +65,7 @@ public enum BuiltInScalers {
       description: "'\(text)' is not a valid reader scaler; use a form such as '1-8 cpu 0.6', "
         + "'1-8 connections 100 cooldown 60/300', '1-8 cpu 0.6; mon-fri 8-18 3-8', 'predictive 1-8 cpu 0.6 lead 600' "
         + "or 'step 1-8 cpu above 0.7 add 2 below 0.3 remove 1'")
-    guard let (all, schedule) = parts(text.lowercased()[...], of: Int.self) else { throw invalid }
+    guard let (all, schedule) = try parts(text.lowercased()[...], of: Int.self) else { throw invalid }
     let kind = all[0] == "predictive" || all[0] == "step" ? all[0] : nil
     var words = all.dropFirst(kind == nil ? 0 : 1)
     guard let range = words.popFirst().flatMap({ range($0, of: Int.self) }), let metric = words.popFirst(),
@@ -156,12 +159,15 @@ public enum BuiltInScalers {
     guard let lead, lead != LoadHistory.defaultLead else { return "" }
     return " lead \(lead.components.seconds)"
   }
-  /// Parses pairs such as `lead 600` and `cooldown 60/300`, each of which may occur once.
+  /// Parses pairs such as `lead 10 min` and `cooldown 60/300`, each of which may occur once.
   private static func settings(_ words: ArraySlice<Substring>, among keys: [Substring]) -> [Substring: [Duration]]? {
     var (words, found) = (words, [Substring: [Duration]]())
     while let key = words.popFirst() {
-      guard keys.contains(key), found[key] == nil, let values = words.popFirst()?.split(separator: "/").map(seconds),
-        (1...(key == "cooldown" ? 2 : 1)).contains(values.count), !values.contains(nil)
+      let value = words.prefix { !keys.contains($0) }
+      words = words.dropFirst(value.count)
+      let values = value.joined(separator: " ").split(separator: "/").map(seconds)
+      guard keys.contains(key), found[key] == nil, (1...(key == "cooldown" ? 2 : 1)).contains(values.count),
+        !values.contains(nil)
       else { return nil }
       found[key] = values.compactMap(\.self)
     }
@@ -185,23 +191,28 @@ public enum BuiltInScalers {
   private static func number(_ text: Substring) -> Double? {
     text.last == "%" ? Double(text.dropLast()).map { $0 / 100 } : Double(text)
   }
-  /// `3 gib`, or `3 gib, 0.375 processors`.
+  /// Parses a custom size such as `4 gb` or `3 gib, 0.375 processors`.
   private static func size(_ text: String, name: String) -> InstanceClass? {
-    let words = text.split { $0 == " " || $0 == "," }
-    guard words.count == 2 || words.count == 4 && words[3].hasPrefix("processor"), let amount = Double(words[0]),
-      let unit = ["mib": 1 << 20, "gib": 1 << 30, "tib": 1 << 40][words[1]],
-      let processors = words.count == 4 ? Double(words[2]) : amount * Double(unit) / Double(8 << 30),
-      (Double(64 << 20)...Double(1 << 50)).contains(amount * Double(unit)), processors > 0, processors < 1e6
+    var words = text.split { $0 == " " || $0 == "," }
+    var count: Double?
+    if words.count > 2, ["processor", "cpu", "vcpu", "core"].contains(where: { words[words.count - 1].hasPrefix($0) }) {
+      count = Double(words[words.count - 2]) ?? 0
+      words.removeLast(2)
+    }
+    guard let bytes = SizeParser.bytes(words.joined(separator: " ")), (64 << 20...1 << 50).contains(bytes),
+      case let processors = count ?? Double(bytes) / Double(8 << 30), processors > 0, processors < 1e6
     else { return nil }
-    return InstanceClass(
-      name, processors: Int(processors.rounded(.up)), memory: ByteCount(UInt64(amount * Double(unit))))
+    return InstanceClass(name, processors: Int(processors.rounded(.up)), memory: ByteCount(bytes))
   }
-  /// The words before the first semicolon, and the windows after it.
-  private static func parts<Bound: Number>(_ text: Substring, of: Bound.Type) -> ([Substring], Schedule<Bound>)? {
-    let parts = text.split(separator: ";").map { $0.split(whereSeparator: \.isWhitespace) }.filter { !$0.isEmpty }
+  /// Returns the words before the first semicolon, and the windows after it.
+  private static func parts<Bound: Number>(_ text: Substring, of: Bound.Type) throws(ScalerError) -> (
+    [Substring], Schedule<Bound>
+  )? {
+    let joined = text.replacing(/\s+(?:-|–|to)\s+/, with: "-").replacing(/,\s+/, with: ",")
+    let parts = joined.split(separator: ";").map { $0.split(whereSeparator: \.isWhitespace) }.filter { !$0.isEmpty }
     var schedule: Schedule<Bound> = [:]
     for words in parts.dropFirst() {
-      guard let window = window(words.dropLast()), let bounds = range(words[words.count - 1], of: Bound.self) else {
+      guard let bounds = range(words[words.count - 1], of: Bound.self), let window = try window(words.dropLast()) else {
         return nil
       }
       schedule.add(window, bounds)
@@ -216,11 +227,12 @@ public enum BuiltInScalers {
     else { return nil }
     return least...most
   }
+  /// Parses a duration of whole seconds, because `name(of:)` could not preserve a fraction.
   private static func seconds(_ text: Substring) -> Duration? {
-    Int32(text.last == "s" ? text.dropLast() : text).map { .seconds($0) }
+    DurationParser.duration(text, defaultUnit: .seconds(1)).flatMap { $0.components.attoseconds == 0 ? $0 : nil }
   }
-  /// `mon-fri 8-18`, `sat,sun 9:30-20 +01:00`, `daily 22-2`.
-  private static func window(_ words: ArraySlice<Substring>) -> TimeWindow? {
+  /// Parses a window such as `mon-fri 8-18`, `sat,sun 9:30-20 +01:00` or `daily 22-2 europe/berlin`.
+  private static func window(_ words: ArraySlice<Substring>) throws(ScalerError) -> TimeWindow? {
     guard words.count == 2 || words.count == 3 else { return nil }
     var days: Set<TimeWindow.Day> = []
     for part in (words[0] == "daily" ? "mon-sun" : words[0]).split(separator: ",") {
@@ -233,6 +245,9 @@ public enum BuiltInScalers {
     let times = words[1].split(separator: "-").map(minutes)
     guard !days.isEmpty, times.count == 2, let from = times[0], let to = times[1], from < 1440 else { return nil }
     guard words.count == 3 else { return TimeWindow(days, from: from, to: to) }
+    if words[2].first?.isLetter == true {
+      return try TimeWindow(days, from: from, to: to).in(timeZone: String(words[2]))
+    }
     guard let sign = ["+": 1, "-": -1][words[2].prefix(1)], let offset = minutes(words[2].dropFirst()), offset < 1440
     else { return nil }
     return TimeWindow(days, from: from, to: to, utcOffsetMinutes: sign * offset)

@@ -1,7 +1,10 @@
+import BorealisParsing
+
 /// A period on certain days of the week during which a scaler has different bounds.
 ///
 ///     TimeWindow.weekdays(8..<18)
 ///     TimeWindow([.saturday], from: 22 * 60, to: 2 * 60, utcOffsetMinutes: 60)
+///     try TimeWindow.weekdays(8..<18).in(timeZone: "Europe/Berlin")
 public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   /// A day of the week.
   public enum Day: Int, CaseIterable, Sendable {
@@ -18,8 +21,11 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
   public let from: Int
   /// The minute before which the window ends, 0 to 1440, which is on the next day unless it is after `from`.
   public let to: Int
-  /// The offset of local time from UTC, -1439 to 1439 minutes; daylight saving time is not applied.
+  /// The offset of local time from UTC, -1439 to 1439 minutes; it is 0 if the window has a `timeZone`.
   public let utcOffsetMinutes: Int
+  private var zone: TimeZoneRules?
+  /// The name of the time zone whose clocks the window follows, or nil if it has a fixed offset.
+  public var timeZone: String? { zone?.name }
 
   /// Creates a window, and clamps values that are out of range.
   public init(_ days: Set<Day>, from: Int, to: Int, utcOffsetMinutes: Int = 0) {
@@ -42,11 +48,27 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
       hours.isEmpty ? [] : days, from: hours.lowerBound * 60, to: hours.upperBound * 60, utcOffsetMinutes: offset)
   }
 
+  /// Returns the same days and hours in a time zone, including its daylight saving time.
+  ///
+  /// - Parameter timeZone: A name from the system's time zone database, such as `Europe/Berlin`, or `local` for the
+  ///   time zone of the process that runs the scaler.
+  /// - Throws: A `ScalerError` if the database has no such zone.
+  public func `in`(timeZone: String) throws(ScalerError) -> TimeWindow {
+    var window = TimeWindow(days, from: from, to: to)
+    if timeZone.lowercased() == "utc" { return window }
+    window.zone = timeZone.lowercased() == "local" ? .local : .named(timeZone)
+    guard window.zone == nil else { return window }
+    throw ScalerError(
+      description: "the time zone '\(timeZone)' is unknown; use an offset such as +01:00, or a name from "
+        + "/usr/share/zoneinfo (the package tzdata) such as Europe/Berlin")
+  }
+
   /// Whether a moment, in seconds since 1970, lies within it.
   public func contains(_ wallClockSeconds: UInt64) -> Bool {
     let week = 7 * Self.minutesOfDay
+    let offset = zone.map { $0.offset(Int(min(wallClockSeconds, 1 << 40))).seconds / 60 } ?? utcOffsetMinutes
     // 1970 began on a Thursday.
-    let minute = Int(wallClockSeconds / 60 % UInt64(week)) + 3 * Self.minutesOfDay + utcOffsetMinutes + week
+    let minute = Int(wallClockSeconds / 60 % UInt64(week)) + 3 * Self.minutesOfDay + offset + week
     let length = to > from ? to - from : to - from + Self.minutesOfDay
     return days.contains { (minute - $0.rawValue * Self.minutesOfDay - from) % week < length }
   }
@@ -60,7 +82,7 @@ public struct TimeWindow: Hashable, Sendable, CustomStringConvertible {
       names = list.count == 7 ? "daily" : "\(first.name)-\(last.name)"
     }
     let offset = utcOffsetMinutes == 0 ? "" : " \(utcOffsetMinutes > 0 ? "+" : "-")\(clock(abs(utcOffsetMinutes)))"
-    return "\(names) \(clock(from))-\(clock(to))\(offset)"
+    return "\(names) \(clock(from))-\(clock(to))\(zone.map { " \($0.name)" } ?? offset)"
   }
 }
 

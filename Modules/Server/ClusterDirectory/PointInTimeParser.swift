@@ -1,79 +1,83 @@
 import Borealis
+import BorealisParsing
 import Foundation
 
-/// Moments as people write them.
+/// Parses and describes the points in time that commands accept.
 public enum PointInTimeParser {
-  /// The forms, for a help text.
+  /// The most common forms, for help texts.
   public static let forms =
     """
-    latest, '10 min ago', '2026-12-21 14:03:10' (local time, unless followed by Z or an offset such as +01:00), \
-    14:03 (today), lsn:8123311, or snapshot:NAME
+    latest, '10 min ago', '2026-12-21 14:03:10' (local time, unless followed by Z, an offset such as +01:00 or a time \
+    zone), 14:03 (today), 'yesterday 14:03', the output of `date`, @SECONDS since 1970, lsn:8123311, or snapshot:NAME
     """
-  private static let units: [(names: [String], seconds: Double)] = [
-    (["s", "sec", "secs", "second", "seconds"], 1), (["m", "min", "mins", "minute", "minutes"], 60),
-    (["h", "hour", "hours"], 3600), (["d", "day", "days"], 86400), (["w", "week", "weeks"], 604_800),
-  ]
 
-  /// Reads a moment.
-  public static func point(_ written: String, now: Date = Date(), zone: TimeZone = .current) throws(ControlError)
-    -> PointInTime
-  {
+  /// Parses a point in time; a local time means what it means to the C library, and so to `date`.
+  public static func point(_ written: String, now: Date = Date()) throws(ControlError) -> PointInTime {
+    try point(written, now: now, local: .local)
+  }
+  /// Parses a point in time, with local times in the given time zone.
+  public static func point(_ written: String, now: Date = Date(), zone: TimeZone) throws(ControlError) -> PointInTime {
+    let rules = TimeZoneRules(name: zone.identifier) { moment in
+      TimeZoneRules.Offset(
+        seconds: zone.secondsFromGMT(for: Date(timeIntervalSince1970: Double(moment))), abbreviation: "")
+    }
+    return try point(written, now: now, local: rules)
+  }
+  /// Parses a duration such as `7d`, `10 min` or `1h30m`, and returns nil if the text is not one.
+  public static func span(_ written: String) -> Duration? { DurationParser.duration(written) }
+
+  /// Describes the moment of a time or of a duration before `now`, and returns nil for other points.
+  package static func describe(_ point: PointInTime, now: Date = Date()) -> String? {
+    switch point {
+    case .time(let nanoseconds): describe(nanoseconds: nanoseconds)
+    case .ago(let span):
+      describe(nanoseconds: UInt64(max(0, now.timeIntervalSince1970 - span / .seconds(1))) * 1_000_000_000)
+    default: nil
+    }
+  }
+  /// Describes a moment as `2026-12-21 15:03:10 +01:00 (2026-12-21 14:03:10 UTC)`, or only in UTC if that is local.
+  package static func describe(nanoseconds: UInt64) -> String {
+    let (seconds, milliseconds) = (Int(nanoseconds / 1_000_000_000), Int(nanoseconds / 1_000_000 % 1000))
+    let fraction = milliseconds == 0 ? "" : String(format: ".%03d", milliseconds)
+    let universal = "\(TimestampFormatter.dateAndTime(seconds, offset: 0))\(fraction) UTC"
+    let offset = TimeZoneRules.local.offset(seconds).seconds
+    guard offset != 0 else { return universal }
+    let local = TimestampFormatter.dateAndTime(seconds, offset: offset)
+    return "\(local)\(fraction) \(TimestampFormatter.offset(offset)) (\(universal))"
+  }
+
+  private static func point(_ written: String, now: Date, local: TimeZoneRules) throws(ControlError) -> PointInTime {
     let text = written.trimmingCharacters(in: .whitespacesAndNewlines).lowercased()
     if text == "latest" || text == "now" { return .latest }
     if let match = text.wholeMatch(of: /lsn[: ]\s*([0-9]+)/), let lsn = UInt64(match.1) { return .lsn(lsn) }
     if let match = text.wholeMatch(of: /snapshot[: ]\s*(\S+)/) { return .snapshot(String(match.1)) }
     if text.hasSuffix("ago"), let span = span(String(text.dropLast(3))) { return .ago(span) }
-    guard let time = try time(text, now, zone) else {
-      throw ControlError("invalid point in time '\(written)'; use one of these forms: \(forms)")
-    }
-    return .time(time)
-  }
-  /// Reads `7d`, `10 min` and the like; nil where it is none.
-  public static func span(_ written: String) -> Duration? {
-    guard let match = written.lowercased().wholeMatch(of: /\s*([0-9]{1,9}(?:\.[0-9]+)?)\s*([a-z]+)\s*/),
-      let count = Double(match.1), let unit = units.first(where: { $0.names.contains(String(match.2)) })
-    else { return nil }
-    return .seconds(count * unit.seconds)
-  }
-
-  /// Nanoseconds since 1970.
-  ///
-  /// A fraction stands for the end of its last digit, so that a time that was shown names its commit.
-  private static func time(_ text: String, _ now: Date, _ zone: TimeZone) throws(ControlError) -> UInt64? {
-    let form =
-      /(?:(\d{4})-(\d\d)-(\d\d)[ t])?(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*(z|utc|[+-]\d\d(?::?\d\d)?)?/
-    guard let match = text.wholeMatch(of: form.asciiOnlyDigits()) else { return nil }
-    var calendar = Calendar(identifier: .gregorian)
-    calendar.timeZone = zone
-    if let given = match.8 {
-      let digits = (given.filter(\.isNumber) + "0000").prefix(4)
-      let offset = ((Int(digits.prefix(2)) ?? 0) * 60 + (Int(digits.suffix(2)) ?? 0)) * (given.first == "-" ? -60 : 60)
-      guard let fixed = TimeZone(secondsFromGMT: offset) else { return nil }
-      calendar.timeZone = fixed
-    }
-    var parts = calendar.dateComponents([.year, .month, .day], from: now)
-    if let year = match.1, let month = match.2, let day = match.3 {
-      (parts.year, parts.month, parts.day) = (Int(year), Int(month), Int(day))
-    }
-    (parts.hour, parts.minute, parts.second) = (Int(match.4), Int(match.5), match.6.flatMap { Int($0) } ?? 0)
-    func shows(_ date: Date) -> Bool {
-      let shown = calendar.dateComponents([.year, .month, .day, .hour, .minute, .second], from: date)
-      return [\DateComponents.year, \.month, \.day, \.hour, \.minute, \.second].allSatisfy {
-        shown[keyPath: $0] == parts[keyPath: $0]
-      }
-    }
-    guard let date = calendar.date(from: parts), shows(date), (0..<1.8e10).contains(date.timeIntervalSince1970) else {
-      return nil
-    }
-    if shows(date + 3600) || shows(date - 3600) {
-      throw ControlError(
+    func invalid(_ reason: String) -> ControlError { ControlError("invalid point in time '\(written)': \(reason)") }
+    if text.wholeMatch(of: /(?:lsn[: ]\s*)?[0-9a-f]{1,8}\/[0-9a-f]{5,8}|lsn[: ]\s*[0-9a-f]+\/[0-9a-f]+/) != nil {
+      throw invalid(
         """
-        '\(text)' is ambiguous because it occurred twice in the local time zone; add an offset such as +02:00, or \
-        specify UTC with Z
+        it is a PostgreSQL WAL position, which is unrelated to the LSNs of the volume; specify a time, or a volume LSN \
+        as `borealis status` and `borealis backups` print it, such as lsn:8123311
         """)
     }
-    return UInt64(date.timeIntervalSince1970) * 1_000_000_000
-      + (match.7.flatMap { UInt64(($0 + "999999999").prefix(9)) } ?? 0)
+    let parsed: Timestamp?
+    do { parsed = try Timestamp.parse(text, now: Int(now.timeIntervalSince1970), local: local) } catch {
+      throw invalid(error.description)
+    }
+    guard let parsed, let seconds = parsed.moments.first, (0..<18_000_000_000).contains(seconds) else {
+      throw ControlError("invalid point in time '\(written)'; use one of these forms: \(forms)")
+    }
+    guard parsed.moments.count == 1 else {
+      let choices = parsed.moments.map { "'\(TimestampFormatter.dateAndTime($0, offset: 0))Z'" }
+      throw ControlError(
+        """
+        '\(written)' is ambiguous because it occurred twice when the clocks were set back; specify \
+        \(choices.joined(separator: " or ")), or add an offset such as +02:00
+        """)
+    }
+    // A fraction stands for the end of its last digit, so that a commit's printed time selects that commit.
+    let nanoseconds = parsed.fraction.isEmpty ? 0 : UInt64((parsed.fraction + "999999999").prefix(9)) ?? 0
+    return .time(UInt64(seconds) * 1_000_000_000 + nanoseconds)
   }
 }
 

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisMount
+import BorealisParsing
 import BorealisService
 import Foundation
 
@@ -31,18 +32,33 @@ struct MountCommand: AsyncParsableCommand {
       An empty directory at which to mount a copy-on-write view of the volume as it was when the command started. \
       After 512 MiB of changes to the volume, the view expires and reads from it fail.
       """) var view: String?
-  @Option(help: "The maximum size of the changes in the view, in MiB. They are kept in memory and discarded on exit.")
-  var viewLimit: UInt64 = 256
+  @Option(
+    help: """
+      The maximum size of the changes in the view, in MiB or with a unit such as 2GB. They are kept in memory and \
+      discarded on exit. Default: 256.
+      """,
+    transform: { text in
+      guard let bytes = SizeParser.bytes(text, defaultUnit: 1 << 20) else {
+        throw ValidationError("specify a size such as 256 or 2GB")
+      }
+      return ByteCount(bytes)
+    })
+  var viewLimit: ByteCount?
   @Flag(help: "Allow other users to access the mount.") var allowOther = false
   @Flag(help: "Mount the volume read-only.") var readOnly = false
   @Flag(help: "Bypass the kernel's page cache, so that every read reaches the volume and writes are not split.")
   var direct = false
   @Option(
     help: """
-      How long to wait for open files when unmounting, in milliseconds. After this timeout, operations on those \
-      files fail.
-      """)
-  var unmountTimeout: UInt64 = 10_000
+      How long to wait for open files when unmounting, in milliseconds or with a unit such as 30s. After this \
+      timeout, operations on those files fail. Default: 10s.
+      """,
+    transform: { text in
+      let milliseconds = UInt64(text) ?? DurationParser.duration(text)?.wholeMilliseconds
+      guard let milliseconds else { throw ValidationError("specify a duration such as 500 or 30s") }
+      return milliseconds
+    })
+  var unmountTimeout: UInt64?
   @Option(help: "The number of threads that serve the mount.") var threads = MountOptions().threads
 
   func run() async throws {
@@ -79,7 +95,7 @@ struct MountCommand: AsyncParsableCommand {
     await stop.wait()
     watcher.cancel()
     for mount in mounts.reversed() {
-      do { try mount.unmount(timeoutMilliseconds: unmountTimeout) } catch {
+      do { try mount.unmount(timeoutMilliseconds: unmountTimeout ?? 10_000) } catch {
         tell("\(error)")
         mount.abort()
       }
@@ -92,7 +108,7 @@ struct MountCommand: AsyncParsableCommand {
     options.source += "@view"
     options.capacity = nil
     options.refusesGrowth = nil
-    let overlay = OverlaySpace(on: ReadPointSpace(volume), limit: .mebibytes(viewLimit))
+    let overlay = OverlaySpace(on: ReadPointSpace(volume), limit: viewLimit ?? .mebibytes(256))
     let view = try FUSEMounter().mount(try VolumeFileSystem.mount(overlay), at: path, options: options)
     MountCommand.onEnd(ofViewIn: volume, while: { view.isMounted }) {
       tell(

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSystem
 import Foundation
 import Synchronization
@@ -60,9 +61,9 @@ package func line(_ event: ClusterEvent) -> String {
   line(time: event.time, level: event.level.rawValue, text: event.description)
 }
 package func line(time: UInt64, level: String, text: String) -> String {
-  let seconds = time / 1_000_000_000 % 86400
-  let clock = String(
-    format: "%02d:%02d:%02d.%03d", Int(seconds / 3600), Int(seconds / 60 % 60), Int(seconds % 60),
-    Int(time / 1_000_000 % 1000))
+  // The time is local, because that is how commands read a time without an offset.
+  let seconds = Int(time / 1_000_000_000)
+  let local = TimestampFormatter.dateAndTime(seconds, offset: TimeZoneRules.local.offset(seconds).seconds)
+  let clock = String(local.suffix(8)) + String(format: ".%03d", Int(time / 1_000_000 % 1000))
   return "\(clock)  \(level == "info" ? "" : level + ": ")\(printable(text))"
 }
