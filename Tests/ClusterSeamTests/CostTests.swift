@@ -21,15 +21,22 @@ import Testing
       [bill.standard.compute, bill.standard.storage, bill.standard.io, bill.standard.backup].map(cents) == [
         17520, 1000, 1220, 420,
       ])
-    #expect([bill.standard.total, bill.ioOptimized.total].map(cents) == [20160, 25446])
-    #expect("\(bill)".contains("Standard is cheaper by 52.86."))
+    #expect([bill.standard.total, bill.ioOptimized.total].map(cents) == [20160, 26030])
+    #expect("\(bill)".contains("Standard is cheaper by 58.70."))
   }
-  @Test("At the break-even both cost the same; it is not at 25 %", arguments: [(0.0, 231), (1752, 437), (1e9, 556)])
+  @Test("At the break-even both cost the same; storage raises it", arguments: [(0.0, 250), (1752, 442), (1e9, 556)])
   func breakEven(gigabytes: Double, perMille: Int) throws {
     let point = try #require(Bill(month(writes: 0, gigabytes: gigabytes)).breakEven)
     #expect(Int((point.share * 1000).rounded()) == perMille)
     let there = Bill(month(writes: point.ios, gigabytes: gigabytes))
     #expect(abs(there.standard.total - there.ioOptimized.total) < 0.005)
+  }
+  @Test func aBillGivesNoAdviceBeforeADayOfUse() {
+    var (minutes, day) = (Usage(), Usage())
+    minutes.add(month(writes: 61e6), times: 4 / (730 * 60))
+    day.add(month(writes: 61e6), times: 24 / 730)
+    #expect(!"\(Bill(minutes))".contains("cheaper") && "\(Bill(minutes))".contains("at least one day"))
+    #expect("\(Bill(day))".contains("Standard is cheaper"))
   }
   @Test func aClassHasItsOwnPriceWhereTheBookHasOne() {
     var (usage, book) = (Usage(), PriceBook.auroraUSEast1)
@@ -81,9 +88,34 @@ import Testing
     #expect(moments.map(\.time) == [10, 20] && moments.map { $0.samples.map(\.processors) } == [[0.5], [2]])
   }
   @Test(arguments: [
+    "1797811200000", "1797811200000000", "1797811200.5", "2026-12-21 00:00Z", "2026-12-21T01:00:00+01:00",
+    "21.12.2026 01:00 Europe/Berlin", "\"Mon, 21 Dec 2026 00:00:00 GMT\"",
+  ])
+  func aTimeMayBeADateOrHaveAFinerUnit(time: String) throws {
+    #expect(try LoadTrace(text: "Timestamp,processors\n\(time),1").moments.map(\.time) == [1_797_811_200])
+  }
+  @Test func aSampleEveryTwoHoursLastsTwoHours() throws {
+    let lines = (0..<12).map { "\($0 * 7200),1\n" }.joined()
+    let trace = try LoadTrace(text: "time,processors\n" + lines)
+    #expect(Forecast(trace, capacity: .serverless(1...1)).usage.seconds == 86_400)
+    // In a recorded trace, the cluster was stopped between such samples.
+    #expect(try LoadTrace(text: "# borealis load trace, format 1\ntime,processors\n" + lines).moments.count == 12)
+  }
+  @Test func assumptionsAboutATraceAreReported() throws {
+    var notes: [String] = []
+    let text = "Load of the shop\ntime;processors;Memory Bytes;ram\n0;1;2 GiB;1\n0;1;2 GiB;1\n10;1\n20;1\n90000;1"
+    let trace = try LoadTrace(text: text, notes: &notes)
+    #expect(trace.moments[0].samples[0].memoryWanted == .gibibytes(2))
+    for words in ["'ram'", "up to line 1", "1 of 5 lines", "1 gap"] {
+      #expect(notes.contains { $0.contains(words) }, "\(words) is not in \(notes)")
+    }
+  }
+  @Test(arguments: [
     ("", 1), ("when,cpu\n1,2", 1), ("time,processors\n1,2\n2,-1", 3), ("time,processors\r\n1,nan", 2),
     ("time,processors\n1", 2),
-    ("time,processors\n1,0,5", 2), ("time,processors\n1797811200000,1", 2), ("# borealis load trace, format 2\n", 1),
+    ("time,processors\n1,0,5", 2), ("time,processors\n202612210000,1", 2), ("time,processors\n01/02/2026 10:00,1", 2),
+    ("time,processors\n46357,1\n46357.25,1", 3), ("time;processors;memory_bytes\n1;1;16.384", 2),
+    ("time,processors\n0,1\n900000,1", 3), ("# borealis load trace, format 2\n", 1),
   ])
   func whatIsNoTraceIsRefusedWithItsLine(text: String, line: Int) {
     #expect(#expect(throws: LoadTraceError.self) { try LoadTrace(text: text) }?.line == line)

@@ -1,5 +1,5 @@
 extension Bill: CustomStringConvertible {
-  /// Both bills side by side, and which tier is cheaper from where on.
+  /// Both bills side by side, and which tier is cheaper if the usage covers at least a day.
   public var description: String {
     // A minute of a small cluster costs less than a cent.
     let digits = max(standard.total, ioOptimized.total) < 1 ? 4 : 2
@@ -30,6 +30,9 @@ extension Bill: CustomStringConvertible {
     return (scaled + hours).joined(separator: ", ")
   }
   private func advice(_ digits: Int) -> String {
+    guard !usage.isTooShortToExtrapolate else {
+      return "A comparison of the tiers and a monthly estimate need at least one day of use."
+    }
     let difference = fixed(abs(standard.total - ioOptimized.total), digits)
     var text =
       Double(difference) == 0

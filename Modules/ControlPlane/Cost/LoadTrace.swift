@@ -41,7 +41,7 @@ public struct LoadTrace: Hashable, Sendable {
     public var samples: [Sample]
     /// One copy of the volume's pages.
     public var storage: ByteCount
-    /// The backup.
+    /// The size of the backup, or 0 if the backup is free because its retention period is one day.
     public var backup: ByteCount
 
     /// Makes a moment.

@@ -56,9 +56,10 @@ public struct PriceBook: Hashable, Sendable, Codable {
   /// Classes are estimated by their size, from the middle of that.
   public static let auroraUSEast1 = PriceBook(
     name: "Aurora in us-east-1", date: "2026-12-22", currency: "USD",
-    source: "AWS's FAQ and blog on Aurora I/O; provisioned instances are estimated from db.r6g.large at 0.26",
+    source: "AWS's FAQ and blog on Aurora I/O, and published copies of the AWS Price List for ACU-hours; "
+      + "provisioned instances are estimated from db.r6g.large at 0.26",
     standard: Rates(
       acuHour: 0.12, provisionedACUHour: 0.0325, storageGBMonth: 0.10, millionIOs: 0.20, backupGBMonth: 0.021),
     ioOptimized: Rates(
-      acuHour: 0.156, provisionedACUHour: 0.04225, storageGBMonth: 0.225, millionIOs: 0, backupGBMonth: 0.021))
+      acuHour: 0.16, provisionedACUHour: 0.04225, storageGBMonth: 0.225, millionIOs: 0, backupGBMonth: 0.021))
 }

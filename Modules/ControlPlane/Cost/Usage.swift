@@ -20,7 +20,7 @@ public struct Usage: Hashable, Sendable, Codable {
   public var provisioned: [String: Provisioned] = [:]
   /// Bytes of one copy of the pages, times seconds.
   public var storageByteSeconds = 0.0
-  /// Bytes by which the backup is larger than that, times seconds.
+  /// Bytes by which the backup is larger than that, times seconds; a retention period of one day is free.
   public var backupByteSeconds = 0.0
   /// Batches of log records, once for each 4 KiB that they begin, and not for each copy.
   public var writeIOs = 0.0
@@ -45,6 +45,10 @@ public struct Usage: Hashable, Sendable, Codable {
       provisioned[name, default: Provisioned(acu: use.acu)].seconds += use.seconds * factor
     }
   }
+  /// Whether less than a day was measured, so that start-up work and the time of day would distort an extrapolation.
+  ///
+  /// A few minutes may be missing, as they are from a calendar day on which the cluster was restarted.
+  package var isTooShortToExtrapolate: Bool { seconds > 0 && seconds < 86_400 - 600 }
   /// The use of a month of 730 hours that is like the time that was measured.
   public var month: Usage {
     var month = Usage()

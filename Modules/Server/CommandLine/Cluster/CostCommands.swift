@@ -47,9 +47,8 @@ struct CostCommand: ParsableCommand {
     print(bill)
     let tier = try file.tier()
     let month = tier.amounts(of: Bill(usage.month, prices: book)).total
-    print(
-      "The cluster uses the \(tier == .standard ? "Standard" : "I/O-Optimized") tier. A full month of this usage would cost \(fixed(month, 2))."
-    )
+    let estimate = usage.isTooShortToExtrapolate ? "" : " A full month of this usage would cost \(fixed(month, 2))."
+    print("The cluster uses the \(tier == .standard ? "Standard" : "I/O-Optimized") tier.\(estimate)")
     if file.engine == "postgresql" {
       print("The write count includes PostgreSQL's WAL and its data pages. Aurora would count only the log.")
     }
@@ -62,7 +61,7 @@ struct CapacityCommand: ParsableCommand {
     commandName: "capacity", abstract: "Replay a recorded load to compare the capacity and the cost of scalers.",
     discussion: """
       `borealis up --record-load FILE` records a load trace. You can also write one as a CSV file with the columns \
-      time (seconds since 1970) and processors (the number of CPUs in use).
+      time (a date and time, or seconds since 1970) and processors (the number of CPUs in use).
 
       Repeat --scaler or --reader-scaling to compare every combination in a table. Predictive scalers learn during the \
       replay, so they need a trace of several days.
@@ -148,7 +147,11 @@ struct CapacityCommand: ParsableCommand {
     guard let text = ScriptText.decode((try? file.read(upToCount: Self.bytesMax)) ?? Data()) else {
       throw ControlError("\(trace) is not UTF-8 or UTF-16 text; save it as CSV")
     }
-    do { return try LoadTrace(text: text) } catch { throw ControlError(printable("\(trace), \(error)")) }
+    var notes: [String] = []
+    defer { for note in notes { tell(printable("note: \(trace): \(note)")) } }
+    do { return try LoadTrace(text: text, notes: &notes) } catch {
+      throw ControlError(printable("\(trace), \(error)"))
+    }
   }
 }
 

@@ -1,0 +1,109 @@
+import BorealisClusterModel
+import BorealisCore
+import BorealisParsing
+
+/// Collects the moments of a load trace from the lines of its text.
+struct TraceReader {
+  /// The number of lines above the header, such as a title, that are skipped.
+  private static let titleLinesMax = 10
+  /// The longest usual time between samples, which allows for the longest day.
+  private static let intervalMax: UInt64 = 25 * 3600
+
+  private var table: TraceTable?
+  private var byTime: [UInt64: LoadTrace.Moment] = [:]
+  private var number = 0
+  private var titleLines: [Int] = []
+  private var (samples, repeated) = (0, 0)
+  /// Whether Borealis wrote the trace, so that each gap in it is a time when the cluster did not run.
+  private var isRecorded = false
+
+  /// Reads the next line.
+  mutating func read(_ line: String) throws(LoadTraceError) {
+    number += 1
+    if line.hasPrefix("#") || line.hasPrefix("\"#") || line.hasPrefix("sep=") {
+      guard let found = line.firstRange(of: LoadTrace.mark) else { return }
+      guard Int(line[found.upperBound...].prefix(while: \.isNumber)) == 1 else {
+        throw LoadTraceError(line: number, reason: "this version reads only format 1 of load traces; upgrade Borealis")
+      }
+      return isRecorded = true
+    }
+    guard line.utf8.contains(where: { !",; \t\"".utf8.contains($0) }) else { return }
+    guard let moment = try table?.moment(line, number) else {
+      table = TraceTable(header: line)
+      if table == nil { titleLines.append(number) }
+      if titleLines.count > Self.titleLinesMax { throw missingHeader }
+      return
+    }
+    samples += 1
+    guard var known = byTime.removeValue(forKey: moment.time) else { return byTime[moment.time] = moment }
+    // A clock that was set back repeats a second, and the later line counts.
+    let others = known.samples.filter { $0.instance != moment.samples[0].instance }
+    repeated += known.samples.count - others.count
+    known.samples = others + moment.samples
+    guard known.samples.count <= 16 else {
+      throw LoadTraceError(
+        line: number, reason: "more than 16 instances have the same time, but a cluster has at most 16")
+    }
+    (known.storage, known.backup) = (max(known.storage, moment.storage), max(known.backup, moment.backup))
+    byTime[moment.time] = known
+  }
+
+  /// Returns the moments in order, and adds a note for each assumption that the user should check.
+  func finish(notes: inout [String]) throws(LoadTraceError) -> [LoadTrace.Moment] {
+    if table == nil, !titleLines.isEmpty { throw missingHeader }
+    guard let table, !byTime.isEmpty else {
+      throw LoadTraceError(
+        line: max(1, number), reason: "the trace is empty; it needs a header line and one line for each measurement")
+    }
+    var moments = byTime.values.sorted { $0.time < $1.time }
+    if let line = table.firstFractionalTime, moments.allSatisfy({ (36_526..<73_051).contains($0.time) }) {
+      throw LoadTraceError(
+        line: line, reason: "the times look like a spreadsheet's day numbers; format the column as date and time")
+    }
+    notes += table.notes
+    if let last = titleLines.last { notes.append("the text above the header, up to line \(last), was skipped") }
+    if repeated * 10 > samples {
+      notes.append(
+        "\(repeated) of \(samples) lines have the same second and instance as another line, and only the last one "
+          + "counts; check that the times were not rounded, and that each instance has a name")
+    }
+    let intervals = zip(moments, moments.dropFirst()).map { $1.time - $0.time }.sorted()
+    let usual = isRecorded || intervals.isEmpty ? 0 : intervals[(intervals.count - 1) / 2]
+    guard usual <= Self.intervalMax else {
+      throw LoadTraceError(
+        line: number, reason: "most samples are \(duration(Double(usual))) apart; a trace needs at least one a day")
+    }
+    let longest = max(LoadTrace.gapSecondsMax, usual + usual / 2)
+    if let first = intervals.firstIndex(where: { $0 > longest }) {
+      let count = intervals.count - first
+      notes.append(
+        "the cluster is taken to be stopped during \(count) gap\(count == 1 ? "" : "s") of more than "
+          + "\(duration(Double(longest))) between samples")
+    }
+    if longest > LoadTrace.gapSecondsMax { moments = Self.filled(moments, usual: usual, longest: longest) }
+    if let first = moments.first, let last = moments.last, last.time - first.time < 23 * 3600 {
+      notes.append("the trace covers less than a day, so its monthly cost may be far from the real one")
+    }
+    return moments
+  }
+
+  private var missingHeader: LoadTraceError {
+    LoadTraceError(
+      line: titleLines.first ?? 1,
+      reason: "the column 'time' or 'processors' is missing; start with a header line such as 'time,processors'")
+  }
+
+  /// Repeats each moment until the next one, so that only a real gap is longer than `LoadTrace.gapSecondsMax`.
+  private static func filled(_ moments: [LoadTrace.Moment], usual: UInt64, longest: UInt64) -> [LoadTrace.Moment] {
+    moments.indices.flatMap { index -> [LoadTrace.Moment] in
+      let gap = index + 1 < moments.count ? moments[index + 1].time - moments[index].time : .max
+      let length = gap <= longest ? gap : usual
+      let count = (length + LoadTrace.gapSecondsMax - 1) / LoadTrace.gapSecondsMax
+      return (0..<count).map { step in
+        var moment = moments[index]
+        moment.time += length * step / count
+        return moment
+      }
+    }
+  }
+}
