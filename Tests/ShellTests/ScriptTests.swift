@@ -87,6 +87,30 @@ import Testing
         rows == [[.text("1"), .text("tea, green"), .text("two\nlines")], [.text("2"), .text("it \"is\""), .text("")]])
     }
   }
+  @Test(arguments: [
+    ("Items\nid,name\n1,\"a, b\"\n", "title"), ("Items,\n,\nid,name\n1,\"a, b\"\n", "title"),
+    ("Items\n\nid;name\n1;a, b\n", "title"), ("id, \"name\"\n1, \"a, b\"\n", "space"),
+  ])
+  func aTitleAndSpacesAreRemovedWithANote(text: String, word: String) throws {
+    let (output, isFine, session) = try run(".import FOLDER/i.csv items", files: ["i.csv": Data(text.utf8)])
+    #expect(isFine && output.errors.contains(word), "\(output.errors)")
+    #expect(try session.query("SELECT id, name FROM items").map(\.values) == [[.text("1"), .text("a, b")]])
+  }
+  @Test func linesThatOnlyResembleATitleAreImported() throws {
+    for (options, text, rows) in [
+      ("", "name\nx\na,b\nc\n", 3), ("", "id,name\n1, a\n", 1), ("--skip 0", "n\na,b\nc,d\n", 2),
+    ] {
+      let (output, _, _) = try run(".import \(options) FOLDER/i.csv t", files: ["i.csv": Data(text.utf8)])
+      #expect(output.text.hasPrefix("imported \(rows) row") && !output.errors.contains("removed"), "\(output.errors)")
+    }
+  }
+  @Test func aHeaderThatIsImportedAsARowIsPointedOut() throws {
+    let files = ["i.csv": Data("Items\nid;name\n1,5;a\n".utf8)]
+    let (output, _, _) = try run("CREATE TABLE t (id, name);\n.import --skip 1 FOLDER/i.csv t", files: files)
+    #expect(output.errors.contains("line 2 of") && output.errors.contains("has the column names"))
+    let (_, _, session) = try run("CREATE TABLE t (id, name);\n.import --skip 2 FOLDER/i.csv t", files: files)
+    #expect(try session.query("SELECT * FROM t").map(\.values) == [[.text("1,5"), .text("a")]])
+  }
   @Test func whatIsNoDatabaseReplacesNone() throws {
     for (data, words) in [(Data(), "is empty"), (Data(Self.csv.utf8), ".import")] {
       let (output, isFine, _) = try run(

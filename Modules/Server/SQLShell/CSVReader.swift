@@ -13,12 +13,15 @@ struct CSVReader {
   private static let quote = UInt8(ascii: "\"")
   private static let candidates = Array(",;\t".utf8)
   /// The next part in UTF-8; nil at the end.
-  private let more: () throws -> [UInt8]?
+  private var more: () throws -> [UInt8]?
   private var separator: UInt8?
   private var bytes: [UInt8] = []
   private var at = 0
   private var line = 1
   private var isOver = false
+  private var isSeparatorGuessed = false
+  /// Whether spaces at the start of a field are ignored, so that `a, "b"` has the fields `a` and `b`.
+  var ignoresLeadingSpaces = false
 
   /// - Parameters:
   ///   - separator: nil: the one that the first line names (`sep=;`) or has most of: a comma, a semicolon or a tab.
@@ -26,6 +29,17 @@ struct CSVReader {
   init(separator: UInt8?, _ more: @escaping () throws -> [UInt8]?) {
     self.separator = separator
     self.more = more
+  }
+
+  /// Makes the next record determine the separator again, unless it was specified.
+  mutating func forgetGuessedSeparator() { if isSeparatorGuessed { separator = nil } }
+  /// Returns a reader of the complete lines among the next 64 KiB, without consuming them.
+  mutating func preview() throws -> CSVReader {
+    while bytes.count - at < 1 << 16, !isOver { try fill() }
+    var copy = self
+    copy.more = { nil }
+    if !isOver { copy.bytes.removeLast(bytes[at...].reversed().prefix { !isLineEnd($0) }.count) }
+    return copy
   }
 
   private mutating func fill() throws {
@@ -38,7 +52,7 @@ struct CSVReader {
   private mutating func findSeparator() {
     let head = Array(bytes[at...].prefix(6))
     if head.count >= 5, head.starts(with: Array("sep=".utf8)), head.count == 5 || isLineEnd(head[5]) {
-      separator = head[4]
+      (separator, isSeparatorGuessed) = (head[4], false)
       at += 5
       return
     }
@@ -50,8 +64,10 @@ struct CSVReader {
       if !isQuoted, let i = Self.candidates.firstIndex(of: byte) { counts[i] += 1 }
     }
     let most = counts.max() ?? 0
+    isSeparatorGuessed = true
     separator = most == 0 ? Self.candidates[0] : Self.candidates[counts.firstIndex(of: most) ?? 0]
   }
+  private func isIgnored(_ byte: UInt8) -> Bool { ignoresLeadingSpaces && byte == 32 && separator != 32 }
   private func isLineEnd(_ byte: UInt8) -> Bool { byte == 10 || byte == 13 }
 
   /// The next record; nil at the end.
@@ -113,6 +129,7 @@ struct CSVReader {
       case .quoted: if byte == Self.quote { place = .closed }
       case .closed where byte == Self.quote: place = .quoted
       case .start where byte == Self.quote: place = .quoted
+      case .start where isIgnored(byte): break
       default:
         if isLineEnd(byte) { return index }
         place = byte == separator ? .start : .plain
@@ -126,6 +143,7 @@ struct CSVReader {
   }
   /// The value that begins here; what stands between its quotes and the separator belongs to it, as elsewhere.
   private mutating func field(_ end: Int) -> String {
+    while at < end, isIgnored(bytes[at]) { at += 1 }
     let start = at
     guard at < end, bytes[at] == Self.quote else {
       while at < end, bytes[at] != separator { at += 1 }

@@ -6,7 +6,7 @@ extension SQLShell {
     var paths: [String] = []
     var replaces = false
     var isCSV = false
-    var skipped = 0
+    var skipped: Int?
   }
   /// Bytes of rows in one statement.
   private static let statementBytes = 1 << 16
@@ -57,11 +57,10 @@ extension SQLShell {
       isOver = part == nil
       return text.add(part ?? [], isLast: isOver)
     }
-    for _ in 0..<order.skipped { _ = try reader.next() }
     let isOurs = !executor.isInTransaction
     if isOurs { try executor.execute("BEGIN IMMEDIATE") }
     do {
-      let rows = try insert(&reader, into: table, parts, path)
+      let rows = try insert(&reader, into: table, skipping: order.skipped, parts, path)
       if isOurs { try executor.execute("COMMIT") }
       output("imported \(rows) row\(rows == 1 ? "" : "s") into \(table)\n")
     } catch {
@@ -69,20 +68,61 @@ extension SQLShell {
       throw error
     }
   }
-  /// Inserts all records, after making the table from the first one where there is none.
-  private func insert(_ reader: inout CSVReader, into table: String, _ parts: FileParts, _ path: String) throws -> Int {
-    let target = SQLDump.identifier(table)
-    func columns() throws -> Int {
-      try executor.rows("SELECT name FROM pragma_table_xinfo(\(SQLDump.quoted(table))) WHERE hidden = 0").count
+  /// Reads the column names of a new table, after `skipped` lines or else after a title.
+  private func header(_ reader: inout CSVReader, skipping skipped: Int?, _ path: String) throws -> [String]? {
+    let title = skipped == nil ? try reader.preview().titleRecords : 0
+    for _ in 0..<(skipped ?? title) {
+      guard try reader.next() != nil else { return nil }
+      reader.forgetGuessedSeparator()
     }
-    var width = try columns()
+    try noticeSpaces(&reader, path)
+    guard let head = try reader.next() else { return nil }
+    if title > 0 {
+      note("line \(head.line) of \(path) is the header, and the title above it was skipped; --skip N overrides this")
+    }
+    return head.fields.map { $0.trimmingCharacters(in: .whitespaces) }
+  }
+  /// Skips the lines before the first row for an existing table, and points out a header that is not skipped.
+  private func skip(_ skipped: Int, _ reader: inout CSVReader, before columns: [String], _ path: String) throws {
+    func headerLine() throws -> Int? {
+      var preview = try reader.preview()
+      guard let next = try? preview.next() else { return nil }
+      let names = next.fields.map { $0.trimmingCharacters(in: CharacterSet(charactersIn: " \"")).lowercased() }
+      return names == columns.map { $0.lowercased() } ? next.line : nil
+    }
+    for index in 0..<skipped {
+      if index == skipped - 1, try headerLine() != nil { try noticeSpaces(&reader, path) }
+      guard let record = try reader.next() else { return }
+      if record.fields.count == 1, columns.count > 1 { reader.forgetGuessedSeparator() }
+    }
+    if let line = try headerLine() {
+      note("line \(line) of \(path) has the column names but is imported as a row; --skip N skips N lines")
+    }
+  }
+  /// Makes the reader ignore spaces after separators if the header, which comes next, has one after each.
+  private func noticeSpaces(_ reader: inout CSVReader, _ path: String) throws {
+    var preview = try reader.preview()
+    guard let names = (try? preview.next())?.fields, names.count > 1, names.dropFirst().allSatisfy({ $0.first == " " })
+    else { return }
+    reader.ignoresLeadingSpaces = true
+    note("the header of \(path) has a space after each separator, so such spaces are removed from all lines")
+  }
+  /// Inserts all records, and first creates the table from the header if it does not exist.
+  private func insert(
+    _ reader: inout CSVReader, into table: String, skipping skipped: Int?, _ parts: FileParts, _ path: String
+  ) throws -> Int {
+    let target = SQLDump.identifier(table)
+    let columns = try executor.rows("SELECT name FROM pragma_table_xinfo(\(SQLDump.quoted(table))) WHERE hidden = 0")
+    var width = columns.count
     if width == 0 {
-      guard let head = try reader.next() else {
+      guard let head = try header(&reader, skipping: skipped, path) else {
         throw ShellError("cannot create table \(table): \(path) has no header line with column names")
       }
-      let names = SQLShell.unique(head.fields).map { "\(SQLDump.identifier($0)) TEXT" }
+      let names = SQLShell.unique(head).map { "\(SQLDump.identifier($0)) TEXT" }
       try executor.execute("CREATE TABLE \(target) (\(names.joined(separator: ", ")))")
       width = names.count
+    } else {
+      try skip(skipped ?? 0, &reader, before: columns.map { "\($0[0])" }, path)
     }
     var (rows, odd, text) = (0, 0, "")
     func flush() throws {
@@ -124,5 +164,28 @@ extension SQLShell {
       }
       return new
     }
+  }
+}
+
+extension CSVReader {
+  /// The number of leading records that are a title above a table; 0 if the records do not clearly have that shape.
+  ///
+  /// A title has text only in its first field. The header after it names at least two columns, and the following rows
+  /// have as many fields as the header.
+  fileprivate var titleRecords: Int {
+    var reader = self
+    for count in 0...10 {
+      guard let record = try? reader.next() else { return 0 }
+      let names = record.fields.map { $0.trimmingCharacters(in: .whitespaces) }
+      if names.dropFirst().allSatisfy(\.isEmpty) {
+        reader.forgetGuessedSeparator()
+        continue
+      }
+      reader.ignoresLeadingSpaces = true
+      let rows = (0..<10).compactMap { _ in try? reader.next() }
+      let isTable = !rows.isEmpty && rows.allSatisfy { $0.fields.count == names.count }
+      return isTable && names.allSatisfy { Double($0) == nil } ? count : 0
+    }
+    return 0
   }
 }
