@@ -58,19 +58,21 @@
       }
       var monitors = [CChar](repeating: 0, count: 16 << 10)
       rados_conf_get(cluster, "mon_host", &monitors, monitors.count)
-      guard monitors[0] != 0 else {
-        throw .refusal(
-          "\(options.address): no Ceph monitors are configured (mon_host)",
-          "copy ceph.conf and a keyring from the Ceph cluster to /etc/ceph, or set CEPH_CONF to the path of "
-            + "the file")
-      }
       rados_conf_set(cluster, "client_mount_timeout", "\(monitorSeconds)")
       rados_conf_set(cluster, "rados_mon_op_timeout", "\(options.answerLimit.components.seconds)")
       // Whatever the file says: a write that has timed out may still arrive, behind the one that has replaced it.
       rados_conf_set(cluster, "rados_osd_op_timeout", "0")
       let result = rados_connect(cluster)
       guard result < 0 else { return }
-      let who = "the Ceph monitors at \(text(of: monitors))"
+      // Without `mon_host`, librados looks for SRV records in DNS.
+      let addresses = monitors[0] == 0 ? "the addresses in DNS" : text(of: monitors)
+      if monitors[0] == 0, result == -ENOENT {
+        throw .refusal(
+          "\(options.address): no Ceph monitors are configured (mon_host) or listed in DNS, or the keyring is missing",
+          "copy ceph.conf and a keyring from the Ceph cluster to /etc/ceph, or set CEPH_CONF to the path of "
+            + "the file")
+      }
+      let who = "the Ceph monitors at \(addresses)"
       if result == -ETIMEDOUT {
         throw .refusal(
           "\(who) did not respond within \(monitorSeconds) s", "check that `ceph status` works on this machine")
@@ -115,7 +117,13 @@
     func expel(_ address: String) throws(RADOSFailure) {
       // The monitors ignore a time that is not written as a fraction.
       let order = #"{"prefix": "osd blocklist", "blocklistop": "add", "addr": "\#(address)", "#
-      _ = try ask("osd blocklist add \(address)", json: order + #""expire": \#(Self.blocklistSeconds).0}"#)
+      do {
+        _ = try ask("osd blocklist add \(address)", json: order + #""expire": \#(Self.blocklistSeconds).0}"#)
+      } catch {
+        // Monitors answer a command that they do not know with EINVAL.
+        guard error.number == EINVAL else { throw error }
+        throw RADOSFailure(number: EINVAL, subject: "\(error.subject), which needs Ceph 16 (Pacific) or later")
+      }
       try learnNewestMap()
       expelled.withLock { _ = $0.insert(address) }
     }
