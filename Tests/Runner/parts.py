@@ -130,6 +130,7 @@ PARTS = [
     Part("hosts-long", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS"', alone=True,
          needs=("etcd",),
          sources=(*HOSTS, "Tests/Machines/")),
+    Part("check", CI, 90, 1200, 'Tests/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
     Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
     Part("ceph-proofs", LONG, 200, 1800,

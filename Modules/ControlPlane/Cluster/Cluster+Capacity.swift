@@ -78,12 +78,17 @@ extension Cluster {
   }
   private func measureStorage() async {
     let fleet = fleet
-    let pages = await onThread { fleet.reports(on: []).compactMap(\.statistics?.pageBytes).max() ?? 0 }
+    let groups = volume?.groups ?? []
+    let reports = await onThread { fleet.reports(on: groups) }
+    let pages = reports.compactMap(\.statistics?.pageBytes).max() ?? 0
+    nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
     // The nodes make pages of their logs some time later.
     let writer = ordered.first.map { report(of: $0).statistics }
     if let bytes = writer?.dataBytes { meter.dataBytes = bytes - min(bytes, writer?.freeDataBytes ?? 0) }
     meter.storageBytes = max(pages, meter.dataBytes)
-    meter.backupBytes = host.backup?.bytes ?? 0
+    // Aurora does not charge for a backup with a retention period of one day.
+    meter.backupBytes = host.backup.map { $0.windowSeconds > 86_400 ? $0.bytes : 0 } ?? 0
+    sampleDisks()
   }
   /// Counts the time since the last call, with the sizes of now.
   func count(until now: Instant) {

@@ -75,6 +75,7 @@ public actor Cluster {
   var writerOrder: UInt64?
   /// What it knows of other hosts, where it is one of several.
   var hosts: OtherHosts?
+  var nodeMonitor = NodeMonitor()
   private var isBusy = false
   private var queue: [CheckedContinuation<Void, Never>] = []
 

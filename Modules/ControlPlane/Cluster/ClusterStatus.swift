@@ -103,6 +103,21 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var address: String?
     /// The number of messages that the node has rejected as malformed since it started; nil if it is not running.
     public var messagesMalformed: UInt64?
+    /// For how long the node has lacked records that another copy has, in milliseconds; nil if it lacks none.
+    public var lagMilliseconds: UInt64?
+    /// The free bytes on the node's disk, which other nodes may share; nil if they were not measured recently.
+    public var diskFreeBytes: UInt64?
+    /// The size of that disk in bytes; nil if it is unknown.
+    public var diskTotalBytes: UInt64?
+  }
+  /// The copies of the protection group that has the fewest.
+  public struct Redundancy: Sendable, Codable, Hashable {
+    /// The number of copies that the replication policy requires.
+    public var requiredCopies: Int
+    /// The number of copies that count in the quorum and whose nodes respond and accept writes.
+    public var availableCopies: Int
+    /// Whether the available copies of every protection group form a write quorum.
+    public var hasWriteQuorum: Bool
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -139,6 +154,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var instances: [Instance]
   /// Storage nodes.
   public var nodes: [Node]
+  /// The redundancy of the volume; nil unless a writer or a secondary Region has the volume open.
+  public var redundancy: Redundancy?
   /// Endpoints.
   public var endpoints: [Endpoint]
   /// The path of the CA certificate with which clients verify the instances (`sslrootcert`); nil without TLS.
@@ -190,10 +207,13 @@ extension Cluster {
     let (vdl, groups) = (volume?.vdl ?? hosts?.writer?.vdl ?? .zero, volume?.groups ?? [])
     let writer = members.first { $0.role == .writer }.map { report(of: $0).statistics }
     let remote = (fleet.remote as? any ProcessReporting)?.processSummary
+    let reports = fleet.reports(on: groups)
+    nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
     return ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
-      instances: ordered.map { describe($0, vdl) }, nodes: describeNodes(groups),
+      instances: ordered.map { describe($0, vdl) }, nodes: describeNodes(reports, groups),
+      redundancy: redundancy(reports),
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
@@ -234,8 +254,8 @@ extension Cluster {
       address: report.address?.description, load: describeLoad(member), isScaled: member.isScaled ? true : nil,
       host: configuration.hostName)
   }
-  private func describeNodes(_ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
-    let reports = fleet.reports(on: groups)
+  private func describeNodes(_ reports: [NodeReport], _ groups: [GroupConfiguration]) -> [ClusterStatus.Node] {
+    let now = SystemClock.now
     return reports.map { report in
       let (place, statistics) = (report.place, report.statistics)
       var (used, lag): (UInt64, UInt64) = (0, 0)
@@ -244,13 +264,16 @@ extension Cluster {
         let best = reports.compactMap { $0.segments[group]?.scl }.max() ?? status.scl
         lag = max(lag, best.value - status.scl.value)
       }
+      let disk = report.disk ?? nodeMonitor.disk(of: place.node, now: now)
       return ClusterStatus.Node(
         identifier: "\(place.node)", zone: report.machine?.zone ?? zoneName(place.zone), isRunning: statistics != nil,
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
         usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
         trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address,
-        messagesMalformed: statistics?.messagesMalformed)
+        messagesMalformed: statistics?.messagesMalformed,
+        lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,
+        diskTotalBytes: disk?.total)
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.

@@ -1,6 +1,7 @@
 import BorealisFileMetadataStore
 import BorealisMetadataStore
 import BorealisCore
+import BorealisDirectoryBackupSink
 import BorealisFileStorageBackend
 import BorealisReplicationPolicy
 import BorealisStorageBackend
@@ -20,16 +21,19 @@ extension StorageFleet {
     at directory: String, policy: any ReplicationPolicy = AuroraPolicy(), spares: Int = 0,
     configuration: StorageNodeConfiguration = StorageNodeConfiguration()
   ) throws(StorageBackendError) -> StorageFleet {
-    try withMetadata(
+    let path = { @Sendable (place: NodePlacement) in "\(directory)/zone-\(place.zone)/node-\(place.node.value)" }
+    let fleet = try withMetadata(
       in: directory, topology: topology(for: policy, spares: spares), configuration: configuration, marksNodes: true
     ) { (placement) throws(StorageBackendError) in
       let isKnown = FleetIdentity.isFormatted(placement.node, in: directory)
       let backend = try FileStorageBackend(
-        directory: "\(directory)/zone-\(placement.zone)/node-\(placement.node.value)",
+        directory: path(placement),
         options: FileStorageOptions(creation: isKnown ? .mustExist : .createIfMissing))
       if !isKnown { try FleetIdentity.setFormatted(placement.node, in: directory) }
       return backend
     }
+    fleet.diskSize.withLock { $0 = { DirectoryBackupSink.bytesOfDisk(at: path($0)) } }
+    return fleet
   }
 
   /// Starts nodes whose volume keeps its identity and metadata in `directory`, and restores those files if deleted.

@@ -52,6 +52,13 @@ extension ClusterFile {
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     return options
   }
+  /// Reads a key through one etcd member, and returns why that failed, or nil if it succeeded; blocks for seconds.
+  package func problem(ofEtcdMember endpoint: String, in directory: String) -> String? {
+    do {
+      _ = try etcdStore([endpoint], bundle: bundlePath(in: directory)).value(of: "/borealis/\(identifier)/writer")
+      return nil
+    } catch { return (error as? MetadataStoreError)?.detail ?? "\(error)" }
+  }
   /// What the Region in `directory` is started with; nil where the cluster is none.
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
     guard let region else { return nil }

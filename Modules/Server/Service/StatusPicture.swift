@@ -42,7 +42,9 @@ extension ClusterStatus {
       let rest = free > 0 ? ", plus \(ByteCount(free)) of free pages" : ""
       lines.append("  data size \(ByteCount(dataBytes - free))\(rest); each node stores a copy and its log")
     }
-    // A sentence is no column.
+    if let redundancy, redundancy.availableCopies < redundancy.requiredCopies {
+      lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available")
+    }
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
     for node in nodes {
       guard let count = node.messagesMalformed, count > 0 else { continue }
@@ -122,8 +124,8 @@ extension BackupStatus {
     if place != nil {
       lines[0] += "   retention \(windowSeconds / 86400) d   \(ByteCount(bytes))   backlog \(ByteCount(backlogBytes))"
       if let earliest, let latest {
-        lines.append(
-          "  restorable \(utc(min(earliest, latest))) to \(utc(latest))" + (gaps > 0 ? ", with \(gaps) gaps" : ""))
+        let missing = gaps == 0 ? "" : ", with \(gaps) gap\(gaps == 1 ? "" : "s")"
+        lines.append("  restorable \(utc(min(earliest, latest))) to \(utc(latest))\(missing)")
       } else {
         lines.append("  nothing is restorable yet")
       }

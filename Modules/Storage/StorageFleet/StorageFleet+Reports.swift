@@ -2,7 +2,11 @@ import BorealisCore
 import BorealisReplicationPolicy
 import BorealisStorageNode
 import BorealisStorageNodeHost
+import BorealisSystem
 import BorealisWire
+
+/// The free bytes on a storage node's disk, and the size of that disk if it is known.
+package typealias DiskSpace = (free: UInt64, total: UInt64?)
 
 /// How a storage node is, as a value.
 package struct NodeReport: Sendable {
@@ -13,16 +17,29 @@ package struct NodeReport: Sendable {
   package let segments: [ProtectionGroupID: SegmentStatus]
   /// Its machine's address, and the zone that this names; nil for a node of this process.
   package let machine: (address: String, zone: String)?
+  /// The disk space that its machine has reported; nil for a node of this process.
+  package let disk: DiskSpace?
 
   package init(
     place: NodePlacement, statistics: StorageNodeStatistics?, segments: [ProtectionGroupID: SegmentStatus],
-    machine: (address: String, zone: String)? = nil
+    machine: (address: String, zone: String)? = nil, disk: DiskSpace? = nil
   ) {
     (self.place, self.statistics, self.segments, self.machine) = (place, statistics, segments, machine)
+    self.disk = disk
   }
 }
 
 extension StorageFleet {
+  /// Measures the disks of the nodes that run in this process; blocks for as long as a disk hangs.
+  package func measureDisks() -> [NodeID: DiskSpace] {
+    var disks: [NodeID: DiskSpace] = [:]
+    for place in placements {
+      guard let free = host(place.node)?.freeBytes else { continue }
+      disks[place.node] = (free, diskSize.withLock { $0 }(place))
+    }
+    return disks
+  }
+
   /// Reports on every node, in the order of the topology.
   package func reports(on groups: [GroupConfiguration]) -> [NodeReport] {
     if let remote { return remote.reports }

@@ -50,6 +50,8 @@ public final class StorageFleet: Sendable {
   let losing = Guarded(())
   /// What a place that other hosts reach, too, has added.
   let sharing = Guarded(Sharing())
+  /// Returns the size of a node's disk in bytes, which a storage backend does not report.
+  package let diskSize = Guarded<@Sendable (NodePlacement) -> UInt64?>({ _ in nil })
   /// The way to the nodes, without what only this object knows.
   private let plainAccess: VolumeAccess
 

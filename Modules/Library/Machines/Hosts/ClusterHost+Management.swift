@@ -44,9 +44,10 @@ extension ClusterHost {
       )
       (status.dataBytes, status.freeDataBytes) = (theirs.dataBytes, theirs.freeDataBytes)
       // Only the writer knows which copies count.
+      status.redundancy = theirs.redundancy
       for i in status.nodes.indices {
         guard let node = theirs.nodes.first(where: { $0.identifier == status.nodes[i].identifier }) else { continue }
-        status.nodes[i].segments = node.segments
+        (status.nodes[i].segments, status.nodes[i].lagMilliseconds) = (node.segments, node.lagMilliseconds)
         status.nodes[i].trouble =
           status.nodes[i].trouble ?? node.trouble.map { node.isRunning ? $0 : "reported by host \(host): \($0)" }
       }

@@ -42,6 +42,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
   var reports: [NodeReport] {
     guard let roster = link.roster else { return [] }
     let nodes = link.nodes()
+    let states = link.heard().values.map(\.state).filter { $0.membership?.roster.volume == roster.volume }
     return roster.topology.map { place in
       let (machine, running) = (roster.machines[roster.machine(of: place.node)], nodes[place.node]?.running)
       var segments: [ProtectionGroupID: SegmentStatus] = [:]
@@ -57,8 +58,10 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         statistics.messagesMalformed = running.messagesMalformed
         return statistics
       }
+      let state = states.first { $0.nodes.contains { $0.number == place.node.value } }
       return NodeReport(
-        place: place, statistics: statistics, segments: segments, machine: (machine.address, machine.zone))
+        place: place, statistics: statistics, segments: segments, machine: (machine.address, machine.zone),
+        disk: state?.freeBytes.map { ($0, state?.totalBytes) })
     }
   }
 }

@@ -1,0 +1,77 @@
+import BorealisCore
+import BorealisInstanceHost
+import BorealisReplicationPolicy
+import BorealisStorageFleet
+import BorealisStorageNode
+import BorealisSystem
+import BorealisWire
+
+/// Tracks for how long each storage node has been behind the other copies, and how much disk space it has.
+struct NodeMonitor: Sendable {
+  /// The age in milliseconds at which a measurement of the disks is no longer reported.
+  private static let diskValidity: UInt64 = 60_000
+
+  /// The SCLs that a node lacked when it was found behind, and the time of that observation.
+  private var lags: [NodeID: (targets: [ProtectionGroupID: LSN], since: Instant)] = [:]
+  fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
+  fileprivate var isMeasuringDisks = false
+
+  /// Records the progress of the nodes.
+  ///
+  /// Under load, a healthy node is always a few records behind. A lag therefore lasts only until the node has the
+  /// records that it lacked when the lag began.
+  mutating func observe(_ reports: [NodeReport], of groups: [GroupConfiguration], now: Instant) {
+    var missing: [NodeID: [ProtectionGroupID: LSN]] = [:]
+    var stillBehind: Set<NodeID> = []
+    for group in groups {
+      let copies = reports.filter { group.index(of: $0.place.node) != nil }.compactMap { report in
+        report.segments[group.group].map { (node: report.place.node, scl: $0.scl) }
+      }
+      guard let best = copies.map(\.scl).max() else { continue }
+      for copy in copies where copy.scl < best {
+        missing[copy.node, default: [:]][group.group] = best
+        if let target = lags[copy.node]?.targets[group.group], copy.scl < target { stillBehind.insert(copy.node) }
+      }
+    }
+    lags = lags.filter { stillBehind.contains($0.key) }
+    for (node, targets) in missing where lags[node] == nil { lags[node] = (targets, now) }
+  }
+
+  func lagMilliseconds(of node: NodeID, now: Instant) -> UInt64? {
+    lags[node].map { now.nanoseconds(since: $0.since) / 1_000_000 }
+  }
+  func disk(of node: NodeID, now: Instant) -> DiskSpace? {
+    now < disks.measuredAt.advanced(byMilliseconds: Self.diskValidity) ? disks.space[node] : nil
+  }
+}
+
+extension Cluster {
+  /// Starts a measurement of the local disks without waiting for it, because a failing disk can block it.
+  func sampleDisks() {
+    guard !nodeMonitor.isMeasuringDisks else { return }
+    nodeMonitor.isMeasuringDisks = true
+    Task { [fleet] in
+      let space = await onThread { fleet.measureDisks() }
+      nodeMonitor.disks = (space, SystemClock.now)
+      nodeMonitor.isMeasuringDisks = false
+    }
+  }
+
+  /// Counts the copies that could store a commit now; nil unless this process has the volume open for writing.
+  func redundancy(_ reports: [NodeReport]) -> ClusterStatus.Redundancy? {
+    guard let volume, !volume.isFenced, !volume.hasEnded else { return nil }
+    let writable = reports.filter { $0.statistics.map { !$0.isFull && !$0.isFailed } ?? false }
+    let required = configuration.storage.replication.copies
+    var result = ClusterStatus.Redundancy(requiredCopies: required, availableCopies: required, hasWriteQuorum: true)
+    for group in volume.groups {
+      var available = MemberSet(rawValue: 0)
+      for report in writable where report.segments[group.group] != nil {
+        if let index = group.index(of: report.place.node) { available.formUnion(MemberSet(member: index)) }
+      }
+      // A member that is still being copied is not in the rule yet.
+      result.availableCopies = min(result.availableCopies, available.intersection(group.rule.members).count)
+      if !group.isWriteQuorum(available) { result.hasWriteQuorum = false }
+    }
+    return result
+  }
+}

@@ -1,0 +1,202 @@
+import BorealisBackup
+import BorealisCluster
+import BorealisCore
+import BorealisCost
+
+// Documentation/Operating/Monitoring.md describes each rule. The name of a released rule never changes.
+extension HealthCheck {
+  /// The rules for a cluster whose status cannot be obtained, which the caller applies.
+  package static let notRunning = Rule("cluster-not-running", .critical)
+  package static let notResponding = Rule("cluster-not-responding", .critical)
+  package static let checkFailed = Rule("check-failed", .unknown)
+
+  /// All rules.
+  package static let rules: [Rule] =
+    [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + regionRules
+
+  /// The free space at which a storage node is about to reject writes, which is four chunks of its log.
+  private static let fullDiskBytes: UInt64 = 64 << 20
+  /// The lag in records at which the writer begins to replace a copy.
+  private static let lagRecordsMax: UInt64 = 1_000_000
+
+  private static let instanceRules: [Rule] = [
+    Rule("no-writer", .critical) { _, seen in
+      if let global = seen.global, global.primary != global.region {
+        let isWriting = global.regions.contains { $0.name == global.primary && $0.state == .writing }
+        return problem(if: !isWriting, "no writer is reachable in the primary Region; see `borealis global status`")
+      }
+      let hasWriter = seen.status.instances.contains { $0.role == "writer" && $0.isHealthy }
+      return problem(if: !hasWriter, "no writer accepts connections; `borealis events` shows why")
+    },
+    Rule("definition-problem", .warning) { _, seen in
+      [seen.clusterFileProblem].compactMap(\.self).map { (nil, $0) }
+    },
+    Rule("reader-unavailable", .warning) { _, seen in
+      seen.status.instances.filter { $0.role != "writer" && !$0.isHealthy }.map {
+        ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")
+      }
+    },
+  ]
+
+  private static let storageRules: [Rule] = [
+    Rule("write-quorum-lost", .critical) { _, seen in
+      problem(
+        if: seen.status.redundancy?.hasWriteQuorum == false,
+        "too few copies are available for a write quorum, so commits wait until storage nodes return")
+    },
+    Rule("copies-missing", .warning) { _, seen in
+      guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
+      return [(nil, "only \(copies.availableCopies) of \(copies.requiredCopies) copies of the data are available")]
+    },
+    Rule("copies-unknown", .unknown) { _, seen in
+      problem(
+        if: seen.status.redundancy == nil,
+        "the copies were not counted, because no writer has the volume open or the cluster runs an earlier release")
+    },
+    nodeRule("storage-node-down", .warning) { _, node in
+      node.isRunning ? nil : "is down" + (node.trouble.map { ": \($0)" } ?? "")
+    },
+    nodeRule("storage-node-problem", .warning) { _, node in
+      node.isRunning ? node.trouble.map { "has a problem: \($0)" } : nil
+    },
+    nodeRule("storage-node-behind", .warning) { check, node in
+      guard let lag = node.lagMilliseconds.map({ Duration.milliseconds($0) }),
+        lag > check.maxLag || node.lagRecords > lagRecordsMax
+      else { return nil }
+      return "is \(node.lagRecords) records behind, and has been behind for at least \(text(lag))"
+    },
+    nodeRule("disk-full", .critical) { _, node in
+      node.diskFreeBytes.flatMap { $0 < fullDiskBytes ? "has only \(ByteCount($0)) of free disk space" : nil }
+    },
+    nodeRule("disk-nearly-full", .warning) { check, node in
+      guard let free = node.diskFreeBytes, free >= fullDiskBytes else { return nil }
+      let total = node.diskTotalBytes ?? free + node.usedBytes
+      let isLow =
+        switch check.minFreeSpace {
+        case .bytes(let least): free < least
+        case .percent(let least): Double(free) < Double(total) * least / 100
+        }
+      return isLow ? "has only \(ByteCount(free)) of free disk space out of \(ByteCount(total))" : nil
+    },
+    nodeRule("disk-space-unknown", .unknown) { _, node in
+      node.isRunning && node.diskFreeBytes == nil ? "has not reported its free disk space" : nil
+    },
+  ]
+
+  private static let backupRules: [Rule] = [
+    Rule("backup-unknown", .unknown) { _, seen in
+      problem(if: seen.status.backup == nil, "the state of the backup is unknown, because no writer reports it")
+    },
+    Rule("backup-disabled", .warning) { _, seen in
+      problem(
+        if: seen.status.backup.map { $0.place == nil } ?? false,
+        "backups are disabled; enable them with `borealis up --backup-to`")
+    },
+    backupRule("backup-stalled", .critical) { _, backup, _ in backup.trouble.map { "the backup is stalled: \($0)" } },
+    backupRule("backup-not-restorable", .critical) { _, backup, _ in
+      guard backup.earliest == nil || backup.latest == nil else { return nil }
+      return "the backup has no point that is known to be restorable"
+        + (backup.fullCopyBytes == nil ? "" : "; a base backup is in progress")
+    },
+    backupRule("backup-behind", .critical) { check, backup, now in
+      guard let age = backup.latest.map({ age(of: $0, now) }), age > check.maxBackupAge else { return nil }
+      return "the latest restorable point is \(text(age)) old, and \(ByteCount(backup.backlogBytes)) of log is waiting"
+    },
+    backupRule("backup-unverified", .warning) { check, backup, now in
+      guard let age = backup.verifiedAt.map({ age(of: $0, now) }) else {
+        return "the contents of the backup destination have not been verified"
+      }
+      return age > check.maxVerificationAge ? "the backup destination was last verified \(text(age)) ago" : nil
+    },
+    backupRule("backup-gap", .warning) { _, backup, _ in
+      backup.gaps == 0 ? nil : "the restorable window has \(backup.gaps) gap\(backup.gaps == 1 ? "" : "s")"
+    },
+  ]
+
+  /// The rules for `ClusterStatus.hostTroubles`, with the words by which each recognizes its sentences.
+  private static let hostProblems = [
+    (reason: "etcd-unavailable", words: "but failover is unavailable"),
+    (reason: "controller-unreachable", words: "no failover controller is reachable"),
+    (reason: "host-unreachable", words: "has been unreachable for"),
+  ]
+  private static let hostRules: [Rule] =
+    hostProblems.map { kind in
+      Rule(kind.reason, .warning) { _, seen in
+        (seen.status.hostTroubles ?? []).filter { $0.contains(kind.words) }.map { (nil, $0) }
+      }
+    } + otherHostRules
+  private static let otherHostRules: [Rule] = [
+    Rule("host-problem", .warning) { _, seen in
+      let others = (seen.status.hostTroubles ?? []).filter { text in !hostProblems.contains { text.contains($0.words) }
+      }
+      return others.map { (nil, $0) }
+    },
+    Rule("too-few-hosts", .warning) { check, seen in
+      let count = seen.status.processes?.count { $0.kind == "host" } ?? 0
+      return problem(
+        if: count > 0 && count < check.minHosts, "only \(count) of at least \(check.minHosts) hosts can be reached")
+    },
+    Rule("etcd-member-unreachable", .warning) { _, seen in seen.failedEtcdMembers.map { ($0.address, $0.problem) } },
+  ]
+
+  private static let regionRules: [Rule] = [
+    Rule("commits-waiting", .critical) { _, seen in
+      guard let global = seen.global else { return [] }
+      // While a secondary is following, commits wait only briefly and as a matter of course.
+      return problem(
+        if: global.areCommitsWaiting && !global.regions.contains { $0.state == .following },
+        "commits wait for a secondary Region in order to meet the recovery point objective")
+    },
+    regionRule("region-unreachable") { _, region, _ in region.state == .silent ? "is unreachable" : nil },
+    regionRule("region-behind") { check, region, isPrimary in
+      if isPrimary || region.state == .silent { return nil }
+      guard region.state == .following else { return "does not follow the primary (its state is '\(region.state)')" }
+      guard let lag = region.lagMilliseconds else { return "has an unknown replication lag" }
+      return lag > check.maxLag / .milliseconds(1) ? "is \(duration(lag / 1000)) behind the primary" : nil
+    },
+    regionRule("region-problem") { _, region, _ in region.trouble.map { "has a problem: \($0)" } },
+  ]
+
+  // MARK: Building rules
+
+  private static func problem(if condition: Bool, _ message: String) -> [Problem] { condition ? [(nil, message)] : [] }
+  private static func age(of time: UInt64, _ now: UInt64) -> Duration { .nanoseconds(now - min(now, time)) }
+  private static func text(_ span: Duration) -> String { duration(span / .seconds(1)) }
+
+  private static func nodeRule(
+    _ reason: String, _ severity: Severity, _ describe: @escaping @Sendable (HealthCheck, ClusterStatus.Node) -> String?
+  ) -> Rule {
+    Rule(reason, severity) { check, seen in
+      seen.status.nodes.compactMap { node -> Problem? in
+        describe(check, node).map { (node.identifier, "storage node \(node.identifier) in zone \(node.zone) \($0)") }
+      }
+    }
+  }
+  private static func backupRule(
+    _ reason: String, _ severity: Severity,
+    _ describe: @escaping @Sendable (HealthCheck, BackupStatus, _ now: UInt64) -> String?
+  ) -> Rule {
+    Rule(reason, severity) { check, seen in
+      guard let backup = seen.status.backup, backup.place != nil, let message = describe(check, backup, seen.now) else {
+        return []
+      }
+      return [(nil, message)]
+    }
+  }
+  private static func regionRule(
+    _ reason: String, _ describe: @escaping @Sendable (HealthCheck, GlobalStatus.Region, _ isPrimary: Bool) -> String?
+  ) -> Rule {
+    Rule(reason, .warning) { check, seen in
+      (seen.global?.regions ?? []).compactMap { region -> Problem? in
+        describe(check, region, region.name == seen.global?.primary).map {
+          (region.name, "Region \(region.name) \($0)")
+        }
+      }
+    }
+  }
+}
+
+extension ClusterStatus.Instance {
+  /// Whether the instance serves clients, or is out of service on purpose.
+  fileprivate var isHealthy: Bool { ["available", "paused", "leaving"].contains(state) }
+}

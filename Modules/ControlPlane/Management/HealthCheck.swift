@@ -1,0 +1,91 @@
+import BorealisCluster
+
+/// Decides from a cluster's status whether its durability, its redundancy or its backup is degraded.
+///
+/// The evaluation is a pure function. Whatever the status does not report is a finding of the severity `unknown`.
+package struct HealthCheck: Sendable {
+  /// The weight of a finding, in ascending order.
+  package enum Severity: String, CaseIterable, Comparable, Sendable, Codable {
+    case ok, unknown, warning, critical
+
+    /// The exit code that Nagios, Icinga and compatible systems expect.
+    package var exitCode: Int32 {
+      switch self {
+      case .ok: 0
+      case .warning: 1
+      case .critical: 2
+      case .unknown: 3
+      }
+    }
+    package static func < (left: Severity, right: Severity) -> Bool {
+      left != right && allCases.first { $0 == left || $0 == right } == left
+    }
+  }
+  /// One reason why a cluster is not healthy.
+  package struct Finding: Hashable, Sendable, Codable {
+    /// The stable name of the rule.
+    package let reason: String
+    package let severity: Severity
+    /// The node, instance, Region or etcd member that is affected, or nil for the whole cluster.
+    package let subject: String?
+    package let message: String
+  }
+  /// A problem that a rule has found.
+  typealias Problem = (subject: String?, message: String)
+  /// A condition that is checked.
+  package struct Rule: Sendable {
+    /// The stable name, which scripts and alert rules rely on.
+    package let reason: String
+    package let severity: Severity
+    let problems: @Sendable (HealthCheck, Observation) -> [Problem]
+
+    init(
+      _ reason: String, _ severity: Severity,
+      _ problems: @escaping @Sendable (HealthCheck, Observation) -> [Problem] = { _, _ in [] }
+    ) {
+      (self.reason, self.severity, self.problems) = (reason, severity, problems)
+    }
+    /// Creates a finding of this rule.
+    package func finding(_ message: String, subject: String? = nil) -> Finding {
+      Finding(reason: reason, severity: severity, subject: subject, message: message)
+    }
+  }
+  /// Everything that is known about a cluster at one moment.
+  package struct Observation: Sendable {
+    package var status: ClusterStatus
+    /// The status of the global database, or nil if the cluster is not a Region.
+    package var global: GlobalStatus?
+    /// The etcd members that did not serve a read.
+    package var failedEtcdMembers: [(address: String, problem: String)] = []
+    /// The reason why `cluster.json` cannot be read, or nil if it can.
+    package var clusterFileProblem: String?
+    /// The current time in nanoseconds since 1970.
+    package var now: UInt64
+
+    package init(_ status: ClusterStatus, now: UInt64) { (self.status, self.now) = (status, now) }
+  }
+  /// The free space below which a disk is nearly full.
+  package enum FreeSpace: Sendable {
+    case percent(Double)
+    case bytes(UInt64)
+  }
+
+  /// The longest acceptable time since the end of the restorable window.
+  package var maxBackupAge = Duration.seconds(300)
+  /// The longest acceptable time since the contents of the backup destination were last checked.
+  package var maxVerificationAge = Duration.seconds(900)
+  /// The longest acceptable lag of a storage node or a secondary Region.
+  package var maxLag = Duration.seconds(30)
+  package var minFreeSpace = FreeSpace.percent(10)
+  /// The number of hosts that a multi-host cluster must have.
+  package var minHosts = 2
+
+  package init() {}
+
+  /// Returns the findings of all rules, the most severe first.
+  package func findings(in observation: Observation) -> [Finding] {
+    Self.rules.sorted { $0.severity > $1.severity }.flatMap { rule in
+      rule.problems(self, observation).map { rule.finding($0.message, subject: $0.subject) }
+    }
+  }
+}

@@ -1,0 +1,100 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+import Foundation
+
+/// Collects the status of the cluster in a directory for a `HealthCheck`, without resuming a paused cluster.
+package struct HealthProbe: Sendable {
+  /// The status, or the reason why there is none.
+  package enum Outcome: Sendable {
+    case observed(HealthCheck.Observation)
+    case failed(HealthCheck.Finding)
+  }
+  private let directory: String
+  private let timeout: Duration
+
+  package init(directory: String, timeout: Duration) {
+    (self.directory, self.timeout) = (directory, min(timeout, .days(1)))
+  }
+
+  /// Blocks for at most the timeout and one second, even if the directory's file system hangs.
+  package func observe() -> Outcome {
+    let (outcome, done) = (Guarded<Outcome?>(nil), ThreadSignal())
+    _ = WorkerThread("health probe") {
+      let found = collect()
+      outcome.withLock { $0 = found }
+      done.raise()
+    }
+    // The extra second lets the client's own timeout, which can name the cause, come first.
+    _ = done.wait(milliseconds: UInt64(timeout / .milliseconds(1)) + 1000)
+    let silence = "the cluster in \(directory) did not answer within \(duration(timeout / .seconds(1)))"
+    return outcome.withLock { $0 } ?? .failed(HealthCheck.notResponding.finding(silence))
+  }
+
+  private func collect() -> Outcome {
+    let start = ContinuousClock.now
+    let seconds = Int((timeout / .seconds(1)).rounded(.up))
+    do throws(ControlError) {
+      let client = try ControlClient(directory: directory, duringStart: false, seconds: seconds)
+      // A mistake in the file must not hide the other findings.
+      var (file, fileProblem) = (ClusterFile?.none, "\(ClusterFile.path(in: directory)) is missing")
+      do throws(ControlError) { file = try ClusterFile.load(from: directory) } catch { fileProblem = error.description }
+      let etcd = probeEtcd(file)
+      var seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
+      // An instance is in this state for a moment during each pause, resumption and failover.
+      while seen.status.instances.contains(where: { $0.state == "changing" }), .now < start + timeout / 2 {
+        Thread.sleep(forTimeInterval: 0.25)
+        seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
+      }
+      while etcd.withLock({ $0.contains { $0.problem == Self.pending } }), .now < start + timeout {
+        Thread.sleep(forTimeInterval: 0.01)
+      }
+      seen.failedEtcdMembers = etcd.withLock { $0 }.compactMap { member in
+        member.problem.map { (member.address, "etcd member \(member.address) did not serve a read: \($0)") }
+      }
+      if file == nil { seen.clusterFileProblem = fileProblem }
+      return .observed(seen)
+    } catch {
+      let rule =
+        switch error.reason {
+        case .notRunning, .killed, .changing: HealthCheck.notRunning
+        default: ContinuousClock.now < start + timeout * 0.9 ? HealthCheck.checkFailed : HealthCheck.notResponding
+        }
+      return .failed(rule.finding(error.description))
+    }
+  }
+
+  private func observation(_ client: ControlClient, isRegion: Bool, seconds: Int) throws(ControlError)
+    -> HealthCheck.Observation
+  {
+    var (status, global) = (ClusterStatus?.none, GlobalStatus?.none)
+    try client.ask(ControlRequest(.status), within: seconds) { if case .status(let found) = $0 { status = found } }
+    if isRegion {
+      try client.ask(ControlRequest(.global(.status)), within: seconds) {
+        if case .reply(.global(let found)) = $0 { global = found }
+      }
+    }
+    guard let status, isRegion == (global != nil) else {
+      throw ControlError("the cluster in \(directory) sent no status; check that it runs the same release")
+    }
+    var seen = HealthCheck.Observation(status, now: SystemClock.wallClock)
+    seen.global = global
+    return seen
+  }
+
+  private static let pending = "there was no response within the timeout"
+
+  /// Starts one read through each etcd member, because the hosts notice only the loss of a majority.
+  private func probeEtcd(_ file: ClusterFile?) -> Guarded<[(address: String, problem: String?)]> {
+    let addresses = file?.host?.etcd ?? []
+    let members = Guarded<[(address: String, problem: String?)]>(addresses.map { ($0, Self.pending) })
+    for (index, address) in addresses.enumerated() {
+      _ = WorkerThread("etcd probe") {
+        let problem = file?.problem(ofEtcdMember: address, in: directory)
+        members.withLock { $0[index].problem = problem }
+      }
+    }
+    return members
+  }
+}
