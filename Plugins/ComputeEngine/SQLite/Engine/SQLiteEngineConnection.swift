@@ -5,13 +5,14 @@ import CBorealisSQLite
 import Synchronization
 
 /// A connection to an instance of SQLite; `InstanceConnection` keeps its books.
-final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
+final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, ConfinableConnection {
   typealias Session = SQLiteSession
   /// A statement that has not begun yet takes no notice of an interruption, so each `close` interrupts anew.
   static let keepsClosedThread = true
 
   private let owner: SQLiteEngineInstance
   private let progress = Mutex<String?>(nil)
+  private let isConfined = Atomic(false)
   let state = ConnectionState<SQLiteConnection>()
   var instanceState: InstanceState<SQLiteEngineInstance.Attachment, Void> { owner.state }
 
@@ -20,12 +21,25 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection {
 
   func settledAttachment() async -> SQLiteEngineInstance.Attachment? { owner.state.attachment }
   func makeThread(on attachment: SQLiteEngineInstance.Attachment) async throws(SQLError) -> SQLiteConnection {
+    let thread: SQLiteConnection
     do throws(SQLiteError) {
-      return try await SQLiteConnection(
+      thread = try await SQLiteConnection(
         attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds,
         account: owner.threads
       ) { [weak self] text in self?.progress.withLock { $0 = text } }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
+    // The session is opened again whenever the instance gets other storage.
+    if isConfined.load(ordering: .acquiring) { try await confine(thread) }
+    return thread
+  }
+  func confine() async throws(SQLError) {
+    isConfined.store(true, ordering: .releasing)
+    try await confine(current())
+  }
+  private func confine(_ thread: SQLiteConnection) async throws(SQLError) {
+    do { try await thread.perform { try $0.confine() } } catch {
+      throw SQLError(.connectionLost, "\(error)", instance: instance.name)
+    }
   }
   func takeProgress() -> String? { progress.withLock { $0.take() } }
   /// Nobody waits for the statement of a closed connection, and it may hold the lock for those who write.

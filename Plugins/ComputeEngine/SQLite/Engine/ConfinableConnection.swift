@@ -1,0 +1,33 @@
+import BorealisComputeEngine
+import CBorealisSQLite
+
+/// A connection that can be given to a client who may use the databases, but not the machine that runs them.
+package protocol ConfinableConnection: SQLConnection {
+  /// Denies, for the rest of the connection's life, all statements that reach beyond the volume.
+  func confine() async throws(SQLError)
+}
+
+extension SQLiteSession {
+  /// Denies access to the machine's files, to native code, and to the settings of the whole process.
+  func confine() throws(SQLiteError) {
+    // This function of FTS3 accepts the address of native code. It is removed, because a schema can also call it.
+    let removals = [Int32(1), 2].map {
+      sqlite3_create_function_v2(handle, "fts3_tokenizer", $0, SQLITE_UTF8, nil, nil, nil, nil, nil)
+    }
+    let installation = sqlite3_set_authorizer(
+      handle,
+      { _, action, first, _, _, _ in
+        guard action == SQLITE_ATTACH || action == SQLITE_PRAGMA else { return SQLITE_OK }
+        // SQLite passes no file name if it is computed by an expression.
+        guard let first else { return SQLITE_DENY }
+        // A plain name is a file on the volume, but a URI can select another VFS. VACUUM INTO also attaches its target.
+        if action == SQLITE_ATTACH { return sqlite3_strnicmp(first, "file:", 5) == 0 ? SQLITE_DENY : SQLITE_OK }
+        let isGlobal = ["temp_store_directory", "data_store_directory", "hard_heap_limit", "soft_heap_limit"]
+          .contains(String(cString: first).lowercased())
+        return isGlobal ? SQLITE_DENY : SQLITE_OK
+      }, nil)
+    if let code = (removals + [installation]).first(where: { $0 != SQLITE_OK }) {
+      throw SQLiteError(code: code, message: "the connection could not be restricted to the volume")
+    }
+  }
+}
