@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisControl
+import BorealisSystem
 
 /// The `borealis` command.
 @main
@@ -32,6 +33,8 @@ struct BorealisTool: AsyncParsableCommand {
     defaultSubcommand: NoCommand<BorealisTool>.self)
 
   static func main() async {
+    // Whatever the caller's umask is, other users must not be able to change a cluster's files or directories.
+    umask(umask(0o077) | 0o022)
     LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
     await main(nil)
   }

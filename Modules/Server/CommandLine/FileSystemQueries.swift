@@ -55,15 +55,18 @@ struct GetCommand: ParsableCommand {
     commandName: "get", abstract: "Copy a file from the volume to the local file system.")
   @Argument(help: "The volume directory.") var directory: String
   @Argument(help: "A path on the volume.") var path: String
-  @Argument(help: "The local destination file. An existing file is overwritten.") var target: String
+  @Argument(help: "The local destination file. An existing file is overwritten, and a new one has mode 0600.")
+  var target: String
 
   func run() throws {
     try MountedDirectory.with(directory) { files in
       // Before what is there is emptied.
       guard try files.attributes(at: path).type == .file else { throw ValidationError("\(path) is not a regular file") }
-      guard FileManager.default.createFile(atPath: target, contents: nil),
-        let handle = FileHandle(forWritingAtPath: target)
-      else { throw ValidationError("cannot write \(target); check that its directory exists and is writable") }
+      let descriptor = open(target, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+      guard descriptor >= 0 else {
+        throw ValidationError("cannot write \(target); check that its directory exists and is writable")
+      }
+      let handle = FileHandle(fileDescriptor: descriptor, closeOnDealloc: true)
       try copy(path, of: files, to: handle)
       try handle.close()
     }

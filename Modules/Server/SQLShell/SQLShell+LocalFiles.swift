@@ -28,7 +28,10 @@ extension SQLShell {
     }
     let target: String
     switch DatabaseName(name) {
-    case .file(let path, let options): target = ([Self.address(of: path)] + options).joined(separator: "&")
+    case .file(let path, let options):
+      // SQLite gives a new file the mode of the first `modeof` file, and this one has mode 0600 in every process.
+      let privateMode = access("/proc/self/mem", F_OK) == 0 ? ["modeof=/proc/self/mem"] : []
+      target = ([Self.address(of: path)] + options + privateMode).joined(separator: "&")
     case .ofChosenVFS: target = name
     case .noFile: throw ShellError("VACUUM INTO requires a file name, and \(SQLDump.quoted(name)) does not name a file")
     }

@@ -105,8 +105,9 @@ public final class SessionExecutor: SQLExecutor {
   private func copyThroughFile(of source: SQLiteSession, pageSize: Int, over version: UInt32?) throws {
     // Nobody else may read what the source's mode may keep from them.
     let folder = NSTemporaryDirectory() + "/borealis-import-\(UUID().uuidString)"
-    try FileManager.default.createDirectory(
-      atPath: folder, withIntermediateDirectories: false, attributes: [.posixPermissions: 0o700])
+    guard mkdir(folder, 0o700) == 0 else {
+      throw ShellError("cannot create directory \(folder): \(String(cString: strerror(errno)))")
+    }
     defer { try? FileManager.default.removeItem(atPath: folder) }
     let temporary = folder + "/copy.db"
     try source.execute("PRAGMA page_size = \(pageSize)")

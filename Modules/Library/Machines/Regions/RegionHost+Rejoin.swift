@@ -46,7 +46,7 @@ extension RegionHost {
     }
     if let directory = options.directory {
       let line = text + "\n"
-      try await onThread(throwing: { try Files.write(line, to: "\(directory)/\(snapshot).txt", mode: 0o666) })
+      try await onThread(throwing: { try Files.write(line, to: "\(directory)/\(snapshot).txt", mode: 0o600) })
     }
     cluster.tell(text, .warning)
   }

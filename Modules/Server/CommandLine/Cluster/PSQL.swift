@@ -159,10 +159,9 @@ struct PSQL {
   }
   private static func take(text: String) throws {
     let path = NSTemporaryDirectory() + "/borealis-sql-\(UUID().uuidString)"
-    let isMade = FileManager.default.createFile(
-      atPath: path, contents: Data(text.utf8), attributes: [.posixPermissions: 0o600])
+    // Foundation would set the mode only after it has written the statements, which may contain a password.
+    try Files.write(text, to: path, mode: 0o600)
     defer { unlink(path) }
-    guard isMade else { throw ControlError("cannot write \(path): \(String(cString: strerror(errno)))") }
     try take(file: path)
   }
   /// Has standard input come from a process that makes psql's script of it.
