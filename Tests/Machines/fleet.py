@@ -197,7 +197,7 @@ class Fleet:
     def join(self):
         machines = [f"{name}={address}" for name, address in self.network.addresses.items()]
         options = ["--backup-to", self.backup] if self.backup else []
-        self.tool("certs", self.work + "/keys", "--name", "orders", "--engine", self.engine, "--application", "shop", *options, *machines)
+        self.tool("certs", self.work + "/keys", "--name", "orders", "--engine", self.engine, "--host", "shop", *options, *machines)
         self.machines = [Machine(self, name) for name in self.network.addresses]
 
     def __enter__(self):

@@ -86,7 +86,9 @@ import Testing
       let (sender, node) = (second.link.desk, try #require(machines.server(0)))
       var unknown = RPCMessage(kind: .notice, topic: .hostReport, sender: sender.peer, number: 0).encoded
       unknown[2] = 200
-      try await eventually("the message is sent") { sender.transport.send(unknown, to: node.desk.peer, isBulk: false) }
+      try await eventually("the message is sent") {
+        sender.transport.send(unknown, to: node.desk.peer, isBulk: false, mayReachApplications: false)
+      }
       sender.tell(node.desk.peer, .machineState, bytes: Array("[]".utf8))
       let release = "(release \(ProcessStatus.currentRelease))"
       try await eventually("another host shows the problem") {
@@ -114,7 +116,7 @@ import Testing
       }
       #expect(eu.status.formatLevel == 1 && eu.status.regions.allSatisfy { $0.highestFormatLevel == 1 })
       let unknown = RPCMessage(kind: .notice, topic: .replication, sender: eu.desk.peer, number: 0, body: [1, 200])
-      eu.desk.transport.send(unknown.encoded, to: us.desk.peer, isBulk: true)
+      eu.desk.transport.send(unknown.encoded, to: us.desk.peer, isBulk: true, mayReachApplications: false)
       try await eventually("the primary shows the problem") {
         eu.status.regions.last?.trouble?.contains("dropped 1 unreadable message from region eu") == true
       }

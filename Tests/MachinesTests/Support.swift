@@ -19,12 +19,15 @@ final class TestMachines: Sendable {
   /// What the machines have told of.
   let events = Guarded<[String]>([])
   private let zones: [String]
+  private let isEncrypted: Bool
   private let servers = Guarded<[Int: NodeServer]>([:])
   private let ends = Guarded<[@Sendable () async -> Void]>([])
 
-  private init(zones: [String]) { self.zones = zones }
-  static func with(zones: [String] = ["a", "b", "c"], _ body: (TestMachines) async throws -> Void) async throws {
-    let machines = TestMachines(zones: zones)
+  private init(zones: [String], isEncrypted: Bool) { (self.zones, self.isEncrypted) = (zones, isEncrypted) }
+  static func with(
+    zones: [String] = ["a", "b", "c"], encrypted: Bool = false, _ body: (TestMachines) async throws -> Void
+  ) async throws {
+    let machines = TestMachines(zones: zones, isEncrypted: encrypted)
     var failure: (any Error)?
     do {
       for i in zones.indices { try await machines.startNode(i) }
@@ -36,6 +39,18 @@ final class TestMachines: Sendable {
     if let failure { throw failure }
   }
   func atEnd(_ end: @escaping @Sendable () async -> Void) { ends.withLock { $0.append(end) } }
+  /// A new bundle for a role, or for an application if the role is nil; `.loopback` if the machines use no TLS.
+  func security(_ role: ClusterAuthority.Role?) throws -> TCPOptions.Security {
+    guard isEncrypted else { return .loopback }
+    try Files.makeDirectory(directory, mode: 0o700)
+    let (authority, bundle) = (try ClusterAuthority(at: directory + "/authority.pem"), "\(directory)/\(UUID()).pem")
+    if let role {
+      try authority.makeBundle(for: role, named: "test", at: bundle)
+    } else {
+      try authority.makeApplicationBundle(named: "shop", at: bundle)
+    }
+    return .mutualTLS(bundle: bundle)
+  }
 
   var addresses: [String] { servers.withLock { all in zones.indices.compactMap { all[$0]?.address.description } } }
   func server(_ machine: Int) -> NodeServer? { servers.withLock { $0[machine] } }
@@ -43,7 +58,7 @@ final class TestMachines: Sendable {
   func startNode(_ machine: Int, disk: String = "first", replacing: Bool = false) async throws {
     var options = NodeServer.Options(
       "\(directory)/\(machine)-\(disk)", listening: server(machine)?.address.description ?? "127.0.0.1:0",
-      zone: zones[machine])
+      zone: zones[machine], security: try security(.node))
     options.replacesLostDisk = replacing
     options.onEvent = { [events] _, text in events.withLock { $0.append(text) } }
     let server = try await onThread(throwing: { [options] in try NodeServer(options) })
@@ -67,7 +82,7 @@ final class TestMachines: Sendable {
   }
   /// Starts a host; one that is no candidate only reads.
   func host(_ name: String, isCandidate: Bool = true, store: (any ClusterStore)? = nil) async throws -> ClusterHost {
-    var options = ClusterHost.Options(name, nodes: addresses)
+    var options = ClusterHost.Options(name, nodes: addresses, security: try security(.host))
     if isCandidate {
       options.failover = ClusterHost.FailoverOptions(listening: "127.0.0.1:0", store: store ?? self.store)
     }
@@ -76,7 +91,7 @@ final class TestMachines: Sendable {
     return host
   }
   func startControl() throws {
-    let control = try FailoverController("orders", nodes: addresses, store: store)
+    let control = try FailoverController("orders", nodes: addresses, store: store, security: try security(.host))
     atEnd { control.stop() }
   }
   /// The appointment that the store has.

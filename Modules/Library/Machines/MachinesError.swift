@@ -41,8 +41,11 @@ extension StorageBackendError {
 
 extension RPCEndpoint {
   /// Opens the connections of a process of a cluster; blocks while its own name is looked up.
-  convenience init(cluster: String, _ security: TCPOptions.Security, listening: String?) throws(MachinesError) {
+  convenience init(
+    cluster: String, _ security: TCPOptions.Security, listening: String?, allowsApplicationBundle: Bool = false
+  ) throws(MachinesError) {
     var options = TCPOptions(cluster: cluster, security: security)
+    options.allowsApplicationBundle = allowsApplicationBundle
     let transport: TCPTransport
     do throws(TCPError) {
       if let listening { options.listening = try TCPAddress(listening) }

@@ -1,4 +1,5 @@
 import Borealis
+import BorealisSystem
 
 /// The part of every report that describes the sending process.
 ///
@@ -14,16 +15,22 @@ struct ProcessReport: Hashable, Sendable, Codable {
   var release: String?
   var highestFormatLevel: Int?
   @TolerantList var dropped: [Dropped] = []
+  /// The time at which its certificate bundle expires, in seconds since 1970.
+  var bundleExpiry: Int64?
 }
 
 /// A process that has reported, as a status lists it.
 struct KnownProcess {
+  /// The number of days before a bundle's expiry from which the status reports it.
+  private static let expiryWarningDays = 90.0
+
   let peer: PeerID
   let status: ProcessStatus
   private let dropped: [ProcessReport.Dropped]
+  private let bundleExpiry: Int64?
 
   init(_ kind: String, _ name: String, peer: PeerID, _ report: ProcessReport?) {
-    (self.peer, dropped) = (peer, report?.dropped ?? [])
+    (self.peer, dropped, bundleExpiry) = (peer, report?.dropped ?? [], report?.bundleExpiry)
     status = ProcessStatus(
       kind: kind, name: name, release: report?.release ?? FormatLevel.firstRelease,
       highestFormatLevel: report?.highestFormatLevel ?? FormatLevel.first,
@@ -31,14 +38,19 @@ struct KnownProcess {
   }
   private var title: String { status.name.isEmpty ? status.kind : "\(status.kind) \(status.name)" }
 
-  /// One sentence for each peer whose messages this process drops.
+  /// One sentence for each peer whose messages this process drops, and one if its bundle expires soon.
   ///
   /// `all` supplies the names of the peers.
   func problems(among all: [KnownProcess]) -> [String] {
-    dropped.map { one in
+    let unreadable = dropped.map { one in
       let sender = all.first { $0.peer.value == one.peer }?.title ?? "another process"
       return "\(title) (release \(status.release)) dropped \(one.count) unreadable message\(one.count == 1 ? "" : "s") "
         + "from \(sender) (release \(one.release)); install the same release on both"
     }
+    guard let bundleExpiry else { return unreadable }
+    let days = ((Double(bundleExpiry) - Double(SystemClock.wallClock) / 1e9) / 86_400).rounded(.up)
+    guard days <= Self.expiryWarningDays else { return unreadable }
+    let when = days > 0 ? "expires within \(Int(days)) day\(days == 1 ? "" : "s")" : "has expired"
+    return unreadable + ["the certificate bundle of \(title) \(when); replace the bundles of the cluster"]
   }
 }

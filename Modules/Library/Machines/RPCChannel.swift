@@ -13,7 +13,13 @@ protocol RPCChannel: Transport {
   func peers(at address: TCPAddress?) -> [PeerID]
   /// Sends in order with the other messages of its lane; false where it is certain not to arrive.
   @discardableResult
-  func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool
+  func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool
+  /// Accepts the connections of applications from now on, which are refused by default.
+  func acceptApplications(through filter: @escaping ApplicationFilter)
+  /// Whether this process has an application's bundle.
+  var isApplication: Bool { get }
+  /// The time at which this process's bundle expires, in seconds since 1970; nil without TLS.
+  var bundleExpiry: Int64? { get }
   /// Belongs to a cluster from now on.
   func adopt(cluster: String)
   /// The active format level.

@@ -110,7 +110,7 @@ final class RPCEndpoint: MessageReceiver {
     }
     return ProcessReport(
       release: ProcessStatus.currentRelease, highestFormatLevel: FormatLevel.supported,
-      dropped: dropped.filter { $0.count > 0 })
+      dropped: dropped.filter { $0.count > 0 }, bundleExpiry: transport.bundleExpiry)
   }
 
   // MARK: Notices
@@ -243,19 +243,46 @@ final class RPCEndpoint: MessageReceiver {
     }
   }
 
+  // MARK: Applications
+
+  /// Accepts the connections of applications from now on, and gives them exactly this access.
+  func acceptApplications(with access: ApplicationAccess) {
+    transport.acceptApplications { [self] incoming, mayBeSender in
+      guard incoming.to == peer else {
+        guard incoming.bytes.count <= ApplicationAccess.volumeMessageBytesMax,
+          let (header, message) = try? Message.decode(incoming.bytes)
+        else { return false }
+        return mayBeSender(header.sender) && access.allows(header, message, incoming.to)
+      }
+      guard let message = RPCMessage(incoming.bytes), mayBeSender(message.sender) else { return false }
+      switch message.kind {
+      case .notice: access.listeners[message.topic]?(message.sender, message.body)
+      case .request: if let server = access.servers[message.topic] { begin(message, on: server) }
+      case .probe, .cancel, .taken: handle(message)
+      case .reply, .working, .unknown: break
+      }
+      return false
+    }
+  }
+
   // MARK: Messages
 
   @discardableResult
   private func send(_ message: RPCMessage, to other: PeerID) -> Bool {
     guard message.isAllowed(at: transport.formatLevel) else { return false }
     // Rows and pages must not delay heartbeats. All messages of one call share a lane, and so stay in order.
-    return transport.send(message.encoded, to: other, isBulk: message.topic == .sql || message.topic == .replication)
+    let isBulk = message.topic == .sql || message.topic == .replication
+    return transport.send(
+      message.encoded, to: other, isBulk: isBulk, mayReachApplications: message.mayReachApplications)
   }
   func receive(_ bytes: [UInt8]) {
     guard let message = RPCMessage(bytes) else {
       if let sender = RPCMessage.sender(of: bytes) { countDropped(from: sender) }
       return
     }
+    handle(message)
+  }
+  private func handle(_ message: RPCMessage) {
     let key = Key(caller: message.sender, number: message.number)
     switch message.kind {
     case .notice:
@@ -266,7 +293,7 @@ final class RPCEndpoint: MessageReceiver {
         }
         return state.listeners[message.topic]
       }?(message.sender, message.body)
-    case .request: begin(message, key)
+    case .request: if let server = state.withLock({ $0.servers[message.topic] }) { begin(message, on: server) }
     case .probe, .cancel:
       switch state.withLock({ $0.work[key] }) {
       case .done(let reply, _, let again) where SystemClock.now >= again: deliver(reply, key)
@@ -294,9 +321,10 @@ final class RPCEndpoint: MessageReceiver {
       finish(message.number, .failure(.lost))
     }
   }
-  private func begin(_ request: RPCMessage, _ key: Key) {
+  private func begin(_ request: RPCMessage, on server: @escaping Server) {
+    let key = Key(caller: request.sender, number: request.number)
     state.withLock { state in
-      guard let server = state.servers[request.topic] else { return }
+      guard !state.isClosed else { return }
       state.work[key] = .running(
         Task { [self] in
           var reply = request.answer(.reply, from: peer)

@@ -5,11 +5,13 @@ import CBorealisTCP
 ///
 /// The authority's file lets its holder join the cluster in any role, so keep it secret. No process needs it to run.
 public struct ClusterAuthority: Sendable {
-  /// What a process may be.
+  /// The roles that give full access to the cluster.
+  ///
+  /// `makeApplicationBundle(named:at:)` issues a bundle with restricted access.
   public enum Role: String, Sendable {
     /// It runs storage nodes.
     case node
-    /// It runs writers and readers, and cannot pass for a storage node.
+    /// It runs writers and readers, a failover controller or a Region, and cannot act as a storage node.
     case host
   }
   private static let days = 3650
@@ -39,13 +41,31 @@ public struct ClusterAuthority: Sendable {
       let host = try TCPAddress(address.description).host
       names.append((host.contains(":") || host.allSatisfy { $0.isNumber || $0 == "." } ? "IP:" : "DNS:") + host)
     }
+    try write("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", names, to: bundle)
+  }
+
+  /// Writes a bundle for `Cluster.join`, which can read pages and run SQL but cannot manage the cluster.
+  ///
+  /// Its holder gets no secrets, cannot listen or become the writer, and is refused by etcd and by release 0.2.0. The
+  /// file is durable on return, and only its owner can read it.
+  ///
+  /// - Parameters:
+  ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.
+  ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
+  public func makeApplicationBundle(named name: String, at bundle: String) throws(TCPError) {
+    try write(CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle)
+  }
+
+  private func write(_ name: String, _ names: [String], to bundle: String) throws(TCPError) {
     guard bundle != path else {
       throw TCPError(.certificates, path, "this file is the certificate authority; write the bundle to another path")
     }
     guard let authority = Files.text(of: path) else {
       throw TCPError(.certificates, path, "the certificate authority cannot be read")
     }
-    let text = try issue("\(role.rawValue) \(String(name.unicodeScalars.prefix(59)))", by: authority, names)
+    let text = try issue(name, by: authority, names)
+    // This checks the authority's dates.
+    _ = try TLSContext(bundle: path)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
   }
 

@@ -23,7 +23,9 @@ struct Connection {
   /// Whether the other end has greeted, and whether it has named its peers.
   private var isGreeted = false
   private var isReady = false
-  private var mayHaveNodes = true
+  /// The name in the other end's certificate; nil without TLS.
+  private var certificate: CertificateName?
+  private var isApplication = false
   private var bytesOfStranger = 0
 
   /// Takes the socket over, and returns when the connection has ended: why, and whether it had been of use.
@@ -59,9 +61,14 @@ struct Connection {
 
   /// Returns why the connection was lost; throws why one end has refused the other.
   private mutating func serve() throws(FrameError) -> String {
+    let interval = exchange.options.pingMilliseconds
+    if exchange.options.security == .loopback {
+      let timeout = Self.patience * interval
+      let loss = try LoopbackAdmission.check(socket, isListener: dialled == nil, timeoutMilliseconds: timeout)
+      if let loss { return loss }
+    }
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 256 << 10, alignment: 16)
     defer { buffer.deallocate() }
-    let interval = exchange.options.pingMilliseconds
     // Rounds are counted and not time: a process that did not run has heard nothing by its own fault.
     var (silentRounds, nextRound) = (UInt64(0), SystemClock.now.advanced(byMilliseconds: interval))
     var waits = [
@@ -93,7 +100,7 @@ struct Connection {
   private mutating func take(_ bytes: UnsafeRawBufferPointer) throws(FrameError) {
     let name = try outlet.take(bytes, into: &reader, naming: !hasSaidHello)
     if !hasSaidHello, outlet.tls == nil || name != nil {
-      mayHaveNodes = name?.hasPrefix(ClusterAuthority.Role.node.rawValue + " ") ?? true
+      (certificate, isApplication) = (name, name?.application != nil)
       let hello = Hello(
         versions: exchange.versions, lane: dialled?.lane ?? .express, cluster: exchange.cluster,
         release: String(cString: borealis_release()))
@@ -113,7 +120,8 @@ struct Connection {
       }
       if frame.kind == .message {
         if frame.body.isEnvelope(above: FormatLevel.supported) { exchange.countUnknownMessage(at: outlet) }
-        messages.append(Outgoing(to: frame.peer, bytes: frame.body))
+        let message = Outgoing(to: frame.peer, bytes: frame.body)
+        if !isApplication || exchange.filter(fromApplication: message) { messages.append(message) }
       } else {
         try heed(frame)
       }
@@ -133,6 +141,7 @@ struct Connection {
           + "\(theirs.lowerBound) to \(theirs.upperBound), and this process accepts \(own.lowerBound) to "
           + "\(own.upperBound); upgrade the older of the two")
     }
+    if let name = certificate?.application { try exchange.admit(application: name, at: outlet) }
     guard exchange.admit(outlet, lane: dialled?.lane ?? hello.lane, hello) else {
       let name = Self.printable(Array(hello.cluster.utf8))
       throw FrameError(reason: "the peer belongs to cluster '\(name)', not to '\(exchange.cluster)'")
@@ -143,12 +152,10 @@ struct Connection {
   private mutating func heed(_ frame: Frame) throws(FrameError) {
     switch frame.kind {
     case .register:
-      guard mayHaveNodes || frame.peer.node == nil else {
+      guard certificate?.isNode != false || frame.peer.node == nil else {
         throw FrameError(reason: "the peer announced \(frame.peer), but its certificate is not that of a storage node")
       }
-      guard exchange.learn(frame.peer, at: outlet) else {
-        throw FrameError(reason: "the peer announced too many identities")
-      }
+      try exchange.learn(frame.peer, at: outlet)
     case .unregister: exchange.forget(frame.peer, at: outlet)
     case .ping:
       if !isReady, let dialled { exchange.note(.connected, of: dialled.address, dialled.lane) }
@@ -160,7 +167,9 @@ struct Connection {
   /// Tells the other end why, and gives that a moment: a socket that is closed with unread bytes takes it back.
   private func refuse(_ error: FrameError) {
     guard !error.isTheirs else { return }
-    if hasSaidHello { outlet.add(Frame(kind: .refuse, body: Array(error.reason.utf8.prefix(Frame.strangerBodyMax)))) }
+    if hasSaidHello || outlet.tls == nil {
+      outlet.add(Frame(kind: .refuse, body: Array(error.reason.utf8.prefix(Frame.strangerBodyMax))))
+    }
     outlet.flush()
     shutdown(socket, Int32(SHUT_WR))
     var (wait, rest) = (pollfd(fd: socket, events: Int16(POLLIN), revents: 0), [UInt8](repeating: 0, count: 4096))

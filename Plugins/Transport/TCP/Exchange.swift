@@ -22,6 +22,8 @@ final class Exchange: Sendable {
     /// Its lane; nil until the other end has greeted.
     var lane: Lane?
     var peers: Set<PeerID> = []
+    /// The name in the other end's certificate, if that is an application's.
+    var application: String?
   }
   private struct State: Sendable {
     /// The oldest first.
@@ -30,10 +32,22 @@ final class Exchange: Sendable {
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
     var cluster = ""
     var isStopped = false
+    var reserved = ReservedPeers()
+    /// Nil if this process refuses applications.
+    var applicationFilter: ApplicationFilter?
+
+    /// Takes a peer number away from applications.
+    mutating func reserve(_ peer: PeerID) {
+      for i in lines.indices where lines[i].application != nil { lines[i].peers.remove(peer) }
+      let (lines, registered) = (self.lines, self.registered)
+      reserved.insert(peer, keeping: registered + lines.filter { $0.application == nil }.flatMap(\.peers))
+    }
   }
   /// Connections of others that have not greeted yet; the oldest gives way, so that idle strangers keep nobody out.
   private static let strangersMax = 64
   private static let (linesMax, peersMax) = (1024, 4096)
+  /// Applications may have only some of the connections, so that they cannot keep the cluster's own processes out.
+  private static let applicationLinesMax = 768
 
   let options: TCPOptions
   let tls: TLSContext?
@@ -47,6 +61,14 @@ final class Exchange: Sendable {
   init(_ options: TCPOptions) throws(TCPError) {
     self.options = options
     if case .mutualTLS(let bundle) = options.security { tls = try TLSContext(bundle: bundle) } else { tls = nil }
+    if let tls, tls.name.application != nil, options.listening != nil || !options.allowsApplicationBundle,
+      case .mutualTLS(let bundle) = options.security
+    {
+      throw TCPError(
+        .certificates, bundle,
+        "this is an application's bundle, which can only join a SQLite cluster with `Cluster.join`; use a machine's "
+          + "bundle, or create one with `borealis certs --host NAME`")
+    }
     adopt(options.cluster)
   }
 
@@ -108,19 +130,30 @@ final class Exchange: Sendable {
     var found: [PeerID: RemoteProcess] = [:]
     for line in state.withLock({ $0.lines }) {
       let release = line.hello?.release ?? FormatLevel.firstRelease
+      let level = Int(line.hello?.versions.upperBound ?? 0)
+      let application = line.application.map { RemoteProcess.Application(name: $0, highestFormatLevel: level) }
       for peer in line.peers {
-        found[peer, default: RemoteProcess(release: release)].unknownMessages += line.unknownMessages
+        found[peer, default: RemoteProcess(release: release, application: application)].unknownMessages +=
+          line.unknownMessages
       }
     }
     return found
   }
   func leave(_ outlet: Outlet) { state.withLock { $0.lines.removeAll { $0.outlet === outlet } } }
-  /// False where the other end has too many.
-  func learn(_ peer: PeerID, at outlet: Outlet) -> Bool {
-    change(outlet) { line, _ in
-      line.peers.insert(peer)
-      return line.peers.count <= Self.peersMax
-    } ?? true
+  /// Routes a peer's messages to a connection, or throws why the other end may not have that peer.
+  func learn(_ peer: PeerID, at outlet: Outlet) throws(FrameError) {
+    try state.withLock { state throws(FrameError) in
+      guard let i = state.lines.firstIndex(where: { $0.outlet === outlet }) else { return }
+      if state.lines[i].application == nil {
+        state.reserve(peer)
+      } else if state.reserved.contains(peer) {
+        throw FrameError(reason: "an application's certificate cannot act as a writer or as another process")
+      }
+      state.lines[i].peers.insert(peer)
+      guard state.lines[i].peers.count <= Self.peersMax else {
+        throw FrameError(reason: "the peer announced too many identities")
+      }
+    }
   }
   func forget(_ peer: PeerID, at outlet: Outlet) { change(outlet) { line, _ in _ = line.peers.remove(peer) } }
   @discardableResult
@@ -155,6 +188,31 @@ final class Exchange: Sendable {
       state.isStopped = true
       for line in state.lines { line.outlet.cut() }
     }
+    // The filter refers to the transport's owner, which must not be released within the lock.
+    _ = state.withLock { $0.applicationFilter.take() }
+  }
+
+  // MARK: Applications
+
+  func acceptApplications(through filter: @escaping ApplicationFilter) {
+    state.withLock { if !$0.isStopped { $0.applicationFilter = filter } }
+  }
+  /// Marks a connection as an application's, or throws why it is refused.
+  func admit(application name: String, at outlet: Outlet) throws(FrameError) {
+    try state.withLock { state throws(FrameError) in
+      guard state.applicationFilter != nil else {
+        throw FrameError(reason: "this process does not accept an application's bundle; use `borealis certs --host`")
+      }
+      guard state.lines.count(where: { $0.application != nil }) < Self.applicationLinesMax else {
+        throw FrameError(reason: "too many applications are connected")
+      }
+      for i in state.lines.indices where state.lines[i].outlet === outlet { state.lines[i].application = name }
+    }
+  }
+  /// Whether an application's message is delivered to its peer.
+  func filter(fromApplication message: Outgoing) -> Bool {
+    guard let filter = state.withLock({ $0.applicationFilter }) else { return false }
+    return filter(message) { sender in state.withLock { !$0.reserved.contains(sender) } }
   }
 
   // MARK: Peers
@@ -170,7 +228,10 @@ final class Exchange: Sendable {
   func announce(_ peer: PeerID, isHere: Bool) {
     state.withLock { state in
       state.registered.removeAll { $0 == peer }
-      if isHere { state.registered.append(peer) }
+      if isHere {
+        state.registered.append(peer)
+        state.reserve(peer)
+      }
       for line in state.lines where line.lane != nil {
         line.outlet.send(Frame(kind: isHere ? .register : .unregister, peer: peer))
       }
@@ -183,10 +244,13 @@ final class Exchange: Sendable {
     }
   }
   /// The newest connection that leads to a peer, on that lane where there is one.
-  func outlet(to peer: PeerID, _ lane: Lane) -> Outlet? {
+  func outlet(to peer: PeerID, _ lane: Lane, includingApplications: Bool = true) -> Outlet? {
     state.withLock { state in
       let exact = state.lines.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
-      return (exact ?? state.lines.lastIndex { $0.peers.contains(peer) }).map { state.lines[$0].outlet }
+      guard let i = exact ?? state.lines.lastIndex(where: { $0.peers.contains(peer) }),
+        includingApplications || state.lines[i].application == nil
+      else { return nil }
+      return state.lines[i].outlet
     }
   }
 }

@@ -85,7 +85,8 @@ final class Outlet: Sendable {
   func send(_ frame: Frame) { if add(frame) { flush() } }
 
   /// Gives a reader what has come on the socket; the name in the other end's certificate, once that is known.
-  func take(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, naming: Bool) throws(FrameError) -> String?
+  func take(_ bytes: UnsafeRawBufferPointer, into reader: inout FrameReader, naming: Bool) throws(FrameError)
+    -> CertificateName?
   {
     guard let tls else {
       reader.add(bytes)

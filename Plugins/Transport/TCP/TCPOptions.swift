@@ -80,7 +80,7 @@ public struct TCPOptions: Sendable {
   ///
   /// Both ends of a connection must agree on whether they use TLS.
   public enum Security: Hashable, Sendable {
-    /// No authentication or encryption. Only loopback addresses are allowed, so any local process can connect.
+    /// No encryption. Only loopback addresses are allowed, and the peer must run as the same user or as root.
     case loopback
     /// No authentication or encryption, on any address. Any client that reaches the port can read and change all data.
     case insecure
@@ -114,6 +114,8 @@ public struct TCPOptions: Sendable {
   ///
   /// After five of them without any it is given up, and so is one that has not greeted by then.
   package var pingMilliseconds: UInt64 = 1000
+  /// Whether this process can do its work with an application's bundle, provided that it does not listen.
+  package var allowsApplicationBundle = true
 
   /// Creates options with no listening address and no routes.
   public init(cluster: String, security: Security = .loopback) { (self.cluster, self.security) = (cluster, security) }
@@ -129,7 +131,7 @@ public struct TCPError: Error, Hashable, Sendable, CustomStringConvertible {
     case nobodyListens
     /// The machine does not respond, or the connection was lost.
     case unreachable
-    /// One end rejected the other because of its certificate, its cluster, its format level, or invalid data.
+    /// One end rejected the other because of its certificate, user, cluster or format level, or invalid data.
     case refused
     /// A file of keys and certificates cannot be read or written.
     case certificates

@@ -7,11 +7,24 @@ import Synchronization
 
 /// What a transport knows about the process behind a peer.
 package struct RemoteProcess: Hashable, Sendable {
+  /// A process that has authenticated with an application's certificate.
+  package struct Application: Hashable, Sendable {
+    /// The name in its certificate.
+    package var name: String
+    package var highestFormatLevel: Int
+  }
   /// The release in its greeting.
   package var release: String
   /// The number of its volume messages, on the open connections, whose version or kind is unknown here.
   package var unknownMessages: UInt64 = 0
+  /// Nil for a process with full access.
+  package var application: Application?
 }
+
+/// Decides, on the connection's thread, whether an application's message is delivered to its peer.
+///
+/// The filter must pass the sender that the message names to `mayBeSender`.
+package typealias ApplicationFilter = @Sendable (_ message: Outgoing, _ mayBeSender: (PeerID) -> Bool) -> Bool
 
 /// Carries messages between processes over TCP, with mutual TLS 1.3 where they leave the machine.
 ///
@@ -85,12 +98,21 @@ public final class TCPTransport: Transport {
   package func flush(through nodes: any Transport) { exchange.flusher.withLock { $0 = nodes } }
   /// The peers of all processes that it is connected to, or of the one that it has dialled at an address.
   package func peers(at address: TCPAddress? = nil) -> [PeerID] { exchange.peers(at: address) }
-  /// Sends what is no envelope to another process; false where it is certain not to arrive.
+  /// Sends bytes other than a volume message to another process; returns false if they certainly will not arrive.
   @discardableResult
-  package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool {
+  package func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool = false) -> Bool {
     count(bytes)
-    return enqueue(bytes, for: peer, on: isBulk ? .bulk : .express)?.flush() != nil
+    let outlet = enqueue(bytes, for: peer, on: isBulk ? .bulk : .express, includingApplications: mayReachApplications)
+    return outlet?.flush() != nil
   }
+  /// Accepts the connections of applications from now on, which are refused by default.
+  package func acceptApplications(through filter: @escaping ApplicationFilter) {
+    exchange.acceptApplications(through: filter)
+  }
+  /// Whether this process has an application's bundle.
+  package var isApplication: Bool { exchange.tls?.name.application != nil }
+  /// The time at which this process's bundle expires, in seconds since 1970; nil without TLS.
+  package var bundleExpiry: Int64? { exchange.tls?.expiry }
 
   // MARK: Transport
 
@@ -128,8 +150,11 @@ public final class TCPTransport: Transport {
     messages.wrappingAdd(1, ordering: .relaxed)
     bytesSent.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
   }
-  private func enqueue(_ bytes: [UInt8], for peer: PeerID, on lane: Lane? = nil) -> Outlet? {
-    if !bytes.isEnvelope(above: exchange.formatLevel), let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes)),
+  private func enqueue(_ bytes: [UInt8], for peer: PeerID, on lane: Lane? = nil, includingApplications: Bool = true)
+    -> Outlet?
+  {
+    if !bytes.isEnvelope(above: exchange.formatLevel),
+      let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes), includingApplications: includingApplications),
       outlet.add(Frame(kind: .message, peer: peer, body: bytes))
     {
       return outlet
@@ -183,4 +208,9 @@ public final class TCPTransport: Transport {
       pause = min(pauseMax, 2 * pause)
     }
   }
+}
+
+extension PeerID {
+  /// Whether this is a writer, whose number is its epoch; readers and RPC endpoints have higher bits set.
+  package var isWriter: Bool { value >> 32 == 1 << 31 }
 }

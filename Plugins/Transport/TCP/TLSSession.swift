@@ -1,10 +1,35 @@
 import BorealisSystem
 import CBorealisTCP
 
-/// A process's key and certificate, and the authority whose certificates it takes.
+/// The common name of a certificate, which is a role, a space, and a name for people.
+///
+/// Any other name, such as one from a user's own authority, has the rights of a host.
+struct CertificateName: Sendable {
+  static let applicationPrefix = "application "
+  private let bytes: [UInt8]
+
+  fileprivate init(of certificate: OpaquePointer?) {
+    var name = [UInt8](repeating: 0, count: 128)
+    let count = borealis_tls_name(certificate, &name, Int32(name.count))
+    bytes = Array(name.prefix(max(0, Int(count))))
+  }
+  var isNode: Bool { bytes.starts(with: (ClusterAuthority.Role.node.rawValue + " ").utf8) }
+  /// The name of the application, or nil for any other role.
+  ///
+  /// The comparison is by bytes, like the one in the handshake.
+  var application: String? {
+    guard bytes.starts(with: Self.applicationPrefix.utf8) else { return nil }
+    return Connection.printable(Array(bytes.dropFirst(Self.applicationPrefix.utf8.count)))
+  }
+}
+
+/// A process's key and certificate, and the authority whose certificates it accepts.
 final class TLSContext: @unchecked Sendable {
   // @unchecked: OpenSSL lets any thread make sessions of a context that nobody changes.
   fileprivate let context: OpaquePointer
+  let name: CertificateName
+  /// The time at which the certificate or its authority expires, in seconds since 1970.
+  let expiry: Int64
 
   init(bundle: String) throws(TCPError) {
     guard access(bundle, R_OK) == 0 else {
@@ -16,9 +41,33 @@ final class TLSContext: @unchecked Sendable {
         "the file does not contain a key, its certificate and a certificate authority (\(String(cString: borealis_tls_reason(nil)))); copy it again"
       )
     }
-    self.context = context
+    var (start, end) = (Int64.min, Int64.max)
+    borealis_tls_validity(context, &start, &end)
+    if let problem = Self.problem(from: start, until: end) {
+      SSL_CTX_free(context)
+      throw TCPError(.certificates, bundle, problem)
+    }
+    (self.context, name, expiry) = (context, CertificateName(of: SSL_CTX_get0_certificate(context)), end)
   }
   deinit { SSL_CTX_free(context) }
+
+  /// Why a period of validity does not contain the present, or nil if it does.
+  private static func problem(from start: Int64, until end: Int64) -> String? {
+    let now = Int64(SystemClock.wallClock / 1_000_000_000)
+    if now < start {
+      return "the certificate is not valid before \(text(of: start)), and this machine's clock shows "
+        + "\(text(of: now)); correct the clock here, or on the machine that issued the certificate"
+    }
+    guard now > end else { return nil }
+    return "the certificate or its authority expired on \(text(of: end)), and this machine's clock shows "
+      + "\(text(of: now)); run `borealis certs` with a new directory, and replace all bundles of the cluster"
+  }
+  private static func text(of seconds: Int64) -> String {
+    var (moment, parts, text) = (time_t(seconds), tm(), [CChar](repeating: 0, count: 64))
+    gmtime_r(&moment, &parts)
+    let count = strftime(&text, 64, "%Y-%m-%d %H:%M:%S UTC", &parts)
+    return String(decoding: text.prefix(count).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+  }
 }
 
 /// One end of TLS between bytes in memory: it never touches a socket, and so never waits.
@@ -26,10 +75,12 @@ final class TLSSession: @unchecked Sendable {
   // @unchecked: its connection uses it under a lock.
   private let session: OpaquePointer
   private let part: UnsafeMutableRawBufferPointer
+  private let isApplication: Bool
 
   init?(_ context: TLSContext, isServer: Bool) {
     guard let session = borealis_tls_session(context.context, isServer ? 1 : 0) else { return nil }
     self.session = session
+    isApplication = context.name.application != nil
     part = .allocate(byteCount: 32 << 10, alignment: 16)
   }
   deinit {
@@ -38,11 +89,8 @@ final class TLSSession: @unchecked Sendable {
   }
 
   /// The name in the other end's certificate; nil before the handshake has ended.
-  var peerName: String? {
-    guard SSL_is_init_finished(session) == 1 else { return nil }
-    var name = [UInt8](repeating: 0, count: 128)
-    let count = borealis_tls_peer_name(session, &name, Int32(name.count))
-    return String(decoding: name.prefix(max(0, Int(count))), as: UTF8.self)
+  var peerName: CertificateName? {
+    SSL_is_init_finished(session) == 1 ? CertificateName(of: SSL_get0_peer_certificate(session)) : nil
   }
 
   /// Takes bytes of the socket, goes on with the handshake, and gives `reader` what they say.
@@ -61,6 +109,7 @@ final class TLSSession: @unchecked Sendable {
         throw FrameError(
           reason:
             "TLS failed (\(String(cString: borealis_tls_reason(session)))); both ends need bundles from the same certificate authority"
+            + (isApplication ? ", and release 0.2.0 does not accept an application's bundle" : "")
         )
       }
       reader.add(UnsafeRawBufferPointer(rebasing: part[..<Int(count)]))

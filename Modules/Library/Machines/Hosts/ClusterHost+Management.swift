@@ -78,7 +78,7 @@ extension ClusterHost {
     let byName = { (one: KnownProcess, other: KnownProcess) in
       (one.status.name, one.peer.value) < (other.status.name, other.peer.value)
     }
-    return link.processes + hosts.sorted(by: byName) + watching.sorted(by: byName)
+    return link.processes + (hosts + desk.applications).sorted(by: byName) + watching.sorted(by: byName)
   }
 
   /// Performs a planned failover to an instance on any host.

@@ -122,10 +122,13 @@ public final class ClusterHost: Sendable {
         "other hosts cannot connect to the wildcard address \(listening); listen on a specific address of this machine")
     }
     let identifier = configuration.identifier
+    // The readers of a server need its secrets, which an application does not get.
+    let needsSecrets = configuration.engine is any SecretKeepingEngine
     let link = try await onThread(throwing: { () throws(ClusterError) in
       do throws(MachinesError) {
         return try NodeLink(
-          cluster: identifier, options.nodes, options.security, listening: options.failover?.listening)
+          cluster: identifier, options.nodes, options.security, listening: options.failover?.listening,
+          allowsApplicationBundle: !needsSecrets)
       } catch { throw .storage(StorageBackendError(error)) }
     })
     let keys = options.failover.map { ClusterKeys($0.store, cluster: identifier) }
@@ -168,6 +171,7 @@ public final class ClusterHost: Sendable {
     desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
     desk.serve(.host) { [self] (request: HostRequest) in await answer(request) }
     desk.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
+    desk.acceptApplications(with: .host(cluster, sql))
     // Those who run tell of themselves within a moment, and the name must not be one of theirs.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
       state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }
@@ -290,7 +294,8 @@ extension Cluster {
   ///     for try await row in orders.reader.query("…") {}  // here, and it shows that commit
   ///
   /// The cluster must use SQLite and the default replication policy; use `ClusterHost` for other configurations. The
-  /// call returns when the reader accepts connections. Call `stop()` to leave the cluster.
+  /// call returns when the reader accepts connections. Call `stop()` to leave the cluster. An application's bundle
+  /// (`borealis certs --application`) is sufficient.
   ///
   /// - Throws: `.storage` if the storage nodes are unreachable; `.refused` if there is no writer within 30 seconds.
   public static func join(

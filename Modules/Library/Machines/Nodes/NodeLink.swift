@@ -23,14 +23,18 @@ final class NodeLink: Sendable {
   private let state = Guarded(State())
 
   /// Begins to dial; blocks while its own name is looked up.
-  init(cluster: String, _ written: [String], _ security: TCPOptions.Security, listening: String? = nil)
+  init(
+    cluster: String, _ written: [String], _ security: TCPOptions.Security, listening: String? = nil,
+    allowsApplicationBundle: Bool = false
+  )
     throws(MachinesError)
   {
     do throws(TCPError) { addresses = try written.map(TCPAddress.init) } catch { throw MachinesError(error) }
     guard !addresses.isEmpty, Set(addresses).count == addresses.count else {
       throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
-    desk = try RPCEndpoint(cluster: cluster, security, listening: listening)
+    desk = try RPCEndpoint(
+      cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle)
     desk.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
     for address in addresses { desk.transport.dial(address) }
   }
@@ -72,6 +76,7 @@ final class NodeLink: Sendable {
   /// Asks a machine for something, which is durable there on return; blocks.
   @discardableResult
   func ask(_ address: TCPAddress, _ request: MachineRequest) throws(MachinesError) -> MachineState {
+    guard !desk.transport.isApplication else { throw MachinesError(.invalidArgument, ApplicationAccess.refusal) }
     guard let peer = desk.others(at: address).first,
       let reply: MachineReply = blocking(on: { [desk] in await desk.call(peer, .machine, request) })
     else { throw MachinesError(.network, silence(of: address), advice: "check that machine and try again") }

@@ -77,6 +77,8 @@ public final class NodeServer: Sendable {
     }
     desk = try RPCEndpoint(cluster: membership?.roster.cluster ?? "", options.security, listening: options.listening)
     address = desk.transport.address ?? TCPAddress(host: "", port: 0)
+    desk.acceptApplications(
+      with: .storageNodes { [self] node in state.withLock { $0.fleet }?.host(node)?.promisedEpoch })
     do throws(MachinesError) { if let membership { try become(membership) } } catch {
       desk.close()
       throw error
@@ -217,8 +219,7 @@ public final class NodeServer: Sendable {
 
   private var report: MachineState {
     let (membership, fleet, hosts) = state.withLock { ($0.membership, $0.fleet, $0.hosts.keys.sorted()) }
-    // A writer's number is its epoch; those of readers and desks have higher bits.
-    let hasWriter = desk.transport.peers(at: nil).contains { $0.value >> 32 == 1 << 31 }
+    let hasWriter = desk.transport.peers(at: nil).contains(where: \.isWriter)
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
     report.process = desk.processReport
     guard let fleet else { return report }

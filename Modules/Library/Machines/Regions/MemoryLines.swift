@@ -94,14 +94,20 @@ final class MemoryLines: Sendable {
           \.key)
       }
     }
-    func send(_ bytes: [UInt8], to peer: PeerID) { _ = send(bytes, to: peer, isBulk: false) }
-    func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool) -> Bool {
+    func send(_ bytes: [UInt8], to peer: PeerID) {
+      _ = send(bytes, to: peer, isBulk: false, mayReachApplications: false)
+    }
+    func send(_ bytes: [UInt8], to peer: PeerID, isBulk: Bool, mayReachApplications: Bool) -> Bool {
       lines.send(bytes, on: Lane(from: region, to: peer, isBulk: isBulk))
     }
     // All ends are connected from the start, and carry no records.
     func dial(_ other: TCPAddress) {}
     func trouble(with address: TCPAddress) -> TCPError? { nil }
     func adopt(cluster: String) {}
+    // There are no certificates within one process.
+    func acceptApplications(through filter: @escaping ApplicationFilter) {}
+    var isApplication: Bool { false }
+    var bundleExpiry: Int64? { nil }
     // All Regions of one process run the same release.
     var formatLevel: Int { FormatLevel.supported }
     func raiseFormatLevel(to level: Int) {}

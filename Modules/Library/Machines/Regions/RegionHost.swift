@@ -248,7 +248,7 @@ extension RegionHost {
     defer { desk.close() }
     let watch = RegionWatch(desk)
     desk.transport.dial(address)
-    for _ in 0..<500 {
+    for _ in 0..<500 where desk.transport.trouble(with: address)?.code != .refused {
       if let report = watch.present.first?.report { return (report.cluster, report.engine) }
       ThreadSignal().wait(milliseconds: 20)
     }

@@ -6,6 +6,7 @@ final class SQLService: Sendable {
   private struct Key: Hashable {
     let caller: PeerID
     let session: UInt64
+    let isApplication: Bool
   }
   private struct Entry: Sendable {
     let session: ServedSession
@@ -20,13 +21,14 @@ final class SQLService: Sendable {
 
   init(_ cluster: Cluster) { self.cluster = cluster }
 
-  func answer(_ bytes: [UInt8], of caller: PeerID) async -> [UInt8] {
+  /// Performs one step of a connection; the connection of an application cannot reach beyond the volume.
+  func answer(_ bytes: [UInt8], of caller: PeerID, isApplication: Bool = false) async -> [UInt8] {
     do throws(SQLError) {
       guard let call = SQLCall(bytes) else {
         throw SQLError(
           .invalidArgument, "the instance's host cannot read the request; compare the releases in `borealis status`")
       }
-      return try await answer(call, Key(caller: caller, session: call.session)).encoded
+      return try await answer(call, Key(caller: caller, session: call.session, isApplication: isApplication)).encoded
     } catch { return SQLReply(failure: error).encoded }
   }
   private func answer(_ call: SQLCall, _ key: Key) async throws(SQLError) -> SQLReply {
@@ -40,7 +42,9 @@ final class SQLService: Sendable {
           LSN(call.number), timeoutMilliseconds: UInt64(clamping: milliseconds))
         return SQLReply(count: shows ? 1 : 0)
       }
-      let session = ServedSession(try await instance.engine.connect(), instance.engine)
+      let connection = try await instance.engine.connect()
+      if key.isApplication { try await Self.confine(connection) }
+      let session = ServedSession(connection, instance.engine)
       sessions.withLock { $0.updateValue(Entry(session: session), forKey: key) }?.session.close()
       return SQLReply()
     case .close:
@@ -54,9 +58,30 @@ final class SQLService: Sendable {
     }
   }
 
+  /// Restricts a connection to the volume, or closes it if its engine cannot do that.
+  ///
+  /// A connection to PostgreSQL is the superuser's, who could read the server's secrets and run programs.
+  static func confine(_ connection: any SQLConnection) async throws(SQLError) {
+    do throws(SQLError) {
+      guard let confinable = connection as? any ConfinableConnection else {
+        throw SQLError(
+          .invalidArgument,
+          "an application's bundle can run SQL only with SQLite; connect to the cluster's endpoint as a database user")
+      }
+      try await confinable.confine()
+    } catch {
+      connection.close()
+      throw error
+    }
+  }
+
   /// Notes the connections that another host says it has.
-  func claim(_ numbers: [UInt64], of caller: PeerID) {
-    sessions.withLock { for number in numbers { $0[Key(caller: caller, session: number)]?.unclaimed = 0 } }
+  func claim(_ numbers: [UInt64], of caller: PeerID, isApplication: Bool = false) {
+    sessions.withLock { sessions in
+      for number in numbers {
+        sessions[Key(caller: caller, session: number, isApplication: isApplication)]?.unclaimed = 0
+      }
+    }
   }
   /// Closes the connections of hosts that have gone, or have given them up; called ten times a second.
   func tick(isConnected: (PeerID) -> Bool) {

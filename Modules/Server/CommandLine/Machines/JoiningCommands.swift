@@ -12,10 +12,14 @@ struct CertsCommand: ParsableCommand {
     abstract: "Create a cluster's certificate authority and the certificates of its machines and applications.",
     discussion: """
         borealis certs orders --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+        borealis certs orders --host db4
         borealis certs orders --application shop
 
-      Pass a machine's file to `borealis join` or to --bundle. An application's file is a bundle that cannot act as a \
-      storage node. Every file contains a private key. Keep authority.pem secret: it can issue certificates for any role.
+      Pass a machine's file to `borealis join` or to --bundle. The files of machines and of --host give full control of \
+      the cluster. An application's file can read all data and run SQL, but it gets no secrets, cannot manage the cluster \
+      and is refused by etcd.
+
+      Every file contains a private key. Keep authority.pem secret: it can issue certificates for any role.
       """)
 
   @Argument(help: "The directory of the certificate authority. It is created on first use.") var directory: String
@@ -27,15 +31,23 @@ struct CertsCommand: ParsableCommand {
     help: ArgumentHelp(
       "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("Create a bundle for an application or for `borealis up --nodes`.", valueName: "name"))
+  @Option(
+    help: ArgumentHelp(
+      "Create a bundle for an additional host, a failover controller, a Region or `borealis up --nodes`.",
+      valueName: "name"))
+  var host: [String] = []
+  @Option(
+    help: ArgumentHelp("Create a restricted bundle for a Swift program that calls `Cluster.join`.", valueName: "name"))
   var application: [String] = []
 
   func validate() throws {
-    if machines.isEmpty, application.isEmpty { throw ValidationError("specify three machines or --application") }
+    if machines.isEmpty, host.isEmpty, application.isEmpty {
+      throw ValidationError("specify three machines, --host or --application")
+    }
   }
   func run() throws {
     let invitations = try invitations()
-    let names = invitations.map(\.machine) + application
+    let names = invitations.map(\.machine) + host + application
     for (i, name) in names.enumerated() {
       if let problem = IdentifierRules.problem(of: name) {
         throw ControlError("'\(name)' is not a valid name: it \(problem)")
@@ -54,9 +66,13 @@ struct CertsCommand: ParsableCommand {
       try Files.write(invitation.line + (Files.text(of: path) ?? ""), to: path, mode: 0o600)
       print("\(path): copy it to \(machine.address), and run `borealis join \(machine.name).pem` there")
     }
-    for name in application {
+    for name in host {
       try authority.makeBundle(for: .host, named: name, at: "\(directory)/\(name).pem")
-      print("\(directory)/\(name).pem: the bundle of application \(name)")
+      print("\(directory)/\(name).pem: the bundle of host \(name), which gives full control of the cluster")
+    }
+    for name in application {
+      try authority.makeApplicationBundle(named: name, at: "\(directory)/\(name).pem")
+      print("\(directory)/\(name).pem: the bundle of application \(name), which can only read pages and run SQL")
     }
   }
   private func invitations() throws -> [Invitation] {
@@ -98,13 +114,12 @@ struct JoinCommand: ParsableCommand {
     let (prefix, cluster) = (base == "/" ? "" : base, invitation.cluster)
     let folder = "\(prefix)/etc/borealis/\(cluster)"
     try Files.makeDirectory(folder, mode: 0o700)
-    // A bundle that is cut off must not take the place of one that works.
+    // A truncated or expired bundle must not replace one that works.
     try Files.write(bundle, to: folder + "/trial.pem", mode: 0o600)
     defer { unlink(folder + "/trial.pem") }
-    guard (try? TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))) != nil
-    else {
-      throw ControlError("the keys in \(file) are damaged; copy the file again")
-    }
+    do throws(TCPError) {
+      _ = try TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))
+    } catch { throw ControlError("the keys in \(file) cannot be used: \(error.detail)") }
     try Files.move(folder + "/trial.pem", to: folder + "/bundle.pem")
     try Files.write(authority, to: folder + "/authority.crt", mode: 0o644)
     let environment = invitation.environment(in: folder, etcdData: "\(prefix)/var/lib/borealis/\(cluster).etcd")

@@ -10,7 +10,7 @@ import Foundation
 struct SecurityOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "This machine's key and certificates, from `borealis certs`. Without a bundle, only loopback addresses are allowed.",
+      "This machine's key and certificates, from `borealis certs`. Without a bundle, only loopback addresses and processes of the same user are allowed.",
       valueName: "file"))
   var bundle: String?
   @Flag(help: "Connect to other machines without TLS. Any client that reaches a port can read and change all data.")

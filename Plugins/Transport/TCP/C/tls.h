@@ -5,6 +5,7 @@
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
 #include <string.h>
+#include <time.h>
 
 // What Swift cannot call of OpenSSL 3 by itself, since much of that is macros.
 
@@ -16,6 +17,28 @@ static inline const char *borealis_tls_reason(const SSL *session) {
   return verified != X509_V_OK ? X509_verify_cert_error_string(verified) : reason ? reason : "unknown error";
 }
 
+/// The only extended key usage of an application's certificate, an object identifier derived from a UUID (ITU-T X.667).
+/// Without the usages "TLS client" and "TLS server", etcd and release 0.2.0 refuse the certificate.
+#define BOREALIS_TLS_APPLICATION_USAGE "2.25.256189358496453138738769353019953240654"
+
+/// Writes the common name of a certificate; its length, or -1.
+static inline int borealis_tls_name(X509 *certificate, char *name, int size) {
+  return certificate ? X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name, size) : -1;
+}
+
+/// Makes one exception to OpenSSL's verification: an application's certificate may be used by a client.
+static inline int borealis_tls_verify(int is_valid, X509_STORE_CTX *chain) {
+  if (is_valid) return 1;
+  SSL *session = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
+  char name[128] = "";
+  borealis_tls_name(X509_STORE_CTX_get0_cert(chain), name, sizeof name);
+  if (X509_STORE_CTX_get_error(chain) != X509_V_ERR_INVALID_PURPOSE || X509_STORE_CTX_get_error_depth(chain) != 0 ||
+      !SSL_is_server(session) || strncmp(name, "application ", strlen("application ")) != 0)
+    return 0;
+  X509_STORE_CTX_set_error(chain, X509_V_OK);
+  return 1;
+}
+
 /// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands
 /// one of the authority there. Null where that fails.
 static inline SSL_CTX *borealis_tls_context(const char *bundle) {
@@ -23,7 +46,7 @@ static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   SSL_CTX *context = SSL_CTX_new(TLS_method());
   if (!context) return 0;
-  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, 0);
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, borealis_tls_verify);
   SSL_CTX_set_num_tickets(context, 0);
   // A key with a password is refused, and no terminal is asked for one.
   SSL_CTX_set_default_passwd_cb_userdata(context, "");
@@ -45,10 +68,22 @@ static inline SSL *borealis_tls_session(SSL_CTX *context, int is_server) {
   return session;
 }
 
-/// Writes the common name of the other end's certificate; its length, or -1.
-static inline int borealis_tls_peer_name(SSL *session, char *name, int size) {
-  X509 *peer = SSL_get0_peer_certificate(session);
-  return peer ? X509_NAME_get_text_by_NID(X509_get_subject_name(peer), NID_commonName, name, size) : -1;
+/// Narrows a period, in seconds since 1970, to the one in which a certificate is valid.
+static inline void borealis_tls_narrow(const X509 *certificate, int64_t *from, int64_t *until) {
+  struct tm parts;
+  if (ASN1_TIME_to_tm(X509_get0_notBefore(certificate), &parts) && timegm(&parts) > *from) *from = timegm(&parts);
+  if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &parts) && timegm(&parts) < *until) *until = timegm(&parts);
+}
+
+/// Narrows a period to the one in which both a context's own certificate and that of its authority are valid.
+static inline void borealis_tls_validity(SSL_CTX *context, int64_t *from, int64_t *until) {
+  X509 *own = SSL_CTX_get0_certificate(context), *issuer = 0;
+  X509_STORE_CTX *search = X509_STORE_CTX_new();
+  borealis_tls_narrow(own, from, until);
+  if (search && X509_STORE_CTX_init(search, SSL_CTX_get_cert_store(context), own, 0) == 1 &&
+      X509_STORE_CTX_get1_issuer(&issuer, search, own) == 1)
+    borealis_tls_narrow(issuer, from, until);
+  X509_free(issuer), X509_STORE_CTX_free(search);
 }
 
 static inline int borealis_tls_extend(X509 *certificate, X509 *issuer, int kind, const char *value) {
@@ -63,7 +98,7 @@ static inline int borealis_tls_extend(X509 *certificate, X509 *issuer, int kind,
 /// Fills a certificate in and signs it; it is an authority's where it is its own issuer.
 static inline int borealis_tls_sign(
     X509 *made, EVP_PKEY *key, X509 *issuer, EVP_PKEY *signer, const char *name, const char *names, uint64_t serial, long days) {
-  int is_authority = issuer == made;
+  int is_authority = issuer == made, is_application = strncmp(name, "application ", strlen("application ")) == 0;
   // It holds from yesterday, since clocks differ.
   return X509_set_version(made, 2) && ASN1_INTEGER_set_uint64(X509_get_serialNumber(made), serial) &&
          X509_gmtime_adj(X509_getm_notBefore(made), -86400) && X509_gmtime_adj(X509_getm_notAfter(made), days * 86400) &&
@@ -74,6 +109,7 @@ static inline int borealis_tls_sign(
          (is_authority || borealis_tls_extend(made, issuer, NID_authority_key_identifier, "keyid")) &&
          borealis_tls_extend(made, issuer, NID_basic_constraints, is_authority ? "critical,CA:TRUE,pathlen:0" : "critical,CA:FALSE") &&
          borealis_tls_extend(made, issuer, NID_key_usage, is_authority ? "critical,keyCertSign" : "critical,digitalSignature") &&
+         (!is_application || borealis_tls_extend(made, issuer, NID_ext_key_usage, "critical," BOREALIS_TLS_APPLICATION_USAGE)) &&
          (!names || borealis_tls_extend(made, issuer, NID_subject_alt_name, names)) &&
          X509_sign(made, signer, EVP_sha256());
 }
@@ -81,7 +117,8 @@ static inline int borealis_tls_sign(
 /// Makes a key and its certificate, as PEM that the caller frees; null where that fails.
 ///
 /// With `authority`, the PEM of an earlier call without one, that signs it and its certificate follows; else it is an
-/// authority itself. `names` is null, or what clients call its holder: "DNS:db1,IP:10.0.0.1".
+/// authority itself. `name` begins with the holder's role and a space. `names` is null, or what clients call its
+/// holder: "DNS:db1,IP:10.0.0.1".
 static inline char *borealis_tls_issue(const char *authority, const char *name, const char *names, uint64_t serial, long days) {
   BIO *in = authority ? BIO_new_mem_buf(authority, -1) : 0, *out = BIO_new(BIO_s_mem());
   EVP_PKEY *key = EVP_EC_gen("P-256"), *signer = in ? PEM_read_bio_PrivateKey(in, 0, 0, "") : 0;

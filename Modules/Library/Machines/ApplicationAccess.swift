@@ -1,0 +1,79 @@
+import Borealis
+import BorealisTCP
+
+/// Everything that a process does for a peer that has authenticated with an application's certificate.
+///
+/// The listeners and servers of an `RPCEndpoint` never see an application's messages, so whatever this file does not
+/// allow is denied. A process without an `ApplicationAccess`, such as a Region, refuses the connection itself.
+struct ApplicationAccess: Sendable {
+  /// The size of the largest volume message that a reader sends, with a margin.
+  static let volumeMessageBytesMax = 256
+
+  /// Whether a volume message may be delivered to a peer of this process.
+  var allows: @Sendable (MessageHeader, Message, _ receiver: PeerID) -> Bool
+  var listeners: [RPCMessage.Topic: RPCEndpoint.Listener] = [:]
+  var servers: [RPCMessage.Topic: RPCEndpoint.Server] = [:]
+
+  /// The access to storage nodes, which serve pages.
+  ///
+  /// - Parameter promisedEpoch: Returns the current volume epoch of a running node.
+  static func storageNodes(promisedEpoch: @escaping @Sendable (NodeID) -> VolumeEpoch?) -> ApplicationAccess {
+    ApplicationAccess { header, message, receiver in
+      switch message {
+      // A node adopts a higher epoch from any message, even from a read, and that would fence the writer.
+      case .readPage, .readPages: receiver.node.flatMap(promisedEpoch).map { header.volumeEpoch <= $0 } ?? false
+      default: false
+      }
+    }
+  }
+
+  /// The access to a host, which streams the writer's log to readers, runs SQL, and reports its status.
+  static func host(_ cluster: Cluster, _ sql: SQLService) -> ApplicationAccess {
+    var access = ApplicationAccess { _, message, receiver in
+      switch message {
+      case .attach, .readPoint, .detached: receiver.isWriter
+      default: false
+      }
+    }
+    // The rest of a report is ignored: it could name a writer assignment, or offer instances to the endpoints.
+    access.listeners[.hostReport] = { sender, body in
+      if let report = HostReport(json: body) { sql.claim(report.sessions, of: sender, isApplication: true) }
+    }
+    access.servers[.sql] = { caller, body in await sql.answer(body, of: caller, isApplication: true) }
+    access.servers[.host] = { _, body in
+      guard case .manage(.status)? = HostRequest(json: body) else {
+        return HostReply.failed(ManagementError(.refused, refusal)).json
+      }
+      return HostReply.managed(.status(await cluster.status())).json
+    }
+    return access
+  }
+
+  /// The explanation for a request that needs more rights.
+  static let refusal =
+    "an application's bundle cannot manage the cluster; run the command on a host, or use a bundle from "
+    + "`borealis certs --host`"
+}
+
+extension RPCMessage {
+  /// Whether this message may be sent to an application, which gets the reports that it needs and is never called.
+  var mayReachApplications: Bool {
+    switch kind {
+    case .notice: topic == .machineState || topic == .hostReport
+    case .reply, .working, .unknown: true
+    case .request, .probe, .cancel, .taken: false
+    }
+  }
+}
+
+extension RPCEndpoint {
+  /// The connected applications, under the names in their certificates.
+  var applications: [KnownProcess] {
+    let remote = transport.remoteProcesses
+    return others().compactMap { peer in
+      guard let process = remote[peer], let application = process.application else { return nil }
+      let report = ProcessReport(release: process.release, highestFormatLevel: application.highestFormatLevel)
+      return KnownProcess("application", application.name, peer: peer, report)
+    }
+  }
+}
