@@ -131,6 +131,7 @@ PARTS = [
          needs=("etcd",),
          sources=(*HOSTS, "Tests/Machines/")),
     Part("check", CI, 90, 1200, 'Tests/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("access", CI, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
     Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
     Part("ceph-proofs", LONG, 200, 1800,
