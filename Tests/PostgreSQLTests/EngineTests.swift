@@ -38,7 +38,8 @@ extension PostgreSQLTests {
       try await Self.withEngine { engine in
         let writer = try await TestWriter(engine, TestDisks())
         let place = engine.directory + "/elsewhere"
-        try SystemFiles.makeDirectory(place, mode: 0o700, owner: try ServiceUser.needed("postgres"))
+        let owner = writer.instance.attachment()?.database.server.configuration.account?.user
+        try SystemFiles.makeDirectory(place, mode: 0o700, owner: owner)
         let error = await #expect(throws: SQLError.self) {
           try await writer.execute("CREATE TABLESPACE fast LOCATION '\(place)'")
         }

@@ -97,6 +97,8 @@ extension Cluster {
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
         if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
+      case .killed(let name, let message):
+        log.add(ClusterEvent("instanceKilled", message, level: .warning, fields: ["instance": name.name]))
       case .backup(let event): log.add(.backup(event))
       case .volume(let event):
         switch event {

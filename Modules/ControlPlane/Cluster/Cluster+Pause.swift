@@ -1,5 +1,6 @@
 import BorealisCapacityScaler
 import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisInstanceHost
 import BorealisSystem
@@ -37,6 +38,7 @@ extension Cluster {
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
       // The first look spares everybody the closed endpoints; only the second one is certain.
       guard await !hasClients(members) else { return directory.noteWanted() }
+      guard await prepareEngines() else { return directory.noteWanted() }
       await readMeters()
       guard members.allSatisfy({ $0.state == .available }), directory.becomeDormant(unusedSince: moment) else { return }
       for i in members.indices { members[i].become(.changing) }
@@ -52,6 +54,17 @@ extension Cluster {
     }
     return false
   }
+  /// Has the engines write their changes while clients can still connect, so that the shutdown itself is short.
+  private func prepareEngines() async -> Bool {
+    for member in members {
+      guard let engine = member.run.flatMap(host.engine)?.pausable, await !engine.preparePause() else { continue }
+      post(
+        "pausePostponed", "the pause was postponed because the checkpoint of \(member.identifier) has not finished",
+        fields: ["instance": member.identifier.name])
+      return false
+    }
+    return true
+  }
   private func stayAwake() async {
     for i in members.indices where members[i].state == .changing { members[i].become(.available) }
     for member in members { publish(member.identifier) }
@@ -60,7 +73,13 @@ extension Cluster {
   }
   private func endEngines() async {
     await withTaskGroup(of: Void.self) { [host] group in
-      for run in members.compactMap(\.run) { group.addTask { await host.perform(.stop, on: run) } }
+      for run in members.compactMap(\.run) {
+        group.addTask {
+          // A pause is optional, so it is never the reason to kill a server.
+          await host.engine(of: run)?.pausable?.pause { await self.hasWaitingChanges }
+          await host.perform(.stop, on: run)
+        }
+      }
     }
     count(until: SystemClock.now)
     for i in members.indices {

@@ -338,5 +338,7 @@ public actor Cluster {
   }
   /// Whether a change is under way.
   var isChanging: Bool { isBusy }
+  /// Whether a resume, another change or the stop is waiting for the current change.
+  var hasWaitingChanges: Bool { !queue.isEmpty }
 
 }

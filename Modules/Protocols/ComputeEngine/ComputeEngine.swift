@@ -62,6 +62,8 @@ public struct InstanceStart: Sendable {
   ///
   /// The phrase completes "NAME waits for …". The closure can be called on any thread and does not block.
   public let onWait: @Sendable (String) -> Void
+  /// Receives a message for operators when a graceful shutdown has ended with a kill; it does not block.
+  package var onKill: @Sendable (String) -> Void = { _ in }
 
   /// Makes the order to start an instance.
   public init(

@@ -21,12 +21,7 @@ struct ControlReception {
         switch subject() {
         case .running(let service): return try ControlSession(socket, service).run(request)
         case .starting(let start, let onStop): try answer(request, during: start, onStop)
-        case .stopping(let since):
-          let seconds = SystemClock.now.nanoseconds(since: since) / 1_000_000_000
-          try socket.write(
-            request.command == "stop"
-              ? ControlReply.done("")
-              : Self.changing("the cluster in \(directory) is being stopped, \(seconds) s so far"))
+        case .stopping(let since, let cluster): try answer(request, stoppingSince: since, cluster)
         }
         next = try socket.read(ControlRequest.self)
       }
@@ -48,6 +43,15 @@ struct ControlReception {
       try socket.write(
         Self.changing(
           "the cluster in \(directory) is starting: \(start.step), \(start.milliseconds / 1000) s so far"))
+    }
+  }
+  private func answer(_ request: ControlRequest, stoppingSince since: Instant, _ cluster: Cluster?) throws {
+    switch request.command {
+    case "stop": try socket.write(ControlReply.done(""))
+    case "stop-progress": try socket.write(ControlReply.done(cluster?.underWay.joined(separator: "; ") ?? ""))
+    default:
+      let seconds = SystemClock.now.nanoseconds(since: since) / 1_000_000_000
+      try socket.write(Self.changing("the cluster in \(directory) is being stopped, \(seconds) s so far"))
     }
   }
   private static func changing(_ text: String) -> ControlReply {

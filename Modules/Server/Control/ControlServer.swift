@@ -13,7 +13,7 @@ public final class ControlServer: Sendable {
   enum Subject: Sendable {
     case starting(ClusterStart, onStop: @Sendable () -> Void)
     case running(ManagementService)
-    case stopping(since: Instant)
+    case stopping(since: Instant, Cluster? = nil)
   }
   private let directory: String
   private let path: String
@@ -95,7 +95,12 @@ public final class ControlServer: Sendable {
   }
   /// Tells everybody who comes from now on that the cluster is being stopped; who is there already may end what is
   /// under way.
-  public func beginStop() { subject.withLock { $0 = .stopping(since: SystemClock.now) } }
+  public func beginStop() {
+    subject.withLock { subject in
+      let cluster: Cluster? = if case .running(let service) = subject { service.cluster } else { nil }
+      subject = .stopping(since: SystemClock.now, cluster)
+    }
+  }
 
   /// Listens no more.
   public func stop() {

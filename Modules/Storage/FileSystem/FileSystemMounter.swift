@@ -71,6 +71,8 @@ public struct MountOptions: Sendable {
   ///
   /// The target of a link may be outside the volume. If nil, links are always allowed.
   public var refusesLinks: (@Sendable () -> Bool)?
+  /// The translation of file owners, or nil to show the stored ones; only an `OwnerMappingMounter` applies it.
+  package var ownerMapping: OwnerMapping?
   /// Creates the default options.
   public init() {}
 }

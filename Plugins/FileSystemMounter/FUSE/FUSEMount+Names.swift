@@ -34,10 +34,11 @@ extension FUSEMount {
     func has(_ bit: Int32) -> Bool { which & bit != 0 }
     func time(_ t: timespec) -> Int64 { Int64(t.tv_sec) &* 1_000_000_000 &+ Int64(t.tv_nsec) }
     let now = Int64(clamping: SystemClock.wallClock)
+    let mapping = caching.ownerMapping
     var change = AttributeChange()
     if has(FUSE_SET_ATTR_MODE) { change.mode = UInt16(numbers.st_mode & 0o7777) }
-    if has(FUSE_SET_ATTR_UID) { change.uid = numbers.st_uid }
-    if has(FUSE_SET_ATTR_GID) { change.gid = numbers.st_gid }
+    if has(FUSE_SET_ATTR_UID) { change.uid = mapping?.storing(user: numbers.st_uid) ?? numbers.st_uid }
+    if has(FUSE_SET_ATTR_GID) { change.gid = mapping?.storing(group: numbers.st_gid) ?? numbers.st_gid }
     if has(FUSE_SET_ATTR_SIZE) { change.size = UInt64(max(0, numbers.st_size)) }
     if has(FUSE_SET_ATTR_ATIME) { change.accessed = time(numbers.st_atim) }
     if has(FUSE_SET_ATTR_MTIME) { change.modified = time(numbers.st_mtim) }

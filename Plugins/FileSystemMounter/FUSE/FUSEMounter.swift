@@ -51,3 +51,5 @@ public struct FUSEMounter: FileSystemMounter {
     return mount
   }
 }
+
+extension FUSEMounter: OwnerMappingMounter {}

@@ -38,8 +38,10 @@ struct FUSERequest: Sendable {
   /// Who a new inode belongs to.
   func owner(mode: UInt32) -> FileOwner {
     let context = fuse_req_ctx(raw)
+    let (user, group, mapping) = (context?.pointee.uid ?? 0, context?.pointee.gid ?? 0, mount.caching.ownerMapping)
     return FileOwner(
-      mode: UInt16(mode & 0o7777), uid: context?.pointee.uid ?? 0, gid: context?.pointee.gid ?? 0)
+      mode: UInt16(mode & 0o7777), uid: mapping?.storing(user: user) ?? user,
+      gid: mapping?.storing(group: group) ?? group)
   }
 
   // MARK: Answering
@@ -56,7 +58,7 @@ struct FUSERequest: Sendable {
     case .done: code = fuse_reply_err(raw, 0)
     case .error(let number): code = fuse_reply_err(raw, number)
     case .attributes(let attributes):
-      var numbers = attributes.numbers
+      var numbers = caching.numbers(attributes)
       code = fuse_reply_attr(raw, &numbers, caching.seconds(of: attributes.type))
     case .entry(let attributes):
       var entry = caching.entry(attributes)
@@ -115,6 +117,8 @@ struct KernelCaching: Sendable {
   let keepsData: Bool
   /// Whether data is not kept at all; files can then be mapped privately, and not shared.
   let isDirect: Bool
+  /// The translation of the owners in all attributes that the kernel receives.
+  let ownerMapping: OwnerMapping?
 
   /// A day: nobody but this mount changes the files, so it could be for ever.
   private static let longSeconds = 86400.0
@@ -123,6 +127,7 @@ struct KernelCaching: Sendable {
     let mayMove = options.contentsMayMove || !isStill
     seconds = mayMove ? 0 : KernelCaching.longSeconds
     keepsData = !mayMove
+    ownerMapping = options.ownerMapping
     // What is written in place and not synced with its times, or not yet, shows in neither size nor time: the kernel
     // would not notice.
     isDirect = options.bypassesKernelCache || mayMove
@@ -141,8 +146,16 @@ struct KernelCaching: Sendable {
     entry.ino = attributes.inode.value
     // Numbers of inodes are never used twice.
     entry.generation = 1
-    entry.attr = attributes.numbers
+    entry.attr = numbers(attributes)
     return entry
+  }
+  /// Returns the attributes as the kernel is to see them.
+  func numbers(_ attributes: FileAttributes) -> borealis_stat {
+    var numbers = attributes.numbers
+    if let owner = ownerMapping?.showing(.init(user: attributes.uid, group: attributes.gid)) {
+      (numbers.st_uid, numbers.st_gid) = (owner.user, owner.group)
+    }
+    return numbers
   }
 }
 

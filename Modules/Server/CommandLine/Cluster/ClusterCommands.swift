@@ -216,14 +216,28 @@ struct DownCommand: ParsableCommand {
       return try clearUp()
     }
     try client.ask(ControlRequest(.stop), within: ControlClient.patience)
-    guard client.waitForEnd(seconds: 60) else {
+    try awaitEnd(client)
+    print("the cluster in \(directory) was stopped")
+  }
+  /// Waits for the process to exit, and prints what it is waiting for.
+  ///
+  /// An instance that is shutting down has a timeout of its own, so that time does not count against the minute.
+  private func awaitEnd(_ client: ControlClient) throws {
+    var busyAt = ContinuousClock.now
+    while !client.waitForEnd(seconds: 5) {
+      let observer = try? ControlClient(directory: directory, duringStart: true)
+      let progress = try? observer?.ask(ControlRequest("stop-progress"), within: ControlClient.patience)
+      if let progress, !progress.isEmpty {
+        tell("stopping: \(printable(progress))")
+        if progress.contains("to shut down") { busyAt = .now }
+      }
+      guard ContinuousClock.now - busyAt >= .seconds(60) else { continue }
       throw ControlError(
         """
-        the cluster in \(directory) is still running one minute after the stop request; check the output of \
-        `borealis up`, or kill that process (acknowledged commits are safe)
+        the cluster in \(directory) is still running and has reported no progress for one minute; check the output \
+        of `borealis up`, or kill that process (acknowledged commits are safe)
         """)
     }
-    print("the cluster in \(directory) was stopped")
   }
   /// Nobody runs it, and its process had no time to.
   private func clearUp() throws {

@@ -8,6 +8,8 @@ import Synchronization
 /// Where clusters and instances have their directories, and who uses which of them.
 ///
 ///     DIRECTORY/CLUSTER/secrets/                  superuser-password, cluster-password, ca.crt, ca.key, databases
+///     DIRECTORY/CLUSTER/user-id                   the private user ID of the servers, for operators
+///     DIRECTORY/CLUSTER/service-user              optional: an account that the operator has chosen instead
 ///     DIRECTORY/CLUSTER/INSTANCE/address          where it listens, kept over restarts
 ///     DIRECTORY/CLUSTER/INSTANCE/certificates/    its certificate: to make one takes longer than to start a server
 ///     DIRECTORY/CLUSTER/INSTANCE/log              what its servers say; log.1 is the one before
@@ -29,6 +31,8 @@ final class EngineDirectories: Sendable {
   private let homeless = Mutex<[String: Instant]>([:])
   /// The major version of each cluster's servers, once one has started here.
   private let versions = Mutex<[String: Int]>([:])
+  /// The identity of each cluster's servers, once one has started here.
+  private let accounts = Mutex<[String: ServerAccount]>([:])
   /// Secrets are made by one at a time.
   private let turn = Mutex<Void>(())
   /// Addresses are chosen by one at a time.
@@ -40,6 +44,26 @@ final class EngineDirectories: Sendable {
 
   func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
   func home(_ cluster: String, _ instance: InstanceIdentifier) -> String { "\(root)/\(cluster)/\(instance)" }
+
+  /// Returns the identity of a cluster's servers, or nil unless this process runs as root; blocks.
+  func account(
+    of cluster: String, _ options: PostgreSQLOptions, _ mounter: any FileSystemMounter
+  ) throws(PostgreSQLError) -> ServerAccount? {
+    try accounts.withLock { accounts throws(PostgreSQLError) in
+      if let known = accounts[cluster] { return known }
+      let directory = "\(root)/\(cluster)"
+      guard let account = try ServerAccount.choose(for: directory, options, mounter) else { return nil }
+      // Instances that do not start again may have left keys and passwords that an earlier user can read.
+      for home in SystemFiles.names(in: directory).map({ "\(directory)/\($0)" }) {
+        let folders = ["certificates"] + SystemFiles.names(in: home).filter { Int($0) != nil }.map { $0 + "/server" }
+        for folder in folders where SystemFiles.exists("\(home)/\(folder)") {
+          try account.restrict("\(home)/\(folder)")
+        }
+      }
+      accounts[cluster] = account
+      return account
+    }
+  }
 
   /// Takes a directory for a life of an instance.
   ///

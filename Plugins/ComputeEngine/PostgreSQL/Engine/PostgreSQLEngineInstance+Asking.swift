@@ -10,10 +10,21 @@ struct BriefQuestion: Sendable {
   let answer: Task<Result<[SQLRow], SQLError>, Never>
 }
 
+/// An attempt to open the connection for health checks, which all checks share until it ends.
+struct ProbeAttempt: Sendable {
+  let server: PostgreSQLServer
+  let result: Task<Result<SessionThread, SQLError>, Never>
+}
+
 // Questions of the cluster's own to the server.
 extension PostgreSQLEngineInstance {
   /// Time between two questions to such a server, in milliseconds.
   private static let briefMilliseconds: UInt64 = 1000
+  /// The timeout of the connection attempts that are repeated, in milliseconds, which is too long to expire.
+  ///
+  /// A backend takes its slot before it starts up and notices a lost client only afterwards, so abandoned attempts
+  /// would accumulate. An attempt ends at the latest when its server does.
+  static let attemptMilliseconds: UInt64 = 86_400_000
 
   /// Asks the server something, on the connection that is kept for it.
   ///
@@ -31,12 +42,12 @@ extension PostgreSQLEngineInstance {
     guard let attachment = attachment() else {
       throw SQLError(.connectionLost, "the instance has stopped", instance: identifier.name)
     }
-    let (probe, isKept): (SessionThread, Bool)
+    let probe: SessionThread
     do throws(SQLError) {
       guard let new = try await newProbe(attachment, timeoutMilliseconds / 2) else {
         return try await askBriefly(attachment.database.server, sql, timeoutMilliseconds / 2)
       }
-      (probe, isKept) = new
+      probe = new
     } catch {
       // One that has hung refuses as well, once those who wait for it have taken all: a connection that is open tells.
       guard error.code == .tooManyConnections, let reserve = state.withLock({ $0.own.reserve }),
@@ -44,8 +55,6 @@ extension PostgreSQLEngineInstance {
       else { throw error }
       return rows
     }
-    // Another check was faster, or this was the server before: the connection serves this once.
-    defer { if !isKept { probe.close() } }
     return try await ask(probe, sql)
   }
   private func ask(_ probe: SessionThread, _ sql: String) async throws(SQLError) -> [SQLRow] {
@@ -65,28 +74,42 @@ extension PostgreSQLEngineInstance {
       throw SQLError(.engine, "\(error)", instance: identifier.name)
     }
   }
-  /// The connection that is kept, opened anew; nil where its database does not let in, or not now.
-  private func newProbe(
-    _ attachment: Attachment, _ timeoutMilliseconds: UInt64
-  ) async throws(SQLError) -> (SessionThread, isKept: Bool)? {
+  /// Opens the connection that is kept, and returns nil if its database refuses it or has not answered yet.
+  private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
+    -> SessionThread?
+  {
     guard !engine.directories.isHomeless(cluster) else { return nil }
-    let new: SessionThread
-    do throws(SQLError) {
-      new = try await connectProbe(attachment.database.server, timeoutMilliseconds: timeoutMilliseconds)
-    } catch {
-      if error.code == .tooManyConnections || error.state == SQLState.notThere { throw error }
-      // Who wants into a database that is being dropped gets no answer before that is done.
-      if error.isAnswer { engine.directories.noteHomeless(cluster) }
-      return nil
+    let server = attachment.database.server
+    let attempt = state.withLock { state in
+      if let known = state.own.attempt, known.server === server { return known.result }
+      let result = Task { await self.openProbe(attachment) }
+      state.own.attempt = ProbeAttempt(server: server, result: result)
+      return result
     }
-    let isKept = state.withLock { state in
+    switch await withTimeLimit(milliseconds: timeoutMilliseconds, { await attempt.value }) {
+    case .success(let probe)?: return probe
+    case .failure(let error)? where error.code == .tooManyConnections || error.state == SQLState.notThere: throw error
+    // A connection to a database that is being dropped gets no answer until that has finished.
+    default: return nil
+    }
+  }
+  private func openProbe(_ attachment: Attachment) async -> Result<SessionThread, SQLError> {
+    let server = attachment.database.server
+    // Last, so that every check finds either the attempt or its connection.
+    defer { state.withLock { if $0.own.attempt?.server === server { $0.own.attempt = nil } } }
+    let new: SessionThread
+    do throws(SQLError) { new = try await connectProbe(server, timeoutMilliseconds: Self.attemptMilliseconds) } catch {
+      if error.isAnswer, error.code != .tooManyConnections { engine.directories.noteHomeless(cluster) }
+      return .failure(error)
+    }
+    // A connection that is not kept closes when the checks that waited for it have released it.
+    state.withLock { state in
       guard !state.isTerminated, !state.own.isChanging, state.own.probe == nil,
         state.attachment?.generation == attachment.generation
-      else { return false }
+      else { return }
       state.own.probe = new
-      return true
     }
-    return (new, isKept)
+    return .success(new)
   }
   /// Asks on a connection that ends at once, to whichever database lets in.
   ///
@@ -95,13 +118,15 @@ extension PostgreSQLEngineInstance {
   private func askBriefly(
     _ server: PostgreSQLServer, _ sql: String, _ timeoutMilliseconds: UInt64
   ) async throws(SQLError) -> [SQLRow] {
-    let answer = state.withLock { state in
-      if let known = state.own.question, known.sql == sql, known.server === server { return known.answer }
-      let answer = Task { await self.answer(of: server, to: sql) }
-      state.own.question = BriefQuestion(sql: sql, server: server, answer: answer)
-      return answer
-    }
-    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { await answer.value }
+    let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { () -> Result<[SQLRow], SQLError>? in
+      repeat {
+        let question = self.pendingQuestion(server, orAsk: sql)
+        let answer = await question.answer.value
+        if question.sql == sql { return answer }
+      } while SystemClock.now < deadline
+      return nil
+    }.flatMap(\.self)
     if case .success(let rows)? = answered { return rows }
     if case .failure(let error)? = answered, error.state != nil { throw error }
     guard await onThread({ ProcessTree.hasClientWaitingForLock(below: server.pid) }) else {
@@ -112,13 +137,23 @@ extension PostgreSQLEngineInstance {
       .busy, "new connections are waiting for a lock", engineCode: SQLState.engineCode(SQLState.lockNotAvailable),
       instance: identifier.name)
   }
+  /// Returns the question that the server is being asked, and asks `sql` if there is none.
+  private func pendingQuestion(_ server: PostgreSQLServer, orAsk sql: String) -> BriefQuestion {
+    state.withLock { state in
+      if let known = state.own.question, known.server === server { return known }
+      let question = BriefQuestion(sql: sql, server: server, answer: Task { await self.answer(of: server, to: sql) })
+      state.own.question = question
+      return question
+    }
+  }
   private func answer(of server: PostgreSQLServer, to sql: String) async -> Result<[SQLRow], SQLError> {
     let target = server.ownTarget(for: .health).orElse(
       engine.directories.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
       version: server.installation.version)
     var result: Result<[SQLRow], SQLError>
     do throws(SQLError) {
-      let brief = try await SessionThread.connect(target, instance: identifier.name)
+      let brief = try await SessionThread.connect(
+        target, instance: identifier.name, timeoutMilliseconds: Self.attemptMilliseconds)
       defer { brief.close() }
       result = .success(try await typed { try await brief.perform { try $0.query(sql, parameters: []) } })
     } catch { result = .failure(error) }

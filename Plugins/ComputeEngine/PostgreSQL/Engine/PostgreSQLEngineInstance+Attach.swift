@@ -88,6 +88,7 @@ extension PostgreSQLEngineInstance {
       state.own.staleness = nil
       state.own.probe = probe
       state.own.askableAt = .zero
+      state.own.slots = SlotWatch()
       return true
     }
   }
@@ -138,6 +139,7 @@ extension PostgreSQLEngineInstance {
   private func noteLog(_ line: String) {
     // One of the writer's is enough: the file is the volume's.
     if role == .writer, line.contains("] postmaster LOG:  received SIGHUP") { tellSettingsWithoutEffect(after: line) }
+    if SlotWatch.isRefusal(line) { state.withLock { $0.own.slots.refusedAt = SystemClock.now } }
     guard let staleness = Self.staleness(in: line) else { return }
     state.withLock { state in
       if state.own.role == .reader, state.own.staleness == nil { state.own.staleness = staleness }

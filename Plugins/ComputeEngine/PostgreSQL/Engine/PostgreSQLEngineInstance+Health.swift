@@ -41,6 +41,7 @@ extension PostgreSQLEngineInstance {
       throw EngineError(
         .unresponsive, identifier, silence ?? "the server did not respond within \(timeoutMilliseconds) ms")
     }
+    try checkSlots(attachment.database.server)
     if let nice = engine.options.sessionNice { ProcessorShare.own.set(nice) }
     guard !isReader else {
       if let staleness, state.withLock({ $0.own.staleness != nil }) { throw end(attachment, staleness) }
@@ -96,7 +97,8 @@ extension PostgreSQLEngineInstance {
     if let known = engine.directories.verifier(of: cluster), rows.first?[0] == .text(known) { return }
     state.withLock { $0.own.isMendingRole = true }
     Task { [weak self, engine, cluster, identifier] in
-      let session = try? await SessionThread.connect(server.ownTarget(for: .role), instance: identifier.name)
+      let session = try? await SessionThread.connect(
+        server.ownTarget(for: .role), instance: identifier.name, timeoutMilliseconds: Self.attemptMilliseconds)
       _ = try? await session?.perform { try engine.makeRole(of: cluster, on: $0) }
       session?.close()
       self?.state.withLock { $0.own.isMendingRole = false }
@@ -249,7 +251,8 @@ extension PostgreSQLEngineInstance {
     }
     guard isFirst else { return false }
     Task { [weak self, identifier] in
-      let session = try? await SessionThread.connect(writer, instance: identifier.name)
+      let session = try? await SessionThread.connect(
+        writer, instance: identifier.name, timeoutMilliseconds: Self.attemptMilliseconds)
       _ = try? await session?.perform {
         try $0.execute(
           "set synchronous_commit = off; select pg_logical_emit_message(true, 'borealis', '')", parameters: [])

@@ -1,4 +1,5 @@
 public import BorealisComputeEngine
+import BorealisCore
 import BorealisSystem
 import Synchronization
 
@@ -10,21 +11,41 @@ extension PostgreSQLEngineInstance {
     return await onThread { server.meter.withLock { $0.measure(server.pid, server.configuration) } }
   }
 
-  /// Whether a client of another process is connected or logs in, or logical replication runs in either direction.
+  /// Whether a client of another process is connected or logging in, or the server is doing work of its own.
+  ///
+  /// Logical replication in either direction and running background jobs always count. Autovacuum counts for at most
+  /// one hour.
   public func hasOtherClients() async -> Bool {
     guard let database = attachment()?.database else { return false }
     let answer = await withTimeLimit(milliseconds: 5000) { [self] in
       // In the order in which a client passes them, so that none slips through: the socket's queue, the login, the
       // server's list.
       guard await onThread({ database.door.isQueueServed() && !Self.hasArrivals(database.server) }) else { return true }
-      return (try? await ask(Self.clientQuery, 2000))?.first?[0] != .integer(0)
+      guard let row = (try? await ask(Self.clientQuery, 2000))?.first, row[0] == .integer(0) else { return true }
+      return countsVacuum(isRunning: row[1] != .integer(0))
     }
     return answer ?? true
   }
+  private func countsVacuum(isRunning: Bool) -> Bool {
+    state.withLock { state in
+      let (now, lastUse) = (SystemClock.now, Instant(nanoseconds: state.statistics.lastUse))
+      let since = state.own.vacuumingSince.flatMap { $0 >= lastUse ? $0 : nil } ?? now
+      state.own.vacuumingSince = isRunning ? since : nil
+      return isRunning && .nanoseconds(now.nanoseconds(since: since)) < state.own.vacuumLimit
+    }
+  }
+  /// Counts clients and jobs, and separately the autovacuum workers that are processing a table.
+  ///
+  /// An extension chooses the `backend_type` of its workers. The launchers and schedulers that start jobs run forever,
+  /// and PostgreSQL's auxiliary processes have neither a state nor a transaction.
   private static let clientQuery = """
-    select count(*) from pg_stat_get_activity(null)
-    where \(OwnConnection.isOther) or backend_type like 'logical replication%worker'
-      or backend_type = 'walsender' and pg_get_userbyid(usesysid) <> '\(ClusterRole.name)'
+    select count(*) filter (
+        where \(OwnConnection.isOther) or backend_type like 'logical replication%worker'
+          or backend_type = 'walsender' and pg_get_userbyid(usesysid) <> '\(ClusterRole.name)'
+          or backend_type not in ('client backend', 'walsender', 'autovacuum worker')
+            and backend_type !~* '(launcher|scheduler)$' and (state <> 'idle' or xact_start is not null)),
+      count(*) filter (where backend_type = 'autovacuum worker' and query like 'autovacuum:%')
+    from pg_stat_get_activity(null)
     """
   /// Whether a process of the server is with a client that has not logged in yet.
   ///

@@ -28,6 +28,14 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     /// When a server without that connection is to be asked next, and what it is being asked now.
     var askableAt = Instant.zero
     var question: BriefQuestion?
+    /// The attempt to open `probe` that is in progress.
+    var attempt: ProbeAttempt?
+    /// Whether the cluster's own connections are the reason for which the server refuses clients.
+    var slots = SlotWatch()
+    /// Since when autovacuum alone has kept the cluster from pausing.
+    var vacuumingSince: Instant?
+    /// The longest time for which it may do so.
+    var vacuumLimit = Duration.seconds(3600)
     /// A writer's connection for the checkpoints of a handover: clients may have taken all others.
     var reserve: SessionThread?
     /// Whether the cluster's own role is being made what it has to be, and when it is to be looked at next.
@@ -54,6 +62,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let onLog: @Sendable (LogLevel, String) -> Void
   /// Tells the cluster what a start waits for.
   let onWait: @Sendable (String) -> Void
+  /// Reports that the server was killed during its shutdown.
+  let onKill: @Sendable (String) -> Void
   let state: InstanceState<Attachment, ServerState>
 
   init(engine: PostgreSQLEngine, _ start: InstanceStart) {
@@ -62,6 +72,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     cluster = start.cluster
     onLog = start.onLog
     onWait = start.onWait
+    onKill = start.onKill
     state = InstanceState(start, own: ServerState())
   }
   deinit { terminate() }
@@ -134,7 +145,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
   /// Writes a checkpoint on the connection that is kept for it, or on a new one where that was ended; whether it was
   /// written in time.
-  private func writeCheckpoint() async -> Bool {
+  func writeCheckpoint() async -> Bool {
     for _ in 0..<2 {
       if state.withLock({ $0.own.reserve == nil }), let server = attachment()?.database.server {
         await reserveSession(server, anywhere: true)
@@ -168,21 +179,10 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// read and replay.
   public func finishHandover(timeoutMilliseconds: UInt64) async {
     guard let server = attachment()?.database.server else { return }
-    await onThread { _ = server.stop(milliseconds: timeoutMilliseconds) }
+    let wasWriting = role == .writer && server.isRunning
+    let isClean = await onThread { server.stop(milliseconds: timeoutMilliseconds) }
+    if wasWriting, !isClean { reportKill("it did not shut down within the \(timeoutMilliseconds) ms of a failover") }
   }
-  /// Ends the server in good order when its transactions have ended, after a second at the latest.
-  public func stop() async {
-    _ = await drain(timeoutMilliseconds: 1000)
-    let (attachment, own) = end()
-    for session in own { session.close() }
-    guard let attachment else { return }
-    await onThread {
-      attachment.database.stop(milliseconds: PostgreSQLEngineInstance.stopMilliseconds)
-      attachment.database.storage.close()
-    }
-  }
-  /// How long a server may take for its last checkpoint, and the mount for its end.
-  private static let stopMilliseconds: UInt64 = 5000
 
   /// Ends the server and all its processes at once, and its mount: what was not acknowledged is not.
   public func terminate() {
@@ -195,7 +195,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
       session.close()
     }
   }
-  private func end() -> (Attachment?, [SessionThread]) {
+  func end() -> (Attachment?, [SessionThread]) {
     state.withLock { state in
       defer {
         state.isTerminated = true

@@ -91,10 +91,20 @@ public struct PostgreSQLOptions: Sendable {
   /// `RLIMIT_NICE`. The value applies to everything in the session, including the shell that started this process, so
   /// it is reverted for ten minutes when a server does not respond.
   public var sessionNice: Int? = -5
-  /// The user that runs the servers if this process runs as root, which PostgreSQL does not allow.
+  /// The account that runs the servers if this process runs as root, which PostgreSQL does not allow.
   ///
-  /// The user needs a private group, because that group can read the servers' keys.
-  public var serviceUser = "postgres"
+  /// Unless you assign this property, each cluster's servers run under a numeric user ID of their own, which isolates
+  /// them from all other servers on the machine, and `postgres` only runs `initdb`. Clusters to which you assign the
+  /// same account are not isolated from each other. The account needs a private group, because that group can read the
+  /// servers' keys.
+  public var serviceUser = "postgres" { didSet { hasServiceUser = true } }
+  /// Whether `serviceUser` was assigned.
+  private(set) var hasServiceUser = false
+  /// The time without progress after which a writer that is shutting down is killed.
+  ///
+  /// A shutdown that makes progress may take any time. A pause applies this timeout only when a client, a change or
+  /// a stop is waiting for it.
+  public var stopTimeout = Duration.seconds(60)
   /// The directories that are searched for a PostgreSQL installation.
   public var places = PostgreSQLInstallation.places
   /// The time in milliseconds after which a starting server that makes no progress is terminated.

@@ -52,8 +52,8 @@ final class ServedDatabase: Sendable {
     let directories = order.engine.directories
     var mounted: (any MountedFileSystem)?
     do {
-      let owner = try ServiceUser.needed(order.engine.options.serviceUser)
-      let isNew = try view.prepare(owner)
+      let account = try directories.account(of: order.cluster, order.engine.options, order.engine.mounter)
+      let isNew = try view.prepare(account?.named)
       // Somebody has changed the engine's name: an empty server would start beside the data.
       if isNew, let other = try? view.files.attributes(at: "/main.db"), other.size > 0 {
         throw PostgreSQLError(
@@ -64,11 +64,14 @@ final class ServedDatabase: Sendable {
       let onWait = order.onWait
       let promised = PromisedRoom(pageSize: view.files.pageSize)
       let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
+      if isNew { try order.initialize(view.files, in: path, account, limit) }
       // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files.
       let hasStarted = Flag()
-      let mount = try order.mount(view.files, in: path, owner, limit) { hasStarted.isRaised }
+      let mount = try order.mount(view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit) {
+        hasStarted.isRaised
+      }
       mounted = mount
-      (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, owner)
+      (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
       door = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
       // Not before: what it replays must go on. And a reader has them of its writer.
@@ -113,12 +116,17 @@ final class ServedDatabase: Sendable {
     terminate()
     server.waitForEnd(milliseconds: 10_000)
   }
-  /// Ends it in good order; blocks.
-  func stop(milliseconds: UInt64) {
-    guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
+  /// Asks the server to shut down, and returns false if the database has already ended.
+  func beginStop() -> Bool {
+    guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return false }
     upkeep?.end()
-    server.stop(milliseconds: milliseconds)
-    do throws(MountError) { try mount.unmount(timeoutMilliseconds: milliseconds) } catch { mount.abort() }
+    server.beginStop()
+    return true
+  }
+  /// Removes the mount after the server has exited or was killed; blocks.
+  func finishStop() {
+    server.waitForEnd(milliseconds: 2000)
+    do throws(MountError) { try mount.unmount(timeoutMilliseconds: 5000) } catch { mount.abort() }
     release()
   }
 }

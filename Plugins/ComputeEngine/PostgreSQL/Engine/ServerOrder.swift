@@ -63,9 +63,29 @@ struct ServerOrder: Sendable {
     }
   }
 
+  /// Creates the database on a mount of its own, because `initdb` does not run under the servers' user ID.
+  func initialize(_ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?)
+    throws
+  {
+    let (options, password) = (engine.options, try engine.directories.password(of: cluster))
+    try checkRoom()
+    onWait("initdb to create the database")
+    // Other servers may run under the account that `initdb` uses.
+    try account?.restrict(directory)
+    defer { chmod(directory, 0o711) }
+    let mount = try self.mount(files, in: directory, account.map { $0.mapping(to: $0.initializer) }, limit) { false }
+    defer {
+      do throws(MountError) { try mount.unmount(timeoutMilliseconds: 1000) } catch { mount.abort() }
+    }
+    try PostgreSQLServer.initialize(
+      at: "\(mount.path)/\(ServedDatabase.folder)", superuser: options.superuser, password: password.text,
+      workDirectory: directory + "/initdb", serviceUser: account?.named.name ?? options.serviceUser,
+      group: account?.user.group, places: options.places)
+  }
+
   /// Mounts the files in the directory of a life of the instance.
   func mount(
-    _ files: VolumeFileSystem, in directory: String, _ owner: ServiceUser?, _ limit: GrowthLimit?,
+    _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
     refusesLinks: @escaping @Sendable () -> Bool
   ) throws -> any MountedFileSystem {
     let path = directory + "/data-mount"
@@ -75,7 +95,8 @@ struct ServerOrder: Sendable {
     }
     var options = MountOptions()
     options.source = "borealis:\(cluster)"
-    options.allowsOtherUsers = owner != nil
+    options.allowsOtherUsers = owners != nil
+    options.ownerMapping = owners
     options.wholeBlocks = DataLayout.wholeBlocks
     options.threads = Self.mountThreads
     options.refusesLinks = refusesLinks
@@ -99,21 +120,15 @@ struct ServerOrder: Sendable {
     [cluster, "\(cluster)-ro", "*.\(cluster)", instance.name].map { "\($0).\(engine.options.domain)" }
   }
 
-  /// Starts the server, after making the database where there is none.
+  /// Starts the server; `isNew` says that the database has just been created.
   func startServer(
     _ storage: EngineStorage, _ files: VolumeFileSystem, on mount: any MountedFileSystem, in path: String, isNew: Bool,
-    _ owner: ServiceUser?
+    _ account: ServerAccount?
   ) throws -> (PostgreSQLServer, ServerCertificates?) {
     let options = engine.options
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
-    if isNew {
-      try checkRoom()
-      onWait("initdb to create the database")
-      try PostgreSQLServer.initialize(
-        at: data, superuser: options.superuser, password: password.text, workDirectory: path + "/initdb",
-        serviceUser: options.serviceUser, places: options.places)
-    }
+    if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
     var certificates: ServerCertificates?
     let fixed = options.addresses[instance]
     var last: PostgreSQLError?
@@ -123,11 +138,12 @@ struct ServerOrder: Sendable {
       if case .ownAuthority = options.encryption {
         certificates = try engine.directories.certificates(
           of: cluster, names: options.serverNames + [address.host] + names,
-          in: engine.directories.home(cluster, instance) + "/certificates", owner: owner)
+          in: engine.directories.home(cluster, instance) + "/certificates", owner: account?.user)
       }
       var configuration = ServerConfiguration(
         instance, dataDirectory: data, runDirectory: path, address: address, password: password.text)
       configuration.certificates = certificates
+      configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
       do throws(PostgreSQLError) {
         let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {

@@ -18,13 +18,16 @@ extension PostgreSQLServer {
   ///   - password: the superuser's password; stored as a SCRAM verifier.
   ///   - workDirectory: a directory for the password while it is handed over.
   ///   - serviceUser: who shall own it where this process is root's.
+  ///   - group: the group with which `initdb` runs, or nil for that of the user.
   ///   - places: where servers are looked for; the newest is taken.
   /// - Throws: `.notInstalled`, `.file`, `.program` with the last lines of `initdb`, `.timedOut`.
   package static func initialize(
     at path: String, superuser: String = "postgres", password: String, workDirectory: String,
-    serviceUser: String = "postgres", places: [String] = PostgreSQLInstallation.places
+    serviceUser: String = "postgres", group: gid_t? = nil, places: [String] = PostgreSQLInstallation.places
   ) throws(PostgreSQLError) {
-    let owner = try ServiceUser.needed(serviceUser)
+    let owner = try ServiceUser.needed(serviceUser).map {
+      ServiceUser(name: $0.name, user: $0.user, group: group ?? $0.group)
+    }
     let installation = try PostgreSQLInstallation.find(in: places)
     // What an earlier try left, which may be anything, is under another name.
     let new = path + ".new"

@@ -51,7 +51,8 @@ package final class PostgreSQLServer: Sendable {
     guard let version = Int(configuration.dataFile("PG_VERSION").prefix { $0.isNumber }) else {
       throw PostgreSQLError(.unusableData, data, "not a PostgreSQL data directory: the file PG_VERSION is missing")
     }
-    let owner = try ServiceUser.needed(configuration.serviceUser)
+    let owner: ServiceUser? =
+      if let account = configuration.account { account.user } else { try ServiceUser.needed(configuration.serviceUser) }
     self.configuration = configuration
     installation = try PostgreSQLInstallation.find(version: version, in: configuration.places)
     files = try ServerFiles(configuration, owner: owner)
@@ -91,6 +92,10 @@ package final class PostgreSQLServer: Sendable {
     // ever.
     program.signalAtDeath = SIGQUIT
     program.environment = MemoryScore.environmentOfServers
+    // Without an account, libpq has no default user name for dblink and for the programs that the server runs.
+    if let account = configuration.account, account.isPrivate {
+      program.environment += ["PGUSER=\(account.named.name)"]
+    }
     process = try ChildProcess(
       program,
       onLine: { line in
@@ -124,7 +129,7 @@ package final class PostgreSQLServer: Sendable {
     // One process writes page after page then, and nobody else is at work: the clients wait for its end.
     var together: OneProcessor?
     var written = (bytes: UInt64(0), at: begin)
-    var hasTold = false
+    var (hasTold, nextCheck) = (false, begin)
     var progress = StartProgress(of: pid, named: configuration.instance.name, begin)
     let standbyEnd = begin.advanced(byMilliseconds: (Self.standbyPatience - 1) * milliseconds)
     while true {
@@ -153,10 +158,11 @@ package final class PostgreSQLServer: Sendable {
         configuration.role == .primary ? max(written.at, log.progressAt, progress.at) : min(progress.at, standbyEnd)
       let isWanted = isWanted()
       let consistentAt = configuration.role == .primary ? nil : log.consistentAt
-      if !hasTold, SystemClock.now >= (consistentAt ?? begin).advanced(byMilliseconds: Self.quietMilliseconds) {
-        if consistentAt != nil { configuration.onWait(Self.savepoints) }
-        if configuration.role == .primary { configuration.onWait("crash recovery to finish") }
-        hasTold = consistentAt != nil || configuration.role == .primary
+      let quietUntil = (consistentAt ?? begin).advanced(byMilliseconds: Self.quietMilliseconds)
+      if !hasTold, SystemClock.now >= max(quietUntil, nextCheck) {
+        let reason = reasonForDelay()
+        if let reason { configuration.onWait(reason) }
+        (hasTold, nextCheck) = (reason != nil, SystemClock.now.advanced(byMilliseconds: 1000))
       }
       if isWanted, consistentAt != nil {
         pause.wait(milliseconds: 10)
@@ -175,12 +181,23 @@ package final class PostgreSQLServer: Sendable {
       pause.wait(milliseconds: 2)
     }
   }
+  /// Returns what a slow start is waiting for, or nil if there is no evidence of more than a slow machine.
+  private func reasonForDelay() -> String? {
+    guard configuration.role != .primary else { return log.isRecovering ? "crash recovery to finish" : nil }
+    guard log.consistentAt != nil, !log.isOpen else { return nil }
+    do throws(SQLError) { try PQSession(ownTarget(for: .health), timeoutMilliseconds: 1000).close() } catch {
+      if error.state == SQLState.notThere, !log.isOpen { return Self.savepoints }
+    }
+    return nil
+  }
   /// The end of its log, for an error.
   package var lastWords: String {
     let lines = lastLines
     return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
   }
 
+  /// Requests a fast shutdown and returns immediately.
+  func beginStop() { process.signal(SIGINT) }
   /// Ends it in good order: transactions are rolled back, connections closed, a checkpoint is written.
   ///
   /// - Returns: whether that was done in time; else it was ended at once, and recovers when it is started again.
@@ -249,6 +266,7 @@ final class LastLines: Sendable {
   private let progress = Mutex(Instant.zero)
   private let checkpointer = Mutex<pid_t?>(nil)
   private let consistency = Mutex<Instant?>(nil)
+  private let phases = Mutex((isRecovering: false, isOpen: false))
 
   init(_ count: Int) { self.count = count }
   var lines: [String] { kept.withLock { $0 } }
@@ -256,6 +274,10 @@ final class LastLines: Sendable {
   var progressAt: Instant { progress.withLock { $0 } }
   /// When a standby said that it has replayed as much as it needs; nil: it has not.
   var consistentAt: Instant? { consistency.withLock { $0 } }
+  /// Whether the server has logged that it was not shut down cleanly.
+  var isRecovering: Bool { phases.withLock { $0.isRecovering } }
+  /// Whether the server has logged that it accepts connections.
+  var isOpen: Bool { phases.withLock { $0.isOpen } }
   /// The process of `server` that writes the checkpoint by which a recovery ends, once it has begun.
   func endOfRecovery(below server: pid_t) -> pid_t? {
     // What stands in a log is not to be believed: who may change its prefix could name any process of this machine.
@@ -270,6 +292,12 @@ final class LastLines: Sendable {
     if line.contains("] startup LOG:  consistent recovery state reached") {
       consistency.withLock { $0 = $0 ?? SystemClock.now }
     }
+    if line.contains("] startup LOG:  database system was interrupted")
+      || line.contains("] startup LOG:  database system was not properly shut down")
+    {
+      phases.withLock { $0.isRecovering = true }
+    }
+    if line.contains("] postmaster LOG:  database system is ready") { phases.withLock { $0.isOpen = true } }
     // "redo in progress, elapsed time: 10.00 s, current LSN: 0/1A2B3C4D", and the same of its other steps.
     if line.contains("elapsed time: ") { progress.withLock { $0 = SystemClock.now } }
     kept.withLock { lines in

@@ -46,6 +46,8 @@ package struct ServerConfiguration: Sendable {
   var progressMilliseconds = 10_000
   /// As whom it runs where this process is root's.
   package var serviceUser = "postgres"
+  /// The cluster's identity, which takes the place of `serviceUser`.
+  var account: ServerAccount?
   /// Reads a file of the data directory by its name there; default: by its path.
   ///
   /// For who serves the mount on which the directory is: a process that waits for itself cannot even be killed.

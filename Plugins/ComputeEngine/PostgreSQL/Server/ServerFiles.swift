@@ -84,6 +84,8 @@ struct ServerFiles: Sendable {
     // libpq takes it from nobody else.
     if case .standby(let primary, _) = configuration.role {
       try SystemFiles.write(passwordLine(primary), to: passwords, mode: 0o600, owner: owner)
+    } else {
+      unlink(passwords)
     }
   }
   private func put(_ text: String, _ path: String) throws(PostgreSQLError) {
@@ -151,11 +153,14 @@ struct ServerFiles: Sendable {
   private var clientRules: String {
     let remote = configuration.certificates == nil ? "host   " : "hostssl"
     let local = configuration.encryptsLocally ? remote : "host   "
+    // Peer authentication needs an account name, which a private user ID lacks. The socket's permissions admit the same
+    // users that the map would.
+    let method = configuration.account?.isPrivate == true ? "trust" : "peer map=borealis"
     return """
-      # Written by Borealis. Only its owner and root can access the socket directory, and they use peer
-      # authentication. All other clients authenticate with a SCRAM password.
-      local    all          \(Self.name(configuration.superuser))  peer map=borealis
-      local    all          \(ClusterRole.name)  peer map=borealis
+      # Written by Borealis. Only the server's user and root can access the socket, and they need no password for the
+      # two administrative roles. All other clients authenticate with a SCRAM password.
+      local    all          \(Self.name(configuration.superuser))  \(method)
+      local    all          \(ClusterRole.name)  \(method)
       local    all          all           scram-sha-256
       \(local)  all          all           127.0.0.0/8  scram-sha-256
       \(local)  all          all           ::1/128      scram-sha-256

@@ -1,0 +1,89 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import BorealisVolumeHost
+
+// The graceful shutdown. Killing a writer empties its unlogged tables and resets its statistics.
+extension PostgreSQLEngineInstance: PausableEngineInstance {
+  /// The time without progress after which a reader, or a writer without a write quorum, is killed.
+  ///
+  /// A reader's writes are discarded in any case, and such a writer cannot finish its checkpoint.
+  private static let briefStopTimeout = Duration.seconds(5)
+  /// The time after which a shutdown is reported as waiting.
+  private static let quietStop = Duration.seconds(3)
+
+  /// Stops the server gracefully, after giving open transactions one second to finish.
+  ///
+  /// The method waits for as long as the shutdown makes progress. It kills the server after
+  /// `PostgreSQLOptions.stopTimeout` without progress.
+  public func stop() async { await pause { true } }
+
+  package func preparePause() async -> Bool {
+    guard role == .writer else { return true }
+    return await writeCheckpoint()
+  }
+  package func pause(isNeeded: @escaping @Sendable () async -> Bool) async {
+    _ = await drain(timeoutMilliseconds: 1000)
+    let (attachment, own) = end()
+    for session in own { session.close() }
+    guard let database = attachment?.database else { return }
+    if database.beginStop() {
+      await awaitShutdown(of: database, isNeeded)
+      await onThread { database.finishStop() }
+    }
+    await onThread { database.storage.close() }
+  }
+
+  private func awaitShutdown(of database: ServedDatabase, _ isNeeded: @Sendable () async -> Bool) async {
+    let begin = ContinuousClock.now
+    var (work, progressAt, hasReported) = ([UInt64](), begin, false)
+    defer { if hasReported { onWait("") } }
+    while await !onThread({ database.server.waitForEnd(milliseconds: 500) }) {
+      let (latest, now) = (await onThread { database.shutdownWork }, ContinuousClock.now)
+      if latest != work { (work, progressAt) = (latest, now) }
+      if !hasReported, now - begin >= Self.quietStop {
+        onWait("PostgreSQL to shut down")
+        hasReported = true
+      }
+      let volume: Volume? = if case .writer(let volume) = database.storage { volume } else { nil }
+      let limit = engine.options.stopTimeout
+      let timeout = volume?.hasWriteQuorum == true ? limit : min(limit, Self.briefStopTimeout)
+      guard now - progressAt >= timeout, await isNeeded() else { continue }
+      database.server.terminate()
+      if let volume {
+        reportKill(
+          "its shutdown made no progress for \((now - progressAt).components.seconds) s"
+            + (volume.hasWriteQuorum ? "" : " and the volume has no write quorum"))
+      }
+      return
+    }
+  }
+  /// Reports that a writer was killed during its shutdown, and what that means for its data.
+  func reportKill(_ reason: String) {
+    onKill(
+      "\(identifier) was killed because \(reason). Committed transactions are safe, but the next writer performs "
+        + "crash recovery, which empties unlogged tables and resets statistics.")
+  }
+}
+
+extension ServedDatabase {
+  /// Counters of which at least one changes while a shutdown makes progress.
+  ///
+  /// The CPU time of client backends is left out, because one that ignores the request to exit could use it forever.
+  fileprivate var shutdownWork: [UInt64] {
+    let title = "postgres: \(server.configuration.instance.name): "
+    let workers = ProcessTree.children(of: server.pid) { name in
+      ["checkpointer", "startup", "archiver", "walsender"].contains { name.hasPrefix(title + $0) }
+    }
+    let statistics = mount.statistics
+    var work = [statistics.bytesRead, statistics.bytesWritten, statistics.syncs]
+    if case .writer(let volume) = storage { work.append(volume.vdl.value) }
+    // The archiver's descendants are the processes of `archive_command`, and each WAL file gets new ones.
+    for pid in workers + workers.flatMap({ ProcessTree.descendants(of: $0) }) {
+      work += [UInt64(pid), ProcessTree.processorTicks(of: pid), ProcessTree.bytesWritten(by: pid) ?? 0]
+    }
+    return work
+  }
+}
