@@ -36,7 +36,8 @@ SLOW_PG_READERS = PG + (
     r"PostgreSQLTests/(ViewTests/(aWriterThatRewrites|aTableMadeSince|aFastLoad|aReaderThatStandsStill)"
     r"|ClusterTests/(aReaderWaitsForSavepoints|aReaderThatCannotGoOn))"
 )
-SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}"
+PG_STOPS = PG + r"PostgreSQLTests/(Stop|Slot)Tests"
+SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
@@ -95,6 +96,8 @@ PARTS = [
          needs=("etcd",)),
     Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
     Part("postgresql-engine", QUICK, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
+    Part("postgresql-stops", CI, 50, 1500, tests=PG_STOPS),
+    Part("postgresql-isolation", CI, 40, 900, 'Tests/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE, sources=POSTGRESQL),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS, sources=POSTGRESQL),
     Part("ceph", QUICK, 35, 900, WITH_CEPH, tests=CEPH_QUICK, width=6, needs=("ceph",)),
