@@ -68,6 +68,10 @@ extension StorageNode {
       if segments[i].isHydrating || segments[i].needsRebuild { return false }
       // Not of the epoch promised: what is at or below PGMRPL is settled as of the epoch that PGMRPL is of.
       guard isCurrent(segments[i].readPointEpoch, segments[i]) else { return false }
+      // A recovery raises PGMRPL above log that the previous writer kept for its backup. While there is room, that log
+      // stays until the new writer has moved PGMRPL beyond its recovery, which it does once the backup has caught up.
+      let isRecovered = truncation.ranges.last.map { segments[i].minReadPoint <= $0.after } ?? false
+      if mayFoldLater, isRecovered || !isCurrent(volumeEpoch, segments[i]) { return false }
       guard segments[i].kind == .full else { continue }
       if end(of: span, i) > max(coalescePoint(i, now: now), segments[i].gcPoint) { return false }
     }

@@ -47,8 +47,9 @@ extension VolumeWriter {
   /// Has the nodes keep the records above `lsn`, which are not archived yet; nil lets them go.
   ///
   /// Invariant I22: commits win. The hold ends as a read point does, and when a node says that its disk takes nothing.
+  /// Records of earlier writers are held by keeping PGMRPL at the VDL of the recovery (`StorageNode.mayFold`).
   package mutating func holdLog(after lsn: LSN?) {
-    tap.archive.hold = lsn.flatMap { $0 >= minReadPoint ? $0 : nil }
+    tap.archive.hold = lsn.flatMap { $0 >= minReadPoint || minReadPoint < firstLSN ? max($0, minReadPoint) : nil }
     updateMinReadPoint()
   }
   /// The same batches for other Regions; they are kept from a call that wants more to one that does not.
