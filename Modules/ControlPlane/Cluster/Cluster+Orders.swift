@@ -1,3 +1,4 @@
+import BorealisBackup
 import BorealisCapacityScaler
 import BorealisClusterModel
 import BorealisComputeEngine
@@ -100,6 +101,9 @@ extension Cluster {
       case .killed(let name, let message):
         log.add(ClusterEvent("instanceKilled", message, level: .warning, fields: ["instance": name.name]))
       case .backup(let event): log.add(.backup(event))
+      case .backupNotice(let notice):
+        let name = ClusterEvent.Name(rawValue: notice.name)
+        log.add(ClusterEvent(name, notice.message, level: notice.isWarning ? .warning : .info, fields: [:]))
       case .volume(let event):
         switch event {
         // The writer tells these once each time that they begin or end.

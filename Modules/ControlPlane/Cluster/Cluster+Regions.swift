@@ -65,6 +65,7 @@ extension Cluster {
     var settings = archiving
     (settings.place, settings.isOn) = (place, true)
     let archiver = LogArchiverHost(volume, settings) { _ in }
+    defer { volume.holdLog(after: nil) }
     await archiver.start()
     do throws(BackupError) {
       let (history, head) = try await archiver.flush()

@@ -34,6 +34,8 @@ extension Cluster {
 
   /// Waits until every commit that was acknowledged before the call is in the backup and can be restored.
   ///
+  /// The method lists the destination to verify that, and first writes a new base backup if objects are missing.
+  ///
   /// - Throws: `BackupError` if the backup is turned off, or if its destination has been failing for several seconds.
   @discardableResult
   public nonisolated func archive() async throws(BackupError) -> BackupEnd {

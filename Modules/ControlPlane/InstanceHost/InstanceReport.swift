@@ -19,6 +19,8 @@ package enum InstanceNotice: Sendable {
   case volume(VolumeEvent)
   /// The archiver tells something.
   case backup(BackupEvent)
+  /// The archiver reports what it has found in the backup destination.
+  case backupNotice(BackupNotice)
 }
 
 /// What an engine has done, and where it is found.

@@ -68,7 +68,8 @@ package final class LocalInstanceHost: InstanceHost {
   {
     let new = try await storage.openWriter(capacity, taking, succeeding: state.withLock { $0.writer })
     new.onEvent { [tell] in tell(.volume($0)) }
-    let archiver = LogArchiverHost(new, archiving) { [tell] in tell(.backup($0)) }
+    let archiver = LogArchiverHost(
+      new, archiving, onEvent: { [tell] in tell(.backup($0)) }, onNotice: { [tell] in tell(.backupNotice($0)) })
     let former = state.withLock { state in
       defer { (state.writer, state.archiver) = (new, archiver) }
       return state.archiver

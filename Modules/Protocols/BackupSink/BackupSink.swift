@@ -44,6 +44,12 @@ extension BackupSink {
   public var warnings: [String] { [] }
 }
 
+/// A sink on a disk whose free space, unlike a `capacity`, also depends on other files.
+package protocol DiskBackupSink: BackupSink {
+  /// The number of bytes that can still be written, which is negative below the reserve, or nil if it is unknown.
+  func freeBytes() async -> Int64?
+}
+
 /// The name and size of an object, as returned by `BackupSink.list`.
 public struct BackupObject: Hashable, Sendable {
   /// The maximum size of an object in bytes.

@@ -126,12 +126,15 @@ extension BackupStatus {
       if let earliest, let latest {
         let missing = gaps == 0 ? "" : ", with \(gaps) gap\(gaps == 1 ? "" : "s")"
         lines.append("  restorable \(utc(min(earliest, latest))) to \(utc(latest))\(missing)")
+      } else if verifiedAt != nil, problems != nil || trouble != nil {
+        lines.append("  nothing is known to be restorable")
       } else {
         lines.append("  nothing is restorable yet")
       }
     }
     if let fullCopyBytes { lines.append("  base backup in progress: \(ByteCount(fullCopyBytes)) written") }
     if let trouble { lines.append("  the backup is stalled: \(trouble)") }
+    lines += (problems ?? []).map { "  \($0)" }
     if let origin { lines.append("  unchanged pages are read from \(origin)") }
     if let copiedBytes, let bytesToCopy {
       let part = Int(20 * copiedBytes / max(1, bytesToCopy))

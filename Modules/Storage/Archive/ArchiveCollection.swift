@@ -27,9 +27,12 @@ package struct ArchiveCollection: Sendable {
   private static let namesMax = 400
 
   private let all: ArchiveMap
+  /// The same including the unusable objects, or nil if there are none.
+  private let withUnusable: ArchiveMap?
   private let announcement: String
   private var announcements: [String]
-  private var doomed: Set<String>
+  /// The objects that it deletes, as far as it has seen snapshots and holds.
+  package private(set) var doomed: Set<String>
   private var stage = Stage.firstLook
   private var steps: ArraySlice<Step> = [.readPins]
 
@@ -40,22 +43,27 @@ package struct ArchiveCollection: Sendable {
   ///   - runs: those of this volume; what another copy of it has written is left alone.
   ///   - underWay: what the names of the parts begin with, of bases that were being written while they were listed.
   ///   - number: tells this collection's announcements from all others.
+  ///   - unusable: listed objects that a restore cannot use. They replace no usable object, but they are kept until
+  ///     they expire, because an operator may still repair them, for example by restoring them from an archive class.
   package init(
     of listed: ArchiveMap, upTo head: ArchivePosition, keeping kept: Kept, runs: [UInt32], underWay: [String],
-    number: UInt64
+    number: UInt64, unusable: Set<String> = []
   ) {
     // An archiver that was replaced may have had the list of a base on its way, which came when its parts had been
     // collected. It must not count in the place of a base that is whole.
-    let bases = listed.names(in: "base/").compactMap(ArchiveBase.init(name:))
+    let bases = listed.allBases
     let hollow = bases.filter { $0.run != head.run && listed.names(in: $0.partPrefix).isEmpty }.map(\.name)
-    let all = listed.without(hollow)
-    self.all = all
+    let all = listed.without(unusable.union(hollow))
+    let withUnusable = unusable.isEmpty ? nil : listed.without(Set(hollow).subtracting(unusable))
+    (self.all, self.withUnusable) = (all, withUnusable)
     announcement = ArchiveName.trash + hexadecimal(number, digits: 16)
     announcements = Array(all.names(in: ArchiveName.trash))
     let stretches = all.stretches(upTo: head)
     doomed = Set(listed.objects(of: Set(runs + stretches.flatMap { $0.steps.map(\.layer.through.run) })))
     switch kept {
-    case .window(let start, let budget): doomed.subtract(all.needed(upTo: head, since: start, budget: budget))
+    case .window(let start, let budget):
+      doomed.subtract(all.needed(upTo: head, since: start, budget: budget))
+      if let withUnusable, budget > 0 { doomed.subtract(withUnusable.needed(upTo: head, since: start, budget: budget)) }
     case .newestBase:
       let base = stretches.lazy.compactMap(\.bases.last).first
       if let plan = base.flatMap({ all.plan(to: .init($0.end, run: $0.run)) }) { doomed.subtract(all.names(of: plan)) }
@@ -100,6 +108,7 @@ package struct ArchiveCollection: Sendable {
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     for position in Set(pins.filter { $0.pin.expires >= now }.map(\.pin.position)) {
+      if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
       guard let plan = all.plan(to: position) else {
         spareLateBase(of: position)
         continue

@@ -59,6 +59,12 @@ package struct ArchiveMap: Sendable {
   package func bytes(of names: some Sequence<String>) -> UInt64 { names.reduce(0) { $0 + UInt64(sizes[$1] ?? 0) } }
   /// The furthest position that is archived.
   package var head: ArchivePosition? { layers.last?.through }
+  /// The checkpoints, the oldest first.
+  package var checkpoints: [ArchiveCheckpoint] {
+    names(in: ArchiveName.checkpoints).compactMap(ArchiveCheckpoint.init(name:))
+  }
+  /// The newest checkpoint, or nil if there is none, as in the backups of earlier releases.
+  package var checkpoint: ArchiveCheckpoint? { checkpoints.last }
 
   private func layer(holding position: ArchivePosition) -> LogLayer? {
     guard let run = runs[position.run] else { return nil }
@@ -162,14 +168,16 @@ extension ArchiveMap {
 
   /// Small layers of a run that follow each other and are worth joining; none where there are no such.
   ///
-  /// A join at least doubles the largest of them, so that a byte is written again a few times at most.
-  package func joinable(in run: UInt32) -> [LogLayer] {
+  /// A join at least doubles the largest of them, so that a byte is written again a few times at most. The
+  /// commits of the result lie at most `span` nanoseconds apart, because its oldest data expires only with its newest.
+  package func joinable(in run: UInt32, span: UInt64 = .max) -> [LogLayer] {
     let (all, count) = (runs[run] ?? [], 12)
     for first in 0..<max(0, all.count - count + 1) {
       let some = all[first..<(first + count)]
       let (total, largest) = (some.reduce(0) { $0 + $1.size }, some.map(\.size).max() ?? 0)
       let follow = zip(some, some.dropFirst()).allSatisfy { $0.through == $1.after && $0.lastTime <= $1.firstTime }
-      if follow, total <= 16 << 20, 2 * largest <= total { return Array(some) }
+      guard follow, total <= 16 << 20, 2 * largest <= total else { continue }
+      if all[first + count - 1].lastTime &- all[first].firstTime <= span { return Array(some) }
     }
     return []
   }

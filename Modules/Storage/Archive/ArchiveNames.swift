@@ -65,11 +65,36 @@ package struct ArchiveBase: Hashable, Sendable {
   package func partName(_ number: Int) -> String { partPrefix + hexadecimal(UInt64(number), digits: 16) }
 }
 
+/// A record that the archived log was complete at some time, and of the retention period that applied then.
+///
+/// Its name holds all of that, so reading it takes no request. Its contents are one byte with the format version.
+package struct ArchiveCheckpoint: Hashable, Sendable {
+  package static let contents: [UInt8] = [1]
+  /// The end of the archived log.
+  package var position: ArchivePosition
+  /// The time up to which no commit after `position` was acknowledged, in nanoseconds since 1970.
+  package var time: UInt64
+  /// The retention period, in nanoseconds.
+  package var retention: UInt64
+
+  package init(_ position: ArchivePosition, time: UInt64, retention: UInt64) {
+    (self.position, self.time, self.retention) = (position, time, retention)
+  }
+  init?(name: String) {
+    guard let n = ArchiveName.numbers(name, in: ArchiveName.checkpoints), n.count == 4 else { return nil }
+    self.init(ArchivePosition(LSN(n[0]), run: UInt32(truncatingIfNeeded: n[2])), time: n[1], retention: n[3])
+  }
+  package var name: String {
+    ArchiveName.make(ArchiveName.checkpoints, [position.lsn.value, time, UInt64(position.run), retention])
+  }
+}
+
 /// Names within the folder of one history: numbers in 16 hexadecimal digits, so that they sort as numbers do.
 package enum ArchiveName {
   package static let snapshots = "snapshots/"
   package static let holds = "holds/"
   package static let trash = "trash/"
+  package static let checkpoints = "checkpoints/"
 
   package static func hold(_ name: String, at position: ArchivePosition) -> String {
     "\(holds)\(name).\(position.lsn.value)"

@@ -33,7 +33,11 @@ package struct CommitSearch: Sendable {
         case .lsn(let lsn):
           stretch.steps.indices.filter { stretch.steps[$0].layer.after.lsn < lsn && lsn <= stretch.steps[$0].upTo }
         case .time(let time, let complete):
-          stretch.steps(at: time, until: stretch.steps.last == all.first?.steps.last ? complete : nil)
+          stretch.steps(
+            at: time,
+            until: max(
+              stretch.steps.last == all.first?.steps.last ? complete ?? 0 : 0, stretch.completeTime(by: map.checkpoint))
+          )
         }
       let earliest = stretch.bases[0].end
       trails += places.map { Trail(steps: stretch.steps[...$0].drop { $0.upTo < earliest }, earliest: earliest) }
@@ -63,11 +67,16 @@ package struct CommitSearch: Sendable {
 }
 
 extension ArchiveMap.Stretch {
+  /// The time up to which `checkpoint` proves that no commit followed this stretch, or 0 if it proves nothing.
+  package func completeTime(by checkpoint: ArchiveCheckpoint?) -> UInt64 {
+    guard let checkpoint, let last = steps.last else { return 0 }
+    return checkpoint.position == ArchivePosition(last.upTo, run: last.layer.through.run) ? checkpoint.time : 0
+  }
   /// The steps in which the clock has shown `time`: several where it was set back.
-  fileprivate func steps(at time: UInt64, until complete: UInt64?) -> [Int] {
+  fileprivate func steps(at time: UInt64, until complete: UInt64) -> [Int] {
     steps.indices.filter { i in
       guard steps[i].layer.firstTime <= time else { return false }
-      guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete ?? 0) }
+      guard i + 1 < steps.count else { return time <= max(steps[i].layer.lastTime, complete) }
       let (last, next) = (steps[i].layer.lastTime, steps[i + 1].layer.firstTime)
       // A layer that the next writer has archived again from within ends later than the next one begins.
       let isSetBack = next < last && steps[i].upTo == steps[i].layer.through.lsn

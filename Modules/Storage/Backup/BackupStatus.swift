@@ -26,12 +26,21 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var fullCopyBytes: UInt64?
   /// A description of the problem that has stalled the backup, or nil if there is none.
   public var trouble: String?
+  /// Descriptions of what the last check found not to be restorable, such as a damaged snapshot, or nil if nothing.
+  public var problems: [String]?
   /// The source backup and commit of a clone, or of a restore or backtrack that is still copying pages.
   public var origin: String?
   /// The number of bytes copied from the source backup so far, or nil if no copy is in progress.
   public var copiedBytes: UInt64?
   /// An estimate of the total number of bytes to copy from the source backup.
   public var bytesToCopy: UInt64?
+}
+
+/// An event of a cluster's backup that is identified by its name instead of a case of `BackupEvent`.
+package struct BackupNotice: Sendable {
+  package let name: String
+  package let message: String
+  package var isWarning = true
 }
 
 /// An event of a cluster's backup.

@@ -10,11 +10,20 @@ struct Collector {
   let runs: [UInt32]
   /// What the names of the parts begin with, where a base is being written.
   let underWay: @Sendable () async -> String?
+  /// Receives the objects that the collection deletes, before it deletes the first of them.
+  let willDelete: @Sendable (Set<String>) async -> Void
+  let didFailToDelete: @Sendable (String) async -> Void
 
-  /// Collects once; gives what is left.
-  func collect(upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept) async throws(BackupError) -> ArchiveMap
-  {
-    var collection = try await plan(upTo: head, keeping: kept)
+  /// Collects once, and returns the usable objects that are left.
+  ///
+  /// - Parameter inventory: A recent listing, or nil to list the history again.
+  @discardableResult
+  func collect(
+    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: LogArchiverHost.Inventory? = nil
+  ) async throws(BackupError) -> ArchiveMap {
+    var collection = try await plan(upTo: head, keeping: kept, from: inventory)
+    // The first look at snapshots and holds may be as old as the listing, but the second one must be current.
+    var (knownPins, isDeleting) = (inventory?.pins, false)
     // What takes the place of the deleted objects leaves a spool first, unless it waits for their room.
     do throws(BackupError) { try await history.place.forward() } catch {
       guard error.sinkError?.code == .full else { throw error }
@@ -23,31 +32,49 @@ struct Collector {
       // The next writer's collector ends the announcements of this one.
       guard !Task.isCancelled else { throw BackupError(.cluster, "the removal of expired backups was cancelled") }
       switch step {
-      case .readPins: collection.spare(try await pins(), now: SystemClock.wallClock)
+      case .readPins:
+        let found = if let known = knownPins.take() { known } else { try await pins() }
+        collection.spare(found, now: SystemClock.wallClock)
       case .announce(let name, let list):
         // Other processes do not look into a spool.
         try await BackupHistory(history.number, in: history.place.unspooled).write(name, list.encoded)
-      case .delete(let name): try await history.delete(name)
+      case .delete(let name):
+        if !isDeleting, collection.doomed.contains(name) {
+          isDeleting = true
+          await willDelete(collection.doomed)
+        }
+        do throws(BackupError) { try await history.delete(name) } catch {
+          if collection.doomed.contains(name) { await didFailToDelete(name) }
+          throw error
+        }
       }
     }
+    if !isDeleting { await willDelete([]) }
     return collection.left
   }
   /// The bytes that such a collection would delete.
   func freedBytes(upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept) async throws(BackupError) -> UInt64
   {
-    var collection = try await plan(upTo: head, keeping: kept)
+    var collection = try await plan(upTo: head, keeping: kept, from: nil)
     collection.spare(try await pins(), now: SystemClock.wallClock)
     return collection.freedBytes
   }
 
-  private func plan(upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept) async throws(BackupError)
-    -> ArchiveCollection
-  {
+  private func plan(
+    upTo head: ArchivePosition, keeping kept: ArchiveCollection.Kept, from inventory: LogArchiverHost.Inventory?
+  ) async throws(BackupError) -> ArchiveCollection {
+    let number = UInt64.random(in: 0...UInt64.max)
+    if let inventory {
+      return ArchiveCollection(
+        of: inventory.objects, upTo: head, keeping: kept, runs: runs, underWay: inventory.underWay, number: number,
+        unusable: inventory.unusable)
+    }
     let before = await underWay()
     let all = ArchiveMap(try await history.sizes())
+    let bases = [before, await underWay()].compactMap(\.self)
+    let unusable = Set(all.allBases.map(\.name)).subtracting(try await history.wholeMap().names)
     return ArchiveCollection(
-      of: all, upTo: head, keeping: kept, runs: runs, underWay: [before, await underWay()].compactMap(\.self),
-      number: .random(in: 0...UInt64.max))
+      of: all, upTo: head, keeping: kept, runs: runs, underWay: bases, number: number, unusable: unusable)
   }
   private func pins() async throws(BackupError) -> [(name: String, pin: ArchivePin)] {
     var found: [(name: String, pin: ArchivePin)] = []

@@ -11,7 +11,11 @@ extension LogArchiverHost {
 
   /// Whether a sink with a limit needs a base, since only that lets older log go.
   var isCrowded: Bool {
-    guard let capacity = settings.place.sink.capacity else { return false }
+    guard let capacity = settings.place.sink.capacity else {
+      // A new base backup is at most as large as the previous one and its log, and the log keeps growing meanwhile.
+      guard let freeBytes, freeBytes > baseBytes, logBytes > max(baseBytes / 2, 1 << 20) else { return false }
+      return freeBytes < 3 * (baseBytes + logBytes)
+    }
     // A large base is written again while it still fits beside the last one, unless that would be all the time.
     let early = (capacity - min(capacity, 2 * baseBytes)) / 2
     return logBytes > min(max(capacity / 4, baseBytes), early > capacity / 16 ? early : .max)
@@ -30,17 +34,19 @@ extension LogArchiverHost {
     volume.holdLog(after: nil)
     // Nothing that is deleted far away makes room in a spool that waits for another reason.
     if let failure = settings.place.spool?.forwardingFailure, failure.code != .full { return }
-    isSinkFull = true
-    wake("upkeep")
+    (isSinkFull, isUpkeepWanted) = (true, true)
+    wake("verify")
   }
 
   /// Gives up as little of the window as makes room for a new base, where the backup cannot go on without that.
   ///
   /// The log since the newest base goes first, and then that base. Nothing goes where a new base would not fit even
-  /// then, and nothing for a disk that others have filled: an old backup is better than none.
+  /// then. On a disk that other files can fill, the newest base backup always stays: an old backup is better than none.
   func startOverIfStuck(_ stuck: Run) async throws(BackupError) {
-    guard let usableBytes, baseUnderWay == nil, ContinuousClock.now >= nextSizing else { return }
-    let free = usableBytes - min(usableBytes, try await stuck.history.bytesOfPlace())
+    guard baseUnderWay == nil, ContinuousClock.now >= nextSizing else { return }
+    var room = await settings.place.freeBytes()
+    if let usableBytes { room = max(0, Int64(clamping: usableBytes) - Int64(try await stuck.history.bytesOfPlace())) }
+    guard let free = room else { return }
     guard free < storingBytes || !isRestorable else { return }
     let (begin, pages) = (ContinuousClock.now, try await livePages())
     defer { pages.reader?.close() }
@@ -50,12 +56,13 @@ extension LogArchiverHost {
     guard let head = run?.head, run?.number == stuck.number, free < storingBytes || !isRestorable && free < needed
     else { return }
     let collector = collector(of: stuck)
-    for kept in [ArchiveCollection.Kept.window(since: 0, budget: 0), .newestBase, .nothing] {
-      guard try await free + collector.freedBytes(upTo: head, keeping: kept) >= needed else { continue }
+    let choices: [ArchiveCollection.Kept] = [.window(since: 0, budget: 0), .newestBase, .nothing]
+    for kept in choices.dropLast(usableBytes == nil ? 1 : 0) {
+      guard free + Int64(try await collector.freedBytes(upTo: head, keeping: kept)) >= needed else { continue }
       // The next run begins while the history still has its end, by which the volume knows it for its own.
       try await abandon(stuck)
       shown.withLock { ($0.earliest, $0.latest) = (nil, nil) }
-      measure(try await collector.collect(upTo: head, keeping: kept))
+      try await collector.collect(upTo: head, keeping: kept)
       wake("log")
       return wake("base")
     }

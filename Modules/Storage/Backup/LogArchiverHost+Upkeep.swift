@@ -5,30 +5,38 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-// Bases, joining small layers, and deleting.
+// Base backups, checkpoints, the joining of small log files, and the deletion of expired objects.
 extension LogArchiverHost {
-  /// Writes a base where nothing could be restored without one, and where the log since the last has grown larger.
+  /// Writes a base backup whenever one is due.
   ///
-  /// So bases never take more than the log, and a restore reads little more log than it has pages.
+  /// One is due if the head cannot be restored, if the newest one is older than the retention period, if the
+  /// destination is nearly full, or if the log since the newest one has become larger than it. The last rule bounds
+  /// both the space for base backups and the log that a restore reads.
   func keepBases() async throws(BackupError) {
     var last = SystemClock.now
     while !Task.isCancelled {
-      let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
-      if let run, !isRestorable || isCrowded || isLate && logBytes > max(settings.logBytesMin, baseBytes) {
+      let isWritten = try await retrying("base") { () async throws(BackupError) in
+        let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
+        guard let run, run.number == verifiedRun,
+          !isRestorable || isBaseExpired || isCrowded || isLate && logBytes > max(settings.logBytesMin, baseBytes)
+        else { return false }
         try await writeBase(in: run)
-        last = SystemClock.now
-        note(nil, of: "base")
-        wake("upkeep")
-      } else {
-        await nap("base", for: .milliseconds(500))
+        return true
       }
+      if isWritten { last = SystemClock.now } else { await nap("base", for: .milliseconds(500)) }
     }
   }
   private func writeBase(in run: Run) async throws(BackupError) {
-    let (volume, logged) = (volume, logBytes)
+    // A base backup needs the log file that contains its first LSN. A new commit makes that a new file, which neither
+    // has been lost nor contains expired data.
+    if isDamaged || isBaseExpired { try await write(run.lineage) }
     var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: 0)
     // The parts of a second base that begins at the same LSN would have the names of the first one's.
-    guard base.partPrefix != newestBase else { return logBytes = 0 }
+    guard base.partPrefix != newestBase else {
+      logBytes = 0
+      if !isRestorable { try await confirmBase(in: run) }
+      return
+    }
     baseUnderWay = base.partPrefix
     defer {
       baseUnderWay = nil
@@ -48,13 +56,19 @@ extension LogArchiverHost {
       try await run.history.write(base.name, list.encoded)
     }
     newestBase = base.partPrefix
-    guard self.run?.number == run.number else { return }
-    (isRestorable, baseBytes) = (true, list.parts.reduce(0) { $0 + UInt64($1.size) })
-    logBytes -= min(logBytes, logged)
-    shown.withLock { status in
-      (status.earliest, status.latest) = (status.earliest ?? base.time, base.time)
-      status.bytes += baseBytes
-    }
+    try await confirmBase(in: run)
+    isUpkeepWanted = true
+    wake("verify")
+  }
+  /// Verifies the destination, and throws if the base backup that was just written has not made the head restorable.
+  private func confirmBase(in run: Run) async throws(BackupError) {
+    try await waitForVerification()
+    guard self.run?.number == run.number, !isRestorable else { return }
+    isDamaged = true
+    throw BackupError(
+      .damaged,
+      "objects of a new base backup disappeared from \(settings.place.address) while it was written; check the "
+        + "destination's lifecycle rules and what else deletes from it")
   }
   /// The pages of the volume, from now on; the caller closes their reader.
   func livePages() async throws(BackupError) -> LivePages {
@@ -88,55 +102,102 @@ extension LogArchiverHost {
     }
   }
 
-  /// Joins small layers and deletes what nobody needs, now and then.
+  /// Writes checkpoints, deletes expired objects and joins small log files after each periodic verification.
   func keepTidy() async throws(BackupError) {
-    var pause = min(settings.collectionInterval, .seconds(10))
-    while true {
-      await nap("upkeep", for: pause)
-      guard !Task.isCancelled else { return }
-      guard let run, let head = run.head else { continue }
-      let (begin, isFull) = (ContinuousClock.now, isSinkFull)
-      isSinkFull = false
-      let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
-      let start = SystemClock.wallClock - min(SystemClock.wallClock, settings.window.nanoseconds)
-      var map = try await collector(of: run).collect(upTo: head, keeping: .window(since: start, budget: budget))
-      measure(map)
-      if isFull { try await startOverIfStuck(run) }
-      // The next collection deletes the small ones.
-      while !isFull, case let small = map.joinable(in: run.number), let first = small.first, let last = small.last {
-        let size = small.reduce(0) { $0 + $1.size }
-        guard (try? checkRoom(for: size, first.name)) != nil else { break }
-        shown.withLock { $0.bytes += UInt64(size) }
-        let parts = try await sideBySide(small) { layer async throws(BackupError) in
-          try await run.history.wholeLayer(layer.name)
-        }
-        let joined = LogLayer(
-          after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
-        try await run.history.write(joined.name, await onThread { WholeLayer.join(parts) })
-        map = map.without(small.map(\.name))
+    while !Task.isCancelled {
+      guard let found = inventory else {
+        await nap("upkeep", for: .seconds(60))
+        continue
       }
-      note(nil, of: "upkeep")
-      // A long list is not read all the time.
-      pause = max(settings.collectionInterval, (ContinuousClock.now - begin) * 50)
+      defer { inventory = nil }
+      // A failure is retried after the next verification, and does not keep the other step from running.
+      var failure: BackupError?
+      checkpoints = found.objects.checkpoints
+      do throws(BackupError) { try await writeCheckpoint(isForced: false) } catch { failure = error }
+      do throws(BackupError) { try await tidy(found) } catch { failure = error }
+      guard !Task.isCancelled else { return }
+      note(failure?.description, of: "upkeep")
+      if failure?.sinkError?.code == .full { isSinkFull = true }
     }
+  }
+  private func tidy(_ found: Inventory) async throws(BackupError) {
+    let (run, isFull) = (found.run, isSinkFull)
+    guard let head = run.head, run.number == self.run?.number else { return }
+    isSinkFull = false
+    // Each collection announces its deletions in a new object, so none begins while deletions keep failing.
+    if let undeleted { try await run.history.delete(undeleted) }
+    undeleted = nil
+    let budget = isFull ? 0 : settings.place.sink.capacity.map { $0 / 2 } ?? .max
+    var map = try await collector(of: run).collect(
+      upTo: head, keeping: .window(since: retentionStart, budget: budget), from: found)
+    if isFull { return try await startOverIfStuck(run) }
+    // The next collection deletes the small files.
+    while case let small = map.joinable(in: run.number, span: settings.window.nanoseconds / 10), !small.isEmpty {
+      guard try await join(small, in: run.history) else { return }
+      map = map.without(small.map(\.name))
+    }
+  }
+  /// Writes one log file with the contents of `small`; returns false if there is no room or one of them is damaged.
+  private func join(_ small: [LogLayer], in history: BackupHistory) async throws(BackupError) -> Bool {
+    let size = small.reduce(0) { $0 + $1.size }
+    guard let first = small.first, let last = small.last, (try? checkRoom(for: size, first.name)) != nil else {
+      return false
+    }
+    let parts = try await sideBySide(small) { layer async throws(BackupError) -> WholeLayer? in
+      do throws(BackupError) { return try await history.wholeLayer(layer.name) } catch {
+        guard error.code == .damaged else { throw error }
+        await self.foundDamaged(layer, error)
+        return nil
+      }
+    }.compactMap(\.self)
+    guard parts.count == small.count else { return false }
+    let joined = LogLayer(
+      after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
+    let bytes = await onThread { WholeLayer.join(parts) }
+    shown.withLock { $0.bytes += UInt64(size) }
+    try await history.write(joined.name, bytes)
+    verifier.wrote(joined.name, size: bytes.count)
+    return true
+  }
+  private func foundDamaged(_ layer: LogLayer, _ error: BackupError) {
+    if error.sinkError == nil { verifier.foundCorrupt(layer.name, size: layer.size) }
+    requestVerification()
   }
   func collector(of run: Run) -> Collector {
-    Collector(history: run.history, runs: run.lineage.runs) { await self.baseUnderWay }
+    Collector(
+      history: run.history, runs: run.lineage.runs, underWay: { await self.baseUnderWay },
+      willDelete: { await self.willDelete($0) }, didFailToDelete: { await self.didFailToDelete($0) })
   }
-  /// Takes in what the sink holds.
-  func measure(_ map: ArchiveMap) {
-    let windows = map.stretches(upTo: map.head).compactMap(\.window)
-    if let head = map.head, let plan = map.plan(to: head) {
-      (baseBytes, logBytes) = (map.bytes(of: map.names(of: plan.base)), map.bytes(of: plan.steps.map(\.layer.name)))
+  private func willDelete(_ names: Set<String>) {
+    verifier.willDelete(names)
+    // The window in the status shrinks with the next verification.
+    if !names.isEmpty { requestVerification() }
+  }
+  private func didFailToDelete(_ name: String) { undeleted = name }
+
+  // MARK: Checkpoints
+
+  /// Records that the backup is complete up to now, if everything that is durable has been archived.
+  func writeLastCheckpoint() async throws(BackupError) {
+    let time = SystemClock.wallClock
+    if run?.archived.lsn == volume.vdl { run?.completeAt = time }
+    try await writeCheckpoint(isForced: true)
+  }
+  /// Writes a checkpoint if the last one is old, missing or of another run, and deletes those that it replaces.
+  private func writeCheckpoint(isForced: Bool) async throws(BackupError) {
+    guard let run, run.archived.run == run.number, run.completeAt > 0, !volume.isFenced else { return }
+    let new = ArchiveCheckpoint(run.archived, time: run.completeAt, retention: settings.window.nanoseconds)
+    // Those beyond the head belong to a later writer.
+    let old = checkpoints.filter { $0.position.lsn <= new.position.lsn && $0 != new }
+    if !isForced, let last = old.last, last.position.run == run.number {
+      let age = max(new.time, last.time) - min(new.time, last.time)
+      guard age >= settings.checkpointInterval.nanoseconds else { return }
+      // Checkpoints must not accumulate in a destination that refuses deletions.
+      if old.count > 1 { try await run.history.delete(old[0].name) }
     }
-    // What only a snapshot or a hold keeps lies before the window.
-    let start = SystemClock.wallClock - min(SystemClock.wallClock, settings.window.nanoseconds)
-    let recent = windows.enumerated().filter { $0.offset == 0 || $0.element.to.time >= start }.map(\.element)
-    shown.withLock { status in
-      status.bytes = map.bytes(of: map.names)
-      status.earliest = recent.last?.from.time ?? status.earliest
-      status.latest = status.latest ?? recent.first?.to.time
-      status.gaps = max(0, recent.count - (isRestorable ? 1 : 0))
-    }
+    try await run.history.write(new.name, ArchiveCheckpoint.contents)
+    checkpoints = old + [new]
+    for checkpoint in old { try await run.history.delete(checkpoint.name) }
+    checkpoints.removeAll { old.contains($0) }
   }
 }

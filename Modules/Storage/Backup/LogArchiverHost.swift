@@ -18,7 +18,11 @@ package struct ArchiverSettings: Sendable {
   package var isOn = true
   /// The longest that a durable record waits for its layer.
   package var interval: Duration
-  /// The least time between two collections, and between two bases.
+  /// The time after which a call to the destination that has not returned is reported.
+  package var callTimeout = Duration.seconds(30)
+  /// The time between two checkpoints of a running cluster.
+  package var checkpointInterval = Duration.seconds(300)
+  /// The time between two verifications, each followed by a collection, and the least time between two base backups.
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
   /// Bytes of log for which no base is written, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
@@ -44,6 +48,10 @@ package actor LogArchiverHost {
     var archived: ArchivePosition
     /// Where the history ended when the run began.
     let former: ArchivePosition?
+    /// Whether the volume has had a backup in this history before, which the run expected to continue.
+    let isResumed: Bool
+    /// The time up to which no commit after `archived` was acknowledged.
+    var completeAt: UInt64 = 0
     /// Where the history ends; after a gap that is the end of the log before it, until the run has a layer.
     var head: ArchivePosition? { archived.run == 0 ? former : archived }
   }
@@ -53,13 +61,38 @@ package actor LogArchiverHost {
   let volume: Volume
   let settings: ArchiverSettings
   let tell: @Sendable (BackupEvent) -> Void
+  let notify: @Sendable (BackupNotice) -> Void
   nonisolated let shown: Guarded<BackupStatus>
+  /// The time after which the last verification is too old for its window to be shown.
+  nonisolated let verifiedUntil = Guarded(Instant.zero)
   private let inbox = Inbox()
   private let peer: PeerID
   private var tasks: [Task<Void, Never>] = []
   var run: Run?
-  /// Whether the run's positions can be restored: a base lies before them, without a gap.
-  var isRestorable = false
+  var verifier = ArchiveVerifier()
+  /// The numbers of the last verification that was requested, and of the last one that was completed.
+  var verifications: (wanted: UInt64, done: UInt64) = (0, 0)
+  /// The run during which the last verification took place.
+  var verifiedRun: UInt32?
+  /// The end of the run's log at the last verification, or nil if it could not be restored.
+  var restorableHead: ArchivePosition?
+  var isRestorable: Bool { restorableHead != nil }
+  /// Whether lost objects have made the head unrestorable, and no base backup has repaired that yet.
+  var isDamaged = false
+  var isBaseExpired = false
+  /// The descriptions of damaged snapshots and holds, and the warnings of the sink, that have been reported.
+  var (damagedPins, warnings): ([String], Set<String>) = ([], [])
+  /// The number of objects at the last verification.
+  var objectCount = 0
+  /// The free space of a destination that is limited only by its disk.
+  var freeBytes: Int64?
+  /// The listing that the upkeep job is working on, or nil while that job is idle.
+  var inventory: Inventory?
+  var isUpkeepWanted = false
+  /// The checkpoints in the destination, the oldest first.
+  var checkpoints: [ArchiveCheckpoint] = []
+  /// The object whose deletion has failed last, if it has not succeeded since.
+  var undeleted: String?
   /// Bytes of the newest base, and of the log since.
   var (baseBytes, logBytes): (UInt64, UInt64) = (0, 0)
   /// What the names of the parts begin with: of the base that is being written, and of the last complete one.
@@ -75,13 +108,18 @@ package actor LogArchiverHost {
   /// Somebody waits until the log is in the sink up to here.
   private var wanted = LSN.zero
   private var troubles: [String: (text: String, since: Instant)] = [:]
+  /// The start of each job's current call to the destination.
+  private var calls: [String: Instant] = [:]
   private var isTroubleTold = false
   private var isHandingOver = false
   private var naps: [String: Task<Void, Never>] = [:]
 
   /// Has the writer keep its records from now on; `start` begins to archive them.
-  package init(_ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void) {
-    (self.volume, self.settings, tell) = (volume, settings, onEvent)
+  package init(
+    _ volume: Volume, _ settings: ArchiverSettings, onEvent: @escaping @Sendable (BackupEvent) -> Void,
+    onNotice: @escaping @Sendable (BackupNotice) -> Void = { _ in }
+  ) {
+    (self.volume, self.settings, tell, notify) = (volume, settings, onEvent, onNotice)
     shown = Guarded(
       BackupStatus(
         place: settings.isOn ? settings.place.address : nil, windowSeconds: settings.window.nanoseconds / 1_000_000_000)
@@ -94,6 +132,12 @@ package actor LogArchiverHost {
   /// How the backup is; never waits.
   package nonisolated var status: BackupStatus {
     var status = shown.withLock { $0 }
+    let start = retentionStart
+    if SystemClock.now < verifiedUntil.withLock({ $0 }), let latest = status.latest, latest >= start {
+      status.earliest = status.earliest.map { max($0, start) }
+    } else {
+      (status.earliest, status.latest, status.gaps) = (nil, nil, 0)
+    }
     if settings.isOn, let spool = settings.place.spool {
       status.backlogBytes += spool.backlogBytes
       status.trouble =
@@ -113,6 +157,8 @@ package actor LogArchiverHost {
       },
       Task { await persist("base") { () async throws(BackupError) in try await keepBases() } },
       Task { await persist("upkeep") { () async throws(BackupError) in try await keepTidy() } },
+      Task { await persist("verify") { () async throws(BackupError) in try await keepVerifying() } },
+      Task { await watchCalls() },
     ]
   }
   /// Stores the records that it has in memory, and ends: the nodes may fold them once its writer is fenced.
@@ -133,32 +179,51 @@ package actor LogArchiverHost {
       _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, isStopping: true) }
       // A small volume's first base takes milliseconds.
       for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
+      if troubles["log"] == nil {
+        _ = await withTimeLimit(milliseconds: 5000) { try? await self.writeLastCheckpoint() }
+      }
       // What stays in a spool is forwarded after the next start.
       _ = await withTimeLimit(milliseconds: 30_000) { [place = settings.place] in try? await place.forward() }
     }
     for task in tasks + naps.values { task.cancel() }
     volume.access.transport.unregister(peer)
-    volume.holdLog(after: nil)
+    // The hold on the log stays, so that the nodes keep what the next writer still has to archive.
     let ending = tasks
     tasks = []
     // Whoever stops a cluster may remove its directory next.
     if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
   }
 
-  /// Waits until all that is durable now can be restored; gives the history and its end.
+  /// Waits until a listing of the destination shows that every durable commit can be restored.
   ///
-  /// - Throws: what has kept the backup from going on for some seconds.
+  /// If objects are missing, it waits for the base backup that repairs the backup.
+  ///
+  /// - Returns: The history and the end of its log.
+  /// - Throws: The problem that has stalled the backup for several seconds.
   package func flush() async throws(BackupError) -> (history: BackupHistory, head: ArchivePosition) {
     guard settings.isOn else { throw BackupError(.refused, "backups are disabled for cluster \(settings.cluster)") }
     let (end, begin) = (volume.vdl, SystemClock.now)
     while true {
-      try await waitForLog(upTo: end)
-      if let run, isRestorable {
+      do throws(BackupError) { try await waitForLog(upTo: end) } catch { throw namingGap(error) }
+      try await waitForVerification()
+      if let run, let head = restorableHead, head.lsn >= end {
         try await settings.place.forward()
-        return (run.history, run.archived)
+        return (run.history, head)
       }
-      try await pause(since: begin, for: "base")
+      wake("base")
+      do throws(BackupError) {
+        while !isRestorable { try await pause(since: begin, for: ["base", "verify", "log"]) }
+      } catch { throw namingGap(error) }
     }
+  }
+  /// Adds the commits that cannot be restored to the error of a repair that has stalled.
+  private func namingGap(_ error: BackupError) -> BackupError {
+    guard isDamaged, error.code == .sink else { return error }
+    let gap = shown.withLock { $0.latest }.map { "the commits after \(utc($0))" } ?? "all commits"
+    return BackupError(
+      .notRestorable,
+      "\(gap) are missing from the backup in \(settings.place.address), and cannot be restored until a new base "
+        + "backup is complete; \(error)")
   }
   func waitForLog(upTo lsn: LSN, isStopping: Bool = false) async throws(BackupError) {
     let begin = SystemClock.now
@@ -167,11 +232,13 @@ package actor LogArchiverHost {
       wanted = max(wanted, lsn, volume.vdl)
       wake("log")
       if isStopping, troubles["log"] != nil { return }
-      try await pause(since: begin, for: "log")
+      try await pause(since: begin, for: ["log"])
     }
   }
-  private func pause(since begin: Instant, for job: String) async throws(BackupError) {
-    if let trouble = troubles[job], SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
+  /// Sleeps briefly for a caller that has waited since `begin`, and throws if one of `jobs` keeps failing.
+  func pause(since begin: Instant, for jobs: [String]) async throws(BackupError) {
+    for trouble in jobs.compactMap({ troubles[$0] })
+    where SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
       throw BackupError(.sink, "the backup is stalled: \(trouble.text)")
     }
     guard !tasks.isEmpty, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
@@ -194,39 +261,40 @@ package actor LogArchiverHost {
 
   /// Notes a new run in the volume, and finds the position in the sink from which it goes on.
   private func beginRun(isAfterGap: Bool) async throws(BackupError) -> LogArchiver {
-    (run, isRestorable) = (nil, false)
+    (run, restorableHead) = (nil, nil)
     var (start, time) = (ArchivePosition(volume.vdl, run: 0), UInt64(0))
-    volume.holdLog(after: start.lsn)
+    if isAfterGap { volume.holdLog(after: start.lsn) }
     var lineage = try await readLineage()
     var history = BackupHistory(lineage.history, in: settings.place)
-    let map = try await retrying("log") { () async throws(BackupError) in try await history.map() }
+    let map = try await retrying("log", isWatched: true) { () async throws(BackupError) in try await history.map() }
     var former = map.head
+    checkpoints = map.checkpoints
     if let head = map.head {
       // A copy of the volume has other runs, or has gone on in one of this volume's beyond where that ended here.
       if !lineage.runs.contains(head.run) || head.lsn > start.lsn || volume.truncation.isVoid(head.lsn) {
         lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
         history = BackupHistory(lineage.history, in: settings.place)
-        former = nil
+        (former, verifier, checkpoints) = (nil, ArchiveVerifier(), [])
         tell(.newHistory(history.identifier))
       } else if !isAfterGap {
         (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
-        isRestorable = map.plan(to: head) != nil
       }
     }
-    let number = UInt32.random(in: 1...UInt32.max)
+    let (number, isResumed) = (UInt32.random(in: 1...UInt32.max), !isAfterGap && !lineage.runs.isEmpty)
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
     // The nodes keep the log meanwhile: a secondary Region may have to catch up before it can write.
     try await retrying("log") { [lineage] () async throws(BackupError) in try await write(lineage) }
-    let card = HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize)
-    try await retrying("log") { [history] () async throws(BackupError) in try await history.introduce(card) }
-    run = Run(history: history, lineage: lineage, number: number, archived: start, former: former)
+    try await retrying("log", isWatched: true) { [history] () async throws(BackupError) in
+      try await history.introduce(card)
+    }
+    run = Run(history: history, lineage: lineage, number: number, archived: start, former: former, isResumed: isResumed)
     shown.withLock { $0.history = history.identifier }
-    if lineage.runs.count > 1 { measure(map) }
-    wake("base")
+    requestVerification()
     return LogArchiver(
       after: start, time: time, run: number, truncation: volume.truncation,
       envelope: MessageHeader(volume: volume.access.volume, sender: peer, volumeEpoch: volume.epoch))
   }
+  var card: HistoryCard { HistoryCard(cluster: settings.cluster, engine: settings.engine, pageSize: volume.pageSize) }
   private func readLineage() async throws(BackupError) -> VolumeLineage {
     let (volume, new) = (volume, VolumeLineage(history: .random(in: 1...UInt64.max)))
     guard volume.rawPagesInUse(of: VolumeLineage.page.object, from: 0) != nil else { return new }
@@ -240,9 +308,11 @@ package actor LogArchiverHost {
     })
     return (try? VolumeLineage(decoding: page)) ?? new
   }
-  private func write(_ lineage: VolumeLineage) async throws(BackupError) {
+  /// Commits the lineage, followed by the time so that the page always changes.
+  func write(_ lineage: VolumeLineage) async throws(BackupError) {
+    let bytes = lineage.encoded + withUnsafeBytes(of: SystemClock.wallClock.littleEndian) { Array($0) }
     try await onThread(throwing: { [volume] () throws(BackupError) in
-      do throws(VolumeError) { try volume.writeOwn(lineage.encoded, to: VolumeLineage.page) } catch {
+      do throws(VolumeError) { try volume.writeOwn(bytes, to: VolumeLineage.page) } catch {
         throw BackupError(error)
       }
     })
@@ -278,20 +348,25 @@ package actor LogArchiverHost {
     let bytes = await onThread { [pageSize = volume.pageSize] in cut.encoded(pageSize: pageSize) }
     storingBytes = UInt64(bytes.count)
     defer { storingBytes = 0 }
-    try await retrying("log") { () async throws(BackupError) in
+    try await retrying("log", isWatched: true) { () async throws(BackupError) in
       guard current.number != abandoned else { return }
       try checkRoom(for: bytes.count, cut.layer.name)
       try await current.history.write(cut.layer.name, bytes)
+      freeBytes = await settings.place.freeBytes()
     }
     guard current.number != abandoned else { return false }
     run?.archived = cut.layer.through
+    verifier.wrote(cut.layer.name, size: bytes.count)
     logBytes += UInt64(bytes.count)
     shown.withLock { $0.bytes += UInt64(bytes.count) }
     volume.holdLog(after: cut.layer.through.lsn)
     if isCrowded { wake("base") }
     return true
   }
-  private func noteArchived(upTo time: UInt64) { if isRestorable { shown.withLock { $0.latest = time } } }
+  private func noteArchived(upTo time: UInt64) {
+    run?.completeAt = time
+    if isRestorable { shown.withLock { $0.latest = time } }
+  }
 
   // MARK: Trouble and waiting
 
@@ -301,10 +376,16 @@ package actor LogArchiverHost {
   }
   /// Runs `body` until it succeeds, with growing pauses; throws only where the task is cancelled or the writer has
   /// ended.
-  func retrying<T>(_ job: String, _ body: () async throws(BackupError) -> T) async throws(BackupError) -> T {
+  ///
+  /// - Parameter isWatched: Whether an attempt that takes longer than `callTimeout` is reported as a problem.
+  func retrying<T>(_ job: String, isWatched: Bool = false, _ body: () async throws(BackupError) -> T)
+    async throws(BackupError) -> T
+  {
     var pause = Duration.milliseconds(100)
     while true {
       do throws(BackupError) {
+        if isWatched { calls[job] = SystemClock.now }
+        defer { if isWatched { calls[job] = nil } }
         let result = try await body()
         note(nil, of: job)
         return result
@@ -321,6 +402,17 @@ package actor LogArchiverHost {
       }
     }
   }
+  /// Reports calls to the destination that neither return nor fail, as on an NFS mount whose server is down.
+  private func watchCalls() async {
+    while !Task.isCancelled {
+      await nap("watch", for: min(.seconds(2), settings.callTimeout))
+      for (job, begin) in calls where SystemClock.now.nanoseconds(since: begin) > callTimeout.nanoseconds {
+        let seconds = callTimeout.components.seconds
+        note("\(settings.place.address) has not answered a request within \(seconds) s; check the destination", of: job)
+      }
+    }
+  }
+  func hasTrouble(_ job: String) -> Bool { troubles[job] != nil }
   func note(_ trouble: String?, of job: String, isTold: Bool = true) {
     troubles[job] = trouble.map { ($0, troubles[job]?.since ?? SystemClock.now) }
     let oldest = troubles.values.min { $0.since < $1.since }

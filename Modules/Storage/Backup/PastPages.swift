@@ -47,9 +47,9 @@ final class PastPages: Sendable {
     async throws(BackupError) -> Layers
   {
     // What a collector has announced is spared where it has seen the hold in time.
-    var plan = try await history.map().plan(to: position)
-    if plan == nil, try await history.isSettled() { plan = try await history.map().plan(to: position) }
-    guard let plan, let list: BaseList = try await history.document(plan.base.name) else {
+    var found = try await history.wholePlan(to: position)
+    if found == nil, try await history.isSettled() { found = try await history.wholePlan(to: position) }
+    guard let (plan, list) = found else {
       throw BackupError(
         .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
     }

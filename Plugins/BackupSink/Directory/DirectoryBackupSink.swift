@@ -146,3 +146,9 @@ public final class DirectoryBackupSink: BackupSink {
     }
   }
 }
+
+extension DirectoryBackupSink: DiskBackupSink {
+  package func freeBytes() async -> Int64? {
+    await onThread { self.tree.disk().map { Int64(clamping: $0.free) - Int64(clamping: self.keepingFree) } }
+  }
+}

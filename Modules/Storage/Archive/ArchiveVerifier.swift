@@ -1,0 +1,130 @@
+import BorealisCore
+
+/// A deliberate defect of `ArchiveVerifier`, with which tests prove that the simulator's checker works.
+package enum VerifierBug: CaseIterable, Sendable {
+  /// Objects that were once written or listed count as present.
+  case trustsMemory
+  /// A base backup counts as complete as long as its list of parts exists.
+  case ignoresMissingParts
+}
+
+/// Decides from listings of a backup destination what can be restored, what was lost, and whether a base backup is due.
+///
+/// This is a pure state machine. Its driver reports its own writes and deletions, which may overlap with a listing, and
+/// runs one verification at a time: `beginListing`, the listing itself, `learn` for each of `unknownBases`, and
+/// `verify`. A time is shown as restorable only if the latest listing contains everything that it needs (I20).
+package struct ArchiveVerifier: Sendable {
+  /// The result of one verification.
+  package struct Report: Sendable {
+    /// The objects from which a restore can read.
+    package let usable: ArchiveMap
+    /// The listed objects that a restore cannot use, such as truncated files and lists of incomplete base backups.
+    package let unusable: Set<String>
+    /// The restorable times within the retention period, the newest interval first.
+    package let windows: [ClosedRange<UInt64>]
+    /// The objects that restore the head of the log, or nil if it cannot be restored.
+    package let plan: ArchiveMap.Plan?
+    /// The log files and base backups of the retention period that have become unusable since the last verification.
+    package let lost: [String]
+    /// Whether a new base backup is needed so that data from before the retention period can be deleted.
+    package let isBaseExpired: Bool
+  }
+
+  package var plantedBug: VerifierBug?
+  /// The sizes of the log files and base backup lists that the current listing must contain.
+  private var expected: [String: Int] = [:]
+  /// The objects that were written after the current listing began.
+  private var written: [String: Int] = [:]
+  /// The sizes of the parts of each base backup, by the name of its list.
+  private var parts: [String: [Int]] = [:]
+  /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
+  private var corrupt: [String: Int] = [:]
+  /// The objects that the latest collection deletes, and those of all collections that overlap with the listing.
+  private var (doomed, removed): (Set<String>, Set<String>) = ([], [])
+
+  package init() {}
+
+  /// Records that a log file was stored.
+  package mutating func wrote(_ name: String, size: Int) { written[name] = size }
+  /// Records that a collection is about to delete objects, whose absence is therefore no loss.
+  package mutating func willDelete(_ names: Set<String>) {
+    doomed = names
+    removed.formUnion(names)
+  }
+  /// Records that the contents of an object failed their checksums.
+  package mutating func foundCorrupt(_ name: String, size: Int) { corrupt[name] = size }
+
+  /// Begins a verification; the driver lists the history next.
+  package mutating func beginListing() {
+    expected.merge(written.filter { !removed.contains($0.key) }) { $1 }
+    expected = expected.filter { !removed.contains($0.key) }
+    (written, removed) = ([:], doomed)
+  }
+  /// The base backups whose lists the driver has to read.
+  package func unknownBases(in listing: ArchiveMap) -> [String] {
+    listing.names(in: "base/").filter { parts[$0] == nil && !removed.contains($0) }
+  }
+  /// Takes the sizes of a base backup's parts; a base backup whose list cannot be read is left unknown.
+  package mutating func learn(base name: String, partSizes: [Int]) { parts[name] = partSizes }
+
+  /// Completes a verification.
+  ///
+  /// - Parameters:
+  ///   - listing: The readable objects of the history.
+  ///   - announced: The objects that a collection has announced to delete, which restores no longer use.
+  ///   - head: The end of the archived log when the listing began, or nil if there was no log.
+  ///   - start: The time at which the retention period begins.
+  package mutating func verify(
+    _ listing: ArchiveMap, announced: Set<String>, upTo head: ArchivePosition?, since start: UInt64
+  ) -> Report {
+    let removed = removed.union(announced)
+    var listing = listing.without(removed)
+    if plantedBug == .trustsMemory { listing = ArchiveMap(listing.sizes.merging(expected) { $1 }).without(removed) }
+    for (name, size) in expected where listing.sizes[name] ?? size != size { corrupt[name] = listing.sizes[name] }
+    corrupt = corrupt.filter { listing.sizes[$0.key] == $0.value }
+    parts = parts.filter { listing.sizes[$0.key] != nil }
+    let incomplete = listing.allBases.filter { base in
+      plantedBug != .ignoresMissingParts && !(parts[base.name].map { listing.hasParts(of: base, sizes: $0) } ?? false)
+    }
+    let unusable = Set(corrupt.keys).union(incomplete.map(\.name))
+    let usable = listing.without(unusable)
+
+    var lost = expected.keys.filter { usable.sizes[$0] == nil && !removed.contains($0) }.sorted()
+    if !lost.isEmpty {
+      let needed = head.map { ArchiveMap(expected).needed(upTo: $0, since: start, budget: .max) } ?? []
+      lost.removeAll { !needed.contains($0) }
+    }
+    expected = usable.sizes.filter { $0.key.hasPrefix("log/") || $0.key.hasPrefix("base/") }
+
+    // A base backup also needs the log file that contains its end, without which no commit resolves to it.
+    let stretches = usable.stretches(upTo: head)
+    let plan = stretches.first?.bases.isEmpty == false ? head.flatMap(usable.plan) : nil
+    return Report(
+      usable: usable, unusable: unusable, windows: stretches.compactMap { $0.window(head: head, since: start) },
+      plan: plan, lost: lost,
+      isBaseExpired: plan.map { $0.base.time < start && $0.base.begin < head?.lsn ?? .zero } ?? false)
+  }
+}
+
+extension ArchiveMap {
+  /// The base backups whose lists exist, whether or not their parts do.
+  package var allBases: [ArchiveBase] { names(in: "base/").compactMap(ArchiveBase.init(name:)) }
+  /// Whether every part of a base backup exists with the size that its list gives.
+  package func hasParts(of base: ArchiveBase, sizes expected: [Int]) -> Bool {
+    expected.indices.allSatisfy { sizes[base.partName($0)] == expected[$0] }
+  }
+}
+
+extension ArchiveMap.Stretch {
+  /// The restorable times from `start` on, or nil if there are none.
+  fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
+    guard let base = bases.first, let last = steps.last else { return nil }
+    // The commit at the head stays the current state, however old it is.
+    let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head
+    let end = isHead ? max(start, last.layer.lastTime) : last.layer.lastTime
+    guard end >= start else { return nil }
+    // Times are shown in milliseconds, and a time that is shown must lie within the window.
+    let first = base.time + 999_999 - (base.time + 999_999) % 1_000_000
+    return max(start, last.upTo == base.end ? last.layer.lastTime : min(first, last.layer.lastTime))...end
+  }
+}

@@ -1,0 +1,86 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+
+// Reads the documents that the names in a listing do not reveal.
+extension BackupHistory {
+  /// Returns `map()` without the base backups that lack parts, at the cost of one request for each base backup.
+  package func wholeMap() async throws(BackupError) -> ArchiveMap {
+    let map = try await map()
+    let lists = Dictionary(try await baseLists(map.allBases.map(\.name))) { first, _ in first }
+    return map.without(map.allBases.filter { !map.isWhole($0, lists[$0.name]) }.map(\.name))
+  }
+  /// Returns the plan that restores `position` from the newest base backup that has all of its parts.
+  func wholePlan(to position: ArchivePosition) async throws(BackupError) -> (ArchiveMap.Plan, BaseList)? {
+    var (map, failure): (ArchiveMap, BackupError?) = (try await map(), nil)
+    while let plan = map.plan(to: position) {
+      do throws(BackupError) {
+        if let list: BaseList = try await document(plan.base.name), map.isWhole(plan.base, list) { return (plan, list) }
+      } catch {
+        guard error.code == .damaged else { throw error }
+        failure = failure ?? error
+      }
+      map = map.without([plan.base.name])
+    }
+    if let failure { throw failure }
+    return nil
+  }
+  /// Reads the lists of base backups, and omits those that are missing or damaged.
+  func baseLists(_ names: [String]) async throws(BackupError) -> [(String, BaseList)] {
+    let lists = try await sideBySide(names) { name async throws(BackupError) -> BaseList? in
+      do throws(BackupError) { return try await document(name) } catch {
+        guard error.code == .damaged else { throw error }
+        return nil
+      }
+    }
+    return zip(names, lists).compactMap { name, list in list.map { (name, $0) } }
+  }
+  /// Reads the names that the announcements in `listing` are about to delete.
+  func announcedNames(in listing: ArchiveMap) async throws(BackupError) -> [String] {
+    var names: [String] = []
+    for name in listing.names(in: ArchiveName.trash) { names += try await (document(name) as TrashList?)?.names ?? [] }
+    return names
+  }
+  /// Reads the snapshots and holds in `listing`; the pin is nil for one that is damaged.
+  func readPins(in listing: ArchiveMap) async throws(BackupError) -> [(name: String, pin: ArchivePin?)] {
+    var found: [(name: String, pin: ArchivePin?)] = []
+    for name in listing.names(in: ArchiveName.snapshots) + listing.names(in: ArchiveName.holds) {
+      do throws(BackupError) {
+        if let pin: ArchivePin = try await document(name) { found.append((name, pin)) }
+      } catch {
+        guard error.code == .damaged else { throw error }
+        found.append((name, nil))
+      }
+    }
+    return found
+  }
+  /// Rewrites the history's card if it is missing or damaged, and returns whether it was.
+  func repair(_ replacement: HistoryCard) async throws(BackupError) -> Bool {
+    let isMissing: Bool
+    do throws(BackupError) {
+      _ = try await card()
+      return false
+    } catch {
+      guard error.code == .damaged else { throw error }
+      isMissing = error.sinkError?.code == .notFound
+    }
+    do throws(BackupSinkError) {
+      if !isMissing { try await place.sink.delete("histories/" + identifier) }
+    } catch { throw BackupError(error, in: place.address) }
+    try await introduce(replacement)
+    return true
+  }
+}
+
+extension ArchiveMap {
+  fileprivate func isWhole(_ base: ArchiveBase, _ list: BaseList?) -> Bool {
+    list.map { hasParts(of: base, sizes: $0.parts.map(\.size)) } ?? false
+  }
+}
+
+extension BackupDestination {
+  /// The free space of a destination on a disk that has no size limit of its own, or nil for any other destination.
+  func freeBytes() async -> Int64? {
+    sink.capacity == nil ? await (unspooled.sink as? any DiskBackupSink)?.freeBytes() : nil
+  }
+}
