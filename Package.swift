@@ -518,8 +518,8 @@ let package = Package(
     .testTarget(
       name: "SimulationTests",
       dependencies: [
-        "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership", "BorealisReplicationPolicy",
-        "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
+        "BorealisArchive", "BorealisCore", "BorealisFileSystem", "BorealisGlobal", "BorealisLeadership",
+        "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
       ], path: "Tests/SimulationTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "StorageBackendTests",

@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisSimulation
 import Testing
 
@@ -27,6 +28,16 @@ import Testing
       sum.add(report)
     }
     #expect(sum.counts.holds > 0 && sum.counts.clonesOfClones > 0 && sum.counts.backtracksForth > 0, "\(sum)")
+  }
+
+  @Test("I20: a verifier that overlooks lost objects is detected", arguments: VerifierBug.allCases)
+  func plantedVerifierBug(bug: VerifierBug) {
+    let violation = stride(from: 2 as UInt64, to: 100, by: 4).lazy.compactMap { seed in
+      var options = SimulationOptions(seed: seed)
+      (options.isBackedUp, options.verifierBug) = (true, bug)
+      return Simulation.run(options).violations.first
+    }.first { _ in true }
+    #expect(violation?.invariant == .i20, "\(String(describing: violation))")
   }
 
   @Test func aRunWithClonesRepeatsItself() throws {

@@ -54,7 +54,7 @@ public enum Invariant: String, CaseIterable, Sendable, Hashable, CustomStringCon
     case .i17: "at most one writer gets acknowledgements at any volume epoch"
     case .i18: "no group has two members down for planned maintenance at the same time"
     case .i19: "the work for a read does not grow with the amount of log that an old read point retains"
-    case .i20: "a backup keeps everything that its restorable window, a snapshot or a hold needs"
+    case .i20: "every time that is shown as restorable, every snapshot and every hold can be restored"
     case .i21: "a page is either local or inherited; no discard is undone, and no copy overwrites a later write"
     case .i23: "a backup has no void record, no record above VDL, and no unreported gap"
     case .prefix:

@@ -15,6 +15,12 @@ final class SimulatedSink {
   var underWay: [Put] = []
   /// The newest writer that has begun to archive: it has ended the collectors of those before it.
   var collectingEpoch = VolumeEpoch.zero
+  /// The sizes of the parts of each base backup, by the name of its list.
+  var partSizes: [String: [Int]] = [:]
+  /// The time of the last loss, and the number of times that objects have vanished or returned.
+  private(set) var lostAt: Instant?
+  private(set) var changes = 0
+  private var returning: [(due: Instant, name: String, size: Int, layer: WholeLayer?)] = []
   private var sizes: [String: Int] = [:] { didSet { maps = nil } }
   private var layers: [String: WholeLayer] = [:]
   private var trash: [String: TrashList] = [:]
@@ -27,14 +33,31 @@ final class SimulatedSink {
 
   /// Every object.
   var all: ArchiveMap { currentMaps().all }
-  /// What there is to restore from: all objects but those that a collector has announced to delete.
+  /// What there is to restore from: all objects but incomplete base backups and those announced for deletion.
   var map: ArchiveMap { currentMaps().open }
   private func currentMaps() -> (all: ArchiveMap, open: ArchiveMap) {
     if let maps { return maps }
     var all = ArchiveMap(sizes)
     all.plantedBug = plantedBug
-    maps = (all, all.without(announced))
+    maps = (all, all.without(announced.union(incompleteBases(in: all))))
     return currentMaps()
+  }
+  func incompleteBases(in map: ArchiveMap) -> Set<String> {
+    lostAt == nil ? [] : Set(map.allBases.filter { map.sizes[$0.partName(0)] == nil }.map(\.name))
+  }
+  /// Loses objects, which return at `end` unless that is nil.
+  func lose(_ names: [String], at now: Instant, until end: Instant?) {
+    (lostAt, changes) = (now, changes + 1)
+    for name in names {
+      if let end, let size = sizes[name] { returning.append((end, name, size, layers[name])) }
+      delete(name)
+    }
+  }
+  func returnObjects(dueAt now: Instant) {
+    for object in returning where object.due <= now {
+      (sizes[object.name], layers[object.name], changes) = (object.size, object.layer, changes + 1)
+    }
+    returning.removeAll { $0.due <= now }
   }
   var announced: Set<String> { Set(trash.values.flatMap(\.names)) }
   /// The snapshots and holds, in the order of their names.
@@ -93,6 +116,15 @@ final class SimulatedArchiver {
   var isNoted = false
   /// The collection under way, where its window begins, and the objects that it has seen.
   var collection: (machine: ArchiveCollection, start: UInt64, listed: ArchiveMap)?
+  /// `SimulatedSink.changes` when that collection began.
+  var changesAtCollection = 0
+  /// The LSN at which its last base backup began.
+  var lastBaseBegin: LSN?
+  var verifier = ArchiveVerifier()
+  /// The listing that is under way, with the end of the log when it began.
+  var listing: (head: ArchivePosition?, begin: Instant)?
+  /// The result of the last verification, which the status would show.
+  var verified: (report: ArchiveVerifier.Report, head: ArchivePosition?, begin: Instant)?
 
   init(peer: PeerID, run: UInt32, machine: LogArchiver, archived: ArchivePosition, isRestorable: Bool) {
     (self.peer, self.run, self.machine) = (peer, run, machine)

@@ -63,7 +63,10 @@ extension Simulation {
       guard let archiver = writer.archiver, let process = writer.writer else { continue }
       follow(archiver, of: writer, process)
       continueBase(archiver, of: writer)
-      if writer.epoch == sink.collectingEpoch { collect(archiver) }
+      if writer.epoch == sink.collectingEpoch {
+        collect(archiver)
+        verify(archiver)
+      }
       guard archiver.machine.isLost else { continue }
       counts.backupGaps += 1
       verdicts.require(
@@ -71,6 +74,7 @@ extension Simulation {
         "there is a gap after \(archiver.machine.reached) although no fault was injected")
       beginRun(on: writer, isAfterGap: true)
     }
+    loseObjects()
     if archiveChance.chance(1, in: 10) { restoreAny() }
     if archiveChance.chance(1, in: 6) { beginHold() }
     continueHolds()
@@ -84,6 +88,9 @@ extension Simulation {
     liveness.waitingFor =
       "the backup is at \(archiver.archived.lsn) of \(writer.vdl)\(archiver.isRestorable ? "" : ", without a base backup")"
     guard archiver.archived.lsn == writer.vdl, archiver.isRestorable else { return false }
+    if losesObjects, archiver.verified?.head != archiver.archived || archiver.verified?.report.plan == nil {
+      return false
+    }
     restore(archiver.archived, isHeld: true)
     for snapshot in travel.snapshots { restore(snapshot.position, isHeld: true) }
     return true
@@ -108,6 +115,7 @@ extension Simulation {
     if let layer = archiver.storing {
       guard sink.has(layer.name) else { return }
       (archiver.archived, archiver.storing) = (layer.through, nil)
+      archiver.verifier.wrote(layer.name, size: sink.all.sizes[layer.name] ?? 0)
       process.machine.holdLog(after: layer.through.lsn)
     }
     guard let cut = archiver.machine.take(isDue: now >= archiver.nextLayer) else {
@@ -133,7 +141,8 @@ extension Simulation {
     if archiver.base == nil, !archiver.isRestorable || phase == .safety && archiveChance.chance(1, in: 20) {
       let base = ArchiveBase(begin: writer.vdl, end: .zero, run: archiver.run, time: 0)
       // The parts of a second base that begins at the same LSN would have the names of the first one's.
-      guard !sink.has(base.partName(0)) else { return }
+      guard !sink.has(base.partName(0)), !losesObjects || archiver.lastBaseBegin != base.begin else { return }
+      archiver.lastBaseBegin = base.begin
       archiver.base = .init(base: base, images: LayerWriter(pageSize: options.pageSize))
     }
     guard var copy = archiver.base else { return }
@@ -147,7 +156,9 @@ extension Simulation {
     }
     archiver.base = copy
     guard copy.nextPage == oracle.indices.count, archiver.archived.lsn >= copy.base.end else { return }
-    store(copy.base.partName(0), copy.images.finish(commits: []))
+    let part = copy.images.finish(commits: [])
+    sink.partSizes[copy.base.name] = [part.count]
+    store(copy.base.partName(0), part)
     store(copy.base.name, [])
     (archiver.base, archiver.isRestorable) = (nil, true)
   }
@@ -159,7 +170,9 @@ extension Simulation {
       let start = wallClock - Self.window
       let machine = ArchiveCollection(
         of: sink.all, upTo: archiver.archived, keeping: .window(since: start, budget: .max),
-        runs: Array(1..<nextInstance), underWay: [], number: archiveChance.next())
+        runs: Array(1..<nextInstance), underWay: [], number: archiveChance.next(),
+        unusable: sink.incompleteBases(in: sink.all))
+      archiver.changesAtCollection = sink.changes
       return archiver.collection = (machine, start, sink.all)
     }
     var machine = begun
@@ -167,14 +180,17 @@ extension Simulation {
     let before = archives.offers(in: sink, sink.map, upTo: archiver.archived).filter {
       $0.position.run == archiver.run || listed.plan(to: $0.position) != nil
     }
-    let goesOn = step(&machine)
+    let goesOn = step(&machine, of: archiver)
     let after = archives.offers(in: sink, sink.map, upTo: archiver.archived)
-    archives.collected(before: before, after: after, since: start, &verdicts)
+    // A collection cannot know of objects that have vanished or returned since its listing.
+    if archiver.changesAtCollection == sink.changes {
+      archives.collected(before: before, after: after, since: start, &verdicts)
+    }
     archiver.collection = goesOn ? (machine, start, listed) : nil
     if !goesOn { join(in: archiver.run) }
   }
   /// Takes one step, or some that delete; whether there are more.
-  private func step(_ collection: inout ArchiveCollection) -> Bool {
+  private func step(_ collection: inout ArchiveCollection, of archiver: SimulatedArchiver) -> Bool {
     while let step = collection.next() {
       switch step {
       case .readPins:
@@ -183,6 +199,7 @@ extension Simulation {
       case .announce(let name, let list): sink.store(name, list)
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")
+        if collection.doomed.contains(name) { archiver.verifier.willDelete(collection.doomed) }
         sink.delete(name)
         if archiveChance.chance(9, in: 10) { continue }
       }

@@ -11,7 +11,7 @@ extension Simulation {
   ///
   /// - Parameter left: what a collector is about to leave; the commit is then one that it does not leave.
   func beginHold(missingIn left: ArchiveMap? = nil) {
-    guard phase == .safety else { return }
+    guard phase == .safety, !losesObjects else { return }
     let offers = archives.offers(in: sink, sink.map, upTo: sink.map.head)
     let doomed = left.map { left in offers.filter { left.plan(to: $0.position) == nil } }
     let undone = offers.filter { offer in travel.undone.contains { $0.contains(offer.position.lsn) } }

@@ -106,6 +106,7 @@ public final class Simulation {
     clientChance = root.fork()
     faultChance = root.fork()
     archiveChance = root.fork()
+    travel.lossChance = root.fork()
     metadataChance = DeterministicGenerator(seed: options.seed ^ 0x0F0D_5EED_0DD5_EED5)
     network = SimulatedNetwork(quality: options.network.limited(to: options.faults))
     let maps = (0..<options.objects).map { Inheritance.map(of: ObjectID(UInt64($0 + 1)), 0) }

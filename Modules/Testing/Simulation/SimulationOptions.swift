@@ -1,3 +1,4 @@
+import BorealisArchive
 import BorealisCore
 import BorealisReplicationPolicy
 
@@ -90,6 +91,10 @@ public struct SimulationOptions: Sendable {
   }
   /// A fault planted in a machine.
   package var plantedBug: PlantedBug?
+  /// A fault planted in the verifier of the backup.
+  package var verifierBug: VerifierBug?
+  /// Whether the backup's sink loses objects, as it does for a quarter of the seeds.
+  package var losesBackupObjects: Bool { isBackedUp && plantedBug == nil && !faults.isEmpty && seed % 4 == 2 }
 
   /// Draws everything from `seed`.
   public init(seed: UInt64) {
@@ -157,6 +162,7 @@ public struct SimulationOptions: Sendable {
       + (holdsForWoken ? ", group commit waits for woken clients" : "") + (commitsLater ? ", deferred sending" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
+      + (losesBackupObjects ? ", backup objects are lost" : "")
       + (workload == .pages ? "" : ", workload \(workload.rawValue)")
   }
 }

@@ -6,6 +6,8 @@ struct TimeTravel {
   var sinks = SimulatedSinks()
   /// How many ancestors the volume has.
   var depth = 0
+  /// Decides which objects the sink loses, and which of the shown times are restored.
+  var lossChance = DeterministicGenerator(seed: 0)
   var holdsUnderWay: [HoldUnderWay] = []
   var holdsBegun = 0
   var snapshots: [(name: String, position: ArchivePosition)] = []

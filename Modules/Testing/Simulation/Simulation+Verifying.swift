@@ -1,0 +1,72 @@
+import BorealisArchive
+import BorealisCore
+
+// The sink loses objects, and each archiver runs the verifier of production as `LogArchiverHost` does.
+extension Simulation {
+  private static let verificationInterval: UInt64 = 60_000_000
+  /// The time after a loss for which the window may still be shown as it was.
+  private static let detectionPeriod: UInt64 = 100_000_000
+
+  /// Whether the sink loses objects; such a run makes no snapshots, clones or backtracks, which a loss would break.
+  var losesObjects: Bool { options.losesBackupObjects && travel.depth == 0 }
+
+  /// Now and then loses one object, the newest log file, all parts of base backups or everything, perhaps temporarily.
+  func loseObjects() {
+    sink.returnObjects(dueAt: now)
+    let names = sink.all.names.filter { !$0.hasPrefix(ArchiveName.trash) }
+    guard losesObjects, phase == .safety, !names.isEmpty, travel.lossChance.chance(1, in: 25) else { return }
+    let lost: [String] =
+      switch travel.lossChance.below(6) {
+      case 0: names
+      case 1: Array(sink.all.names(in: "pages/"))
+      case 2: Array(sink.all.names(in: "log/").suffix(1))
+      default: [names[travel.lossChance.index(names.count)]]
+      }
+    let end =
+      travel.lossChance.chance(1, in: 3) ? now.advanced(byMilliseconds: travel.lossChance.within(20...300)) : nil
+    sink.lose(lost, at: now, until: end)
+    story.note(now, "the sink loses \(lost.count) objects\(end == nil ? "" : " for a while"): \(lost.prefix(1))")
+  }
+
+  /// Takes one step of the archiver's periodic verification, whose listing spans two ticks, and checks the result.
+  func verify(_ archiver: SimulatedArchiver) {
+    // Planted bugs of other components are left to the checkers that are meant to find them.
+    guard options.plantedBug == nil else { return }
+    if let (head, begin) = archiver.listing.take() {
+      for name in archiver.verifier.unknownBases(in: sink.all) {
+        archiver.verifier.learn(base: name, partSizes: sink.partSizes[name] ?? [])
+      }
+      let report = archiver.verifier.verify(
+        sink.all, announced: sink.announced, upTo: head, since: wallClock - Self.window)
+      archiver.verified = (report, head, begin)
+      verdicts.require(report.lost.isEmpty || losesObjects, .i20, "\(report.lost) are reported lost, but nothing was")
+      if losesObjects {
+        if archiver.isRestorable, report.plan == nil { archiver.isNoted = false }
+        archiver.isRestorable = report.plan != nil
+      }
+    } else if now >= archiver.verified?.begin.advanced(byNanoseconds: Self.verificationInterval) ?? now {
+      archiver.verifier.plantedBug = options.verifierBug
+      archiver.verifier.beginListing()
+      archiver.listing = (archiver.archived.run == 0 ? nil : archiver.archived, now)
+    }
+    if travel.lossChance.chance(1, in: losesObjects ? 2 : 20) { restoreShownTime(of: archiver) }
+  }
+
+  /// I20: every time that is shown as restorable can be restored, except during the detection period after a loss.
+  private func restoreShownTime(of archiver: SimulatedArchiver) {
+    guard let (report, head, _) = archiver.verified, !report.windows.isEmpty,
+      sink.lostAt.map({ now.nanoseconds(since: $0) > Self.detectionPeriod }) ?? true
+    else { return }
+    let window = report.windows[travel.lossChance.index(report.windows.count)]
+    let first = max(window.lowerBound, wallClock - Self.window)
+    guard first <= window.upperBound else { return }
+    let time = [first, window.upperBound, travel.lossChance.within(first...window.upperBound)][
+      travel.lossChance.index(3)]
+    var search = CommitSearch(for: .time(time, complete: window.upperBound), in: sink.map, upTo: head)
+    while let layer = search.wanted { search.take(sink.layer(layer.name)?.commits ?? []) }
+    guard let (commit, run) = search.found.first else {
+      return verdicts.report(.i20, "the time \(time) is shown as restorable in \(window), but it cannot be restored")
+    }
+    restore(ArchivePosition(commit.lsn, run: run), isHeld: false)
+  }
+}
