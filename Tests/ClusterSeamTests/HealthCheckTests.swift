@@ -62,6 +62,8 @@ import Testing
       ("disk-space-unknown", { $0.status.nodes[0].diskFreeBytes = nil }),
       ("backup-unknown", { $0.status.backup = nil }),
       ("backup-disabled", { $0.status.backup?.place = nil }), ("backup-gap", { $0.status.backup?.gaps = 1 }),
+      ("backup-damaged", { $0.status.backup?.problems = ["a snapshot is damaged"] }),
+      ("definition-problem", { $0.clusterFileProblem = "invalid JSON" }),
       ("backup-stalled", { $0.status.backup?.trouble = "denied" }),
       ("backup-not-restorable", { $0.status.backup?.earliest = nil }),
       ("backup-behind", { $0.now += 300 * Self.second }), ("backup-unverified", { $0.status.backup?.verifiedAt = nil }),

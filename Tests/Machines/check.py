@@ -6,6 +6,7 @@ Usage: check.py BOREALIS [single|hosts|regions]...
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 import time
@@ -54,6 +55,7 @@ def single(fleet: Fleet) -> None:
     expect(run_check(place).stdout.startswith("OK: cluster demo is paused"), "the summary does not name the pause")
     expect(place.ask("events").count("resumed") == resumptions, "the check has resumed the cluster")
     reaches(place, "warning", "disk-nearly-full", "--min-free", "100%")
+    reaches(place, "critical", "backup-behind", "--max-backup-age", "0.001ms")
     reaches(place, "unknown", "check-failed", "--max-backup-age", "soon")
 
     place.ask("chaos", "kill-node", "n0")
@@ -70,10 +72,15 @@ def single(fleet: Fleet) -> None:
     backup.touch()
     fleet.tool("sql", "--cluster", place.directory, "CREATE TABLE t AS SELECT randomblob(100000)")
     reaches(place, "critical", "backup-stalled")
-    reaches(place, "critical", "backup-behind", "--max-backup-age", "2s")
     backup.unlink()
     os.rename(f"{backup}.away", backup)
     reaches(place, "ok")
+
+    # A new base backup repairs the window, but not a snapshot.
+    place.ask("snapshot", "kept")
+    for folder in backup.glob("*/pages"):
+        shutil.rmtree(folder)
+    reaches(place, "critical", "backup-damaged")
 
     bill = place.ask("cost")
     expect("cheaper" not in bill and "would cost" not in bill, f"a few seconds of use are extrapolated: {bill}")

@@ -87,8 +87,8 @@ struct TraceTable {
       }
       let value = table.number(text) ?? (name.hasSuffix("_bytes") ? SizeParser.bytes(text).map { Double($0) } : nil)
       if let value, value >= 0, value <= most { return value }
-      throw LoadTraceError(
-        line: lineNumber, reason: "\(name) is '\(text.prefix(40))'; specify a number from 0 to \(fixed(most, 0))")
+      let range = most < 1e18 ? "from 0 to \(fixed(most, 0))" : "without thousands separators, or a size such as 2 GB"
+      throw LoadTraceError(line: lineNumber, reason: "\(name) is '\(text.prefix(40))'; specify a number \(range)")
     }
     func bytes(_ name: String) throws(LoadTraceError) -> ByteCount {
       ByteCount(UInt64(try value(name, isWhole: true) ?? 0))
@@ -101,7 +101,8 @@ struct TraceTable {
     }
     var sample = LoadTrace.Sample(
       InstanceIdentifier(text("instance") ?? role.rawValue), role, processors: processors,
-      memoryWanted: try bytes("memory_bytes"), connections: Int(try value("connections", most: 1e6) ?? 0))
+      memoryWanted: try bytes("memory_bytes"), connections: Int(try value("connections", most: 1e6, isWhole: true) ?? 0)
+    )
     sample.tier = try value("tier", most: 15).map { PromotionTier(Int($0)) } ?? .standard
     sample.idleSeconds = try value("idle_seconds", most: 1e10)
     (sample.writeIOs, sample.readIOs) = (try value("write_ios", most: 1e9) ?? 0, try value("read_ios", most: 1e9) ?? 0)

@@ -98,6 +98,7 @@ extension HealthCheck {
       return "the backup has no point that is known to be restorable"
         + (backup.fullCopyBytes == nil ? "" : "; a base backup is in progress")
     },
+    Rule("backup-damaged", .critical) { _, seen in (seen.status.backup?.problems ?? []).map { (nil, $0) } },
     backupRule("backup-behind", .critical) { check, backup, now in
       guard let age = backup.latest.map({ age(of: $0, now) }), age > check.maxBackupAge else { return nil }
       return "the latest restorable point is \(text(age)) old, and \(ByteCount(backup.backlogBytes)) of log is waiting"

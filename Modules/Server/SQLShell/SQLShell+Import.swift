@@ -124,7 +124,7 @@ extension SQLShell {
     } else {
       try skip(skipped ?? 0, &reader, before: columns.map { "\($0[0])" }, path)
     }
-    var (rows, odd, text) = (0, 0, "")
+    var (rows, odd, empty, text) = (0, 0, 0, "")
     func flush() throws {
       guard !text.isEmpty else { return }
       try executor.execute("INSERT INTO \(target) VALUES \(text)")
@@ -146,10 +146,12 @@ extension SQLShell {
       let values = (0..<width).map { $0 < record.fields.count ? SQLDump.text(Array(record.fields[$0].utf8)) : "NULL" }
       text += (text.isEmpty ? "(" : ", (") + values.joined(separator: ",") + ")"
       rows += 1
+      if record.fields.allSatisfy(\.isEmpty) { empty += 1 }
       if text.utf8.count >= Self.statementBytes { try flush() }
     }
     try flush()
     if odd > 1 { note("\(odd) lines have the wrong number of values") }
+    if empty > 0 { note("\(empty) of the imported rows \(empty == 1 ? "has" : "have") only empty values") }
     return rows
   }
   /// Names for columns: none is empty, and none there twice, whatever the case.

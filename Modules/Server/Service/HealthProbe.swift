@@ -42,8 +42,7 @@ package struct HealthProbe: Sendable {
       do throws(ControlError) { file = try ClusterFile.load(from: directory) } catch { fileProblem = error.description }
       let etcd = probeEtcd(file)
       var seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
-      // An instance is in this state for a moment during each pause, resumption and failover.
-      while seen.status.instances.contains(where: { $0.state == "changing" }), .now < start + timeout / 2 {
+      while Self.isInTransition(seen.status), .now < start + timeout / 2 {
         Thread.sleep(forTimeInterval: 0.25)
         seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
       }
@@ -63,6 +62,14 @@ package struct HealthProbe: Sendable {
         }
       return .failed(rule.finding(error.description))
     }
+  }
+
+  /// Whether the status has one of the states that last for a moment after each start, pause, resumption and failover.
+  private static func isInTransition(_ status: ClusterStatus) -> Bool {
+    guard let backup = status.backup, status.redundancy != nil else { return true }
+    return status.instances.contains { $0.state == "changing" }
+      || backup.place != nil && backup.trouble == nil && (backup.latest == nil || backup.verifiedAt == nil)
+      || status.nodes.contains { $0.isRunning && $0.diskFreeBytes == nil }
   }
 
   private func observation(_ client: ControlClient, isRegion: Bool, seconds: Int) throws(ControlError)
