@@ -137,6 +137,9 @@ PARTS = [
     Part("access", CI, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
     Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
+    Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
+    Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
+         needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),

@@ -65,6 +65,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var isScaled: Bool?
     /// The host that runs it; nil unless the cluster has several.
     public var host: String?
+    /// The changed engine parameters that take effect only when the instance restarts; nil if there are none.
+    public var pendingRestart: [String]?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {
@@ -188,6 +190,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   ///
   /// `Cluster.status()` lists the node processes. `ClusterHost.status()` adds hosts, applications and controllers.
   public var processes: [ProcessStatus]?
+  /// The revision of the cluster definition; nil unless the `borealis` command runs the cluster.
+  public var definitionRevision: Int?
+  /// Settings that were refused, could not be stored or wait for a restart of a process; nil if there are none.
+  public var definitionProblems: [String]?
 }
 
 extension Cluster {

@@ -8,7 +8,7 @@ extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
-    "insecure", "host", "region",
+    "insecure", "host", "region", "localParameters",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfRegion = ["name", "listen", "follow"]
@@ -81,8 +81,8 @@ extension ClusterFile {
         throw refusal(port.line, "the port of '\(port.name)' must be a number from 1 to 65535")
       }
     }
-    if let place = members.firstIndex(where: { $0.name == "parameters" }), let parameters = members[place].value.members
-    {
+    for place in members.indices where ["parameters", "localParameters"].contains(members[place].name) {
+      guard let parameters = members[place].value.members else { continue }
       members[place].value.value = .object(try asTexts(parameters, refusal))
       root.value = .object(members)
     }

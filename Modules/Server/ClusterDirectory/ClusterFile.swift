@@ -91,8 +91,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   ///
   /// Kept so that clients find them again.
   public var ports: [String: UInt16]?
-  /// Parameters of the servers of a server engine, such as `wal_level`: counted with the next start of the cluster.
+  /// The parameters of a server engine, such as `wal_level`, which all hosts and Regions share.
   public var parameters: [String: String]?
+  /// Parameters that override `parameters` on this host or in this Region only.
+  public var localParameters: [String: String]?
   /// Where it is backed up to: a directory, `s3://bucket/prefix`, or `none`; nil for the folder `backup` beside it.
   public var backupTo: String?
   /// How many days back any commit can be restored, 1 to 35; nil for 1.
@@ -148,8 +150,16 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
     do {
       try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
-      try Files.write(String(decoding: try encoder.encode(self), as: UTF8.self) + "\n", to: path, mode: 0o666)
+      try Files.write(String(decoding: try encoder.encode(self), as: UTF8.self) + "\n", to: path, mode: 0o600)
     } catch { throw ControlError("cannot write \(path): \((error as? SystemError)?.detail ?? "\(error)")") }
+  }
+
+  /// Makes the file private if an earlier release or an editor left it readable, because it may hold credentials.
+  package static func restrictAccess(in directory: String) {
+    for path in [path(in: directory), path(in: directory) + ".edited"] {
+      var status = stat()
+      if stat(path, &status) == 0, status.st_mode & 0o077 != 0 { chmod(path, status.st_mode & 0o700) }
+    }
   }
 
   /// The file of a cluster that runs, as it is now.

@@ -14,21 +14,14 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
   var secrets: [String: String] = [:]
   /// The text of `usage.json`; nil before there is one.
   var usage: String?
+  /// The text of `definition.json`; nil before there is one.
+  var definition: String?
 
   init() {}
   /// Reads a copy that was found at `place`.
   init(_ text: String, at place: String) throws(ControlError) {
-    struct Head: Decodable { var format: Int }
-    let data = Data(text.utf8)
-    if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
-      throw ControlError(
-        "\(place) has format \(head.format), but this version supports only format 1; use the version that wrote it")
-    }
-    guard let copy = try? JSONDecoder().decode(Self.self, from: data) else {
-      throw ControlError(
-        "\(place) is damaged; remove it, and start the cluster on a machine where the cluster directory is intact")
-    }
-    self = copy
+    self = try StoredJSON.decode(
+      text, at: place, advice: "remove it, and start the cluster on a machine where the cluster directory is intact")
   }
 
   var text: String {
@@ -64,6 +57,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
       file.storage != nil
     else { return }
     cluster = text
+    definition = Files.text(of: DefinitionState.path(in: directory)) ?? definition
     let found = Self.secrets(of: file, in: directory)
     if found["superuser-password"] != nil { secrets[ServerSecrets.unsetMark] = nil }
     secrets.merge(found) { $1 }

@@ -123,12 +123,15 @@ package final class SharedDirectory: Sendable {
           were saved in \(path).edited
           """)
       }
-      try Files.write(copy.cluster, to: path, mode: 0o666)
+      try Files.write(copy.cluster, to: path, mode: 0o600)
     }
     if let file = try ClusterFile.load(from: directory),
       copy.secrets != note?.secrets || DirectoryCopy.secrets(of: file, in: directory).isEmpty
     {
       try copy.writeSecrets(of: file, in: directory)
+    }
+    if let definition = copy.definition, definition != note?.definition {
+      try Files.write(definition, to: DefinitionState.path(in: directory), mode: 0o600)
     }
     if let usage = copy.usage, usage != note?.usage || !Files.exists(UsageFile.path(in: directory)) {
       try Files.write(usage, to: UsageFile.path(in: directory), mode: 0o666)

@@ -41,8 +41,8 @@ struct BorealisTool: AsyncParsableCommand {
 
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
-    RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ChaosCommand.self,
-    CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
+    RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
+    ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [
     NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, GlobalCommand.self,

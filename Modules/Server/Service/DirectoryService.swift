@@ -15,6 +15,8 @@ package struct DirectoryService: Sendable {
   package var tracePath: String?
   /// The shared storage that was asked for; nil: as the directory says.
   package var storage: StorageAddress?
+  /// The settings of `cluster.json` that the command line specifies, with `class` and `readers` for the instances.
+  package var givenSettings: Set<String> = []
   #if Router
     /// What leads clients to the instances of a server engine.
     package var forwarding = Forwarding.automatic
@@ -71,7 +73,8 @@ package struct DirectoryService: Sendable {
 
   /// Starts the cluster and serves it until somebody stops it.
   private func run(_ described: ClusterFile, _ stopping: StopSignal, _ shared: SharedDirectory?) async throws {
-    var file = described
+    let definition = try await DefinitionStore.open(described, given: givenSettings, in: directory)
+    var file = definition.started
     let launcher = try ClusterLauncher(file, in: directory)
     var room = await onThread { shared?.watchRoom() }
     if file.nodes != nil { room = { launcher.room } }
@@ -109,7 +112,8 @@ package struct DirectoryService: Sendable {
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
-    do { try await serve(cluster, launcher, &file, keeper, engine, server, report, stopping) } catch {
+    let settings = DefinitionService(definition, cluster, launcher, keeper, engine)
+    do { try await serve(cluster, launcher, &file, keeper, settings, server, report, stopping) } catch {
       await cluster.stop()
       await report.finish()
       throw error
@@ -119,10 +123,9 @@ package struct DirectoryService: Sendable {
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
     _ cluster: Cluster, _ launcher: ClusterLauncher, _ file: inout ClusterFile, _ keeper: FileKeeper,
-    _ engine: ServerEngine?,
-    _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
+    _ settings: DefinitionService, _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
-    let host = launcher.host
+    let (host, engine) = (launcher.host, settings.engine)
     #if Router
       let listening = try await ListeningEndpoints.start(
         cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, in: directory)
@@ -158,6 +161,7 @@ package struct DirectoryService: Sendable {
     if let region = launcher.region {
       surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
     }
+    await settings.start(with: &surroundings)
     let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
@@ -176,6 +180,7 @@ package struct DirectoryService: Sendable {
     await stopping.wait()
     server.beginStop()
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
+    await settings.stop()
     await listening?.stop()
     await cluster.stop()
     counting.cancel()

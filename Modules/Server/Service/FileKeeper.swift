@@ -92,6 +92,17 @@ final class FileKeeper: Sendable {
     try await shared?.storeOnThread()
   }
 
+  /// Edits the file as a user would, so the running cluster's own changes are merged with the edit; blocks.
+  func edit(_ edit: (inout ClusterFile) -> Void) throws(ControlError) {
+    try state.withLock { state throws(ControlError) in
+      let found = try ClusterFile.load(from: directory) ?? state.written
+      var edited = found
+      edit(&edited)
+      if edited != found { try edited.save(in: directory) }
+      state.written = edited
+    }
+  }
+
   /// Writes it; durable on return.
   ///
   /// Where that fails, it is told and tried again every few seconds.

@@ -7,7 +7,7 @@ import BorealisSystem
 import Foundation
 
 /// The engine of a cluster whose instances are servers.
-package struct ServerEngine {
+package struct ServerEngine: Sendable {
   package let engine: PostgreSQLEngine
   /// The cluster's name.
   package let cluster: String
@@ -29,7 +29,7 @@ package struct ServerEngine {
       var options = PostgreSQLOptions()
       options.hasAddressForEach = file.listeningHost == nil
       if let host = file.serverHost(in: directory) { (options.host, options.encryptsLocally) = (host, true) }
-      options.parameters = file.parameters ?? [:]
+      options.parameters = file.engineParameters
       let lastTries = Guarded<[String: Substring]>([:])
       options.onLog = { instance, line in
         let isShown = ["FATAL:", "PANIC:", "borealis WARNING:"].contains { line.contains($0) }
@@ -67,6 +67,10 @@ package struct ServerEngine {
     let path = engine.passwordFile(of: cluster)
     guard let text = try? String(contentsOfFile: path, encoding: .utf8), let line = text.split(separator: "\n").first
     else {
+      if Files.exists(Files.parent(of: path) + "/" + ServerSecrets.unknownMark) {
+        throw ControlError(
+          "the superuser's password was not given when this cluster was restored; write it into \(path) with mode 0600")
+      }
       throw ControlError("cannot read \(path); run this command as the user that runs the cluster")
     }
     return String(line)

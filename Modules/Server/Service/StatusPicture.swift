@@ -28,6 +28,11 @@ extension ClusterStatus {
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
         ] + (isServed ? [instance.address ?? ""] : [])
       })
+    for instance in instances {
+      guard let names = instance.pendingRestart else { continue }
+      lines.append("  \(instance.identifier) waits for a restart to apply \(names.joined(separator: ", "))")
+    }
+    lines += (definitionProblems ?? []).map { "  \($0)" }
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(

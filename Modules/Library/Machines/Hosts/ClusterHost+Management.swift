@@ -38,6 +38,9 @@ extension ClusterHost {
       if let underWay = theirs.underWay {
         status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" }
       }
+      if let problems = theirs.definitionProblems {
+        status.definitionProblems = (status.definitionProblems ?? []) + problems.map { "host \(host): \($0)" }
+      }
       guard host == appointment?.host else { continue }
       (status.epoch, status.vdl, status.groups, status.backup) = (
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup
@@ -148,6 +151,10 @@ extension ClusterHost {
   func answer(_ request: HostRequest) async -> HostReply {
     switch request {
     case .secrets: return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    case .password(let password):
+      await secrets?.consider(offered: password)
+      return .managed(.done(""))
+    case .definition(let text): return await definitionReceiver.answer(text)
     case .perform(let operation): return await answer(operation: operation)
     case .lastFailover:
       guard let report = await cluster.failoverReports.last else {
@@ -163,7 +170,6 @@ extension ClusterHost {
 
   private func carryOut(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
     switch request {
-    case .status: return .status(await cluster.status())
     case .failover(let target): if let report = try await handOver(to: target) { return .failover(report) }
     case .backtrack where cluster.configuration.backup.place == nil:
       throw ManagementError(

@@ -78,7 +78,9 @@ public final class ClusterHost: Sendable {
   let link: NodeLink
   let watch: HostWatch
   let keys: ClusterKeys?
-  let secrets: ServerSecrets?
+  let secrets: SecretReplica?
+  /// Answers the peers that send their cluster definition.
+  package let definitionReceiver = DefinitionReceiver()
   let state: Guarded<State>
   /// Has the next report go out at once.
   let changed = ThreadSignal()
@@ -88,7 +90,7 @@ public final class ClusterHost: Sendable {
 
   private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?) {
     (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
-    secrets = (cluster.configuration.engine as? any SecretKeepingEngine)?.secrets(of: cluster.identifier)
+    secrets = SecretReplica(of: cluster)
     var own = HostState(name: name)
     own.isCandidate = keys != nil
     let address = link.desk.transport.address?.description

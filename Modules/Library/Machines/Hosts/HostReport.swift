@@ -71,6 +71,10 @@ enum HostRequest: Sendable, Codable {
   case manage(ManagementRequest)
   /// An operation for its management service. A release without operations sends an empty reply.
   case perform(ManagementOperation)
+  /// A superuser password that the database accepts, and that the writer's host does not have.
+  case password(String)
+  /// The caller's cluster definition. The reply is `.managed(.done(text))`, with the receiver's.
+  case definition(String)
 }
 
 /// Its answer.
@@ -90,6 +94,17 @@ struct ClusterKeys: Sendable {
   init(_ store: any ClusterStore, cluster: String) { (self.store, prefix) = (store, "/borealis/\(cluster)/") }
 
   var metadata: any MetadataStore { KeyedMetadataStore(store, key: prefix + "volume") }
+  /// Returns the stored cluster definition, or nil if there is none.
+  func definition() throws(MetadataStoreError) -> String? { try store.value(of: prefix + "definition") }
+  /// Replaces the stored cluster definition with the result of `merge`, which receives the stored one.
+  func updateDefinition(_ merge: (String?) throws -> String) throws {
+    for _ in 0..<10 {
+      let stored = try definition()
+      let merged = try merge(stored)
+      if try merged == stored || store.replace(prefix + "definition", expecting: stored, with: merged) { return }
+    }
+    throw ManagementError(.failed, "other hosts keep changing it")
+  }
   /// The appointment and its text; what is none counts as forgotten, and is replaced by the next one.
   func appointment() throws(MetadataStoreError) -> (value: WriterAssignment?, text: String?) {
     let text = try store.value(of: prefix + "writer")

@@ -202,12 +202,12 @@ actor HostRoleController {
     copied = (epoch, now.advanced(byMilliseconds: Self.copying))
     return true
   }
-  /// Makes the secrets here those of another host; false where that does not answer, or has none.
+  /// Copies the secrets of another host, and returns false if it does not reply or has none.
   private func fetchSecrets(of other: HostWatch.Heard) async -> Bool {
     let reply: HostReply? = await host.link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
     guard let secrets = host.secrets, case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
-    do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
-      cluster.tell("the database credentials cannot be saved on this host: \(error)", .error)
+    await secrets.adopt(texts, writer: other.report.writer?.address?.value) { [desk = host.link.desk] password in
+      _ = await desk.call(other.peer, .host, HostRequest.password(password)) as HostReply?
     }
     return true
   }

@@ -120,13 +120,18 @@ extension RegionHost {
     }
   }
   func answer(_ request: RegionRequest) async -> HostReply {
-    guard case .carryOut(let request) = request else {
-      return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    switch request {
+    case .secrets: return .secrets(await onThread { [secrets] in secrets?.read() ?? [:] })
+    case .password(let password):
+      await secrets?.consider(offered: password)
+      return .managed(.done(""))
+    case .definition(let text): return await definitionReceiver.answer(text)
+    case .carryOut(let request):
+      // A caller that goes away must not end a change halfway.
+      return await Task { [self] in
+        do throws(ManagementError) { return .managed(try await carryOut(request)) } catch { return .failed(error) }
+      }.value
     }
-    // A caller that goes away must not end a change halfway.
-    return await Task { [self] in
-      do throws(ManagementError) { return .managed(try await carryOut(request)) } catch { return .failed(error) }
-    }.value
   }
 
   // MARK: This Region's part

@@ -64,7 +64,9 @@ public final class RegionHost: Sendable {
   let gate: CommitGate
   let watch: RegionWatch
   let replicator: Replicator
-  let secrets: ServerSecrets?
+  let secrets: SecretReplica?
+  /// Answers the peers that send their cluster definition.
+  package let definitionReceiver = DefinitionReceiver()
   let state: Guarded<State>
   let duty = RegionRoleController()
   /// Has the next report go out at once.
@@ -74,7 +76,7 @@ public final class RegionHost: Sendable {
   private init(_ cluster: Cluster, _ options: Options, _ desk: RPCEndpoint, _ gate: CommitGate) {
     (self.cluster, self.options, self.desk, self.gate) = (cluster, options, desk, gate)
     let engine = cluster.configuration.engine ?? SQLiteEngine()
-    secrets = (engine as? any SecretKeepingEngine)?.secrets(of: cluster.identifier)
+    secrets = SecretReplica(of: cluster)
     let report = RegionReport(
       name: options.name, address: desk.transport.address?.description ?? "", cluster: cluster.identifier,
       engine: engine.name, pageSize: cluster.configuration.storage.nodes.pageSize)

@@ -46,6 +46,10 @@ enum RegionRequest: Sendable, Codable {
   case secrets
   /// What it has to carry out itself.
   case carryOut(GlobalRequest)
+  /// A superuser password that the database accepts, and that the primary does not have.
+  case password(String)
+  /// The caller's cluster definition, or an empty text. The reply is `.managed(.done(text))`, with the receiver's.
+  case definition(String)
 }
 
 /// What other Regions have told last.

@@ -271,8 +271,8 @@ actor RegionRoleController {
       defer { isCopying = false }
       guard case .secrets(let texts)? = await host.desk.call(other.peer, .region, RegionRequest.secrets) as HostReply?
       else { return }
-      do { try await onThread(throwing: { () throws(SystemError) in try secrets.write(texts) }) } catch {
-        host.cluster.tell("the database credentials cannot be saved in this Region: \(error)", .error)
+      await secrets.adopt(texts, writer: other.report.writer?.address?.value) { password in
+        _ = await host.desk.call(other.peer, .region, RegionRequest.password(password)) as HostReply?
       }
       copied = (term, SystemClock.now.advanced(byMilliseconds: Self.copying))
     }

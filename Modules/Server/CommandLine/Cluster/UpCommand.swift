@@ -80,6 +80,16 @@ struct ServiceOptions: ParsableArguments {
   var recordLoad: String?
   @Flag(help: "Print the complete PostgreSQL server logs instead of only the failures.") var verbose = false
 
+  /// The names of the settings that these options specify, which a new directory does not take from the cluster.
+  private var givenSettings: Set<String> {
+    let options = [
+      "class": first.size != nil, "readers": first.readers != nil, "storageTier": capacity.tier != nil,
+      "readerScaling": capacity.readerScaling != nil, "backupTo": backup.backupTo != nil,
+      "backupDays": backup.backupWindow != nil, "backupSpool": backup.backupSpool != nil,
+    ]
+    return Set(options.filter(\.value).keys)
+  }
+
   /// Runs the cluster until it is stopped.
   ///
   /// - Parameter asHost: makes the file that of one of several hosts.
@@ -89,6 +99,7 @@ struct ServiceOptions: ParsableArguments {
     var service = DirectoryService(directory, showsServerLog: verbose)
     service.tracePath = recordLoad
     service.storage = try first.address()
+    service.givenSettings = givenSettings
     var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
     #if Router
       service.forwarding = forwarding ?? .automatic

@@ -151,7 +151,7 @@ extension VolumeFileSystem {
     return found
   }
   /// All entries of a directory.
-  fileprivate func all(of directory: InodeNumber) throws(FileSystemError) -> [DirectoryEntry] {
+  func all(of directory: InodeNumber) throws(FileSystemError) -> [DirectoryEntry] {
     var found: [DirectoryEntry] = []
     while true {
       let more = try list(directory, after: found.last?.cookie ?? 0)

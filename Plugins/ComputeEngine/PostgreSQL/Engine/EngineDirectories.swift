@@ -108,12 +108,15 @@ final class EngineDirectories: Sendable {
   // MARK: Secrets
 
   /// The superuser's password, made where there is none; new, until `passwordIsSet`: the database may have another one.
+  ///
+  /// The text is empty if the database has a password that must be kept although it is not known here.
   func password(of cluster: String) throws(PostgreSQLError) -> (text: String, isNew: Bool) {
     try turn.withLock { _ throws(PostgreSQLError) in
       let path = secrets(of: cluster) + "/superuser-password"
       if let text = SystemFiles.text(of: path)?.split(separator: "\n").first {
         return (String(text), SystemFiles.exists(unset(cluster)))
       }
+      if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
       // First: a start that fails, or this process's end, leaves it.
       try SystemFiles.write("", to: unset(cluster), mode: 0o600)

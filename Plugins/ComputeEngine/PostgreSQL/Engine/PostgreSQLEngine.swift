@@ -14,6 +14,8 @@ public struct PostgreSQLEngine: ComputeEngine {
   public let options: PostgreSQLOptions
   let mounter: any FileSystemMounter
   let directories: EngineDirectories
+  /// The parameters of the servers, which start as `options.parameters` and can change while they run.
+  package let parameters: LiveParameters
 
   /// Creates the engine without accessing the disk.
   ///
@@ -41,6 +43,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     self.mounter = mounter
     self.options = options
     directories = EngineDirectories(directory)
+    parameters = LiveParameters(options.parameters)
   }
   /// The name of the engine, `postgresql`.
   public var name: String { "postgresql" }
@@ -83,4 +86,18 @@ public struct PostgreSQLEngine: ComputeEngine {
 
 extension PostgreSQLEngine: SecretKeepingEngine {
   package func secrets(of cluster: String) -> ServerSecrets { ServerSecrets(in: "\(directory)/\(cluster)") }
+
+  package func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? {
+    var target = ConnectionTarget(
+      host: address.host, port: address.port, user: options.superuser, password: password,
+      security: certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
+      application: OwnConnection.role.rawValue
+    ).orElse(directories.databases(of: cluster), version: directories.version(of: cluster))
+    // A server checks the password before the database, so one attempt is enough.
+    target.otherDatabases = []
+    do throws(SQLError) { try PQSession(target).close() } catch {
+      return error.state == "28P01" ? false : error.state == SQLState.noDatabase ? true : nil
+    }
+    return true
+  }
 }

@@ -151,9 +151,10 @@ struct ServerOrder: Sendable {
         }
         engine.directories.note(version: server.installation.version, of: cluster)
         if isNew || password.isNew, case .writer = storage {
-          try setPasswords(server, superuser: isNew ? nil : password.text)
+          try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
           engine.directories.passwordIsSet(of: cluster)
         }
+        engine.parameters.add(server)
         return (server, certificates)
       } catch {
         last = error
@@ -175,7 +176,8 @@ struct ServerOrder: Sendable {
     configuration.superuser = options.superuser
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally
-    configuration.parameters = options.parameters
+    configuration.parameters = engine.parameters.current
+    if !isNew, case .writer = storage { configuration.requirements = try DataRequirements(files) }
     configuration.room = options.freeSpace?().total
     configuration.serviceUser = options.serviceUser
     configuration.places = options.places

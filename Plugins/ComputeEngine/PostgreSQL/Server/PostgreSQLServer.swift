@@ -17,6 +17,8 @@ package final class PostgreSQLServer: Sendable {
   package let installation: PostgreSQLInstallation
   /// Parameters that stand above `ALTER SYSTEM`.
   let promised: [ServerParameter]
+  /// The inputs from which its parameters were derived.
+  let settings: ServerSettings
   private let files: ServerFiles
   private let process: ChildProcess
   private let log: LastLines
@@ -68,7 +70,10 @@ package final class PostgreSQLServer: Sendable {
     if configuration.role != .primary {
       settings.minima = try ControlData(of: data, by: installation, owner).minima
     }
-    var parameters = try ServerParameter.table(settings, user: configuration.parameters)
+    self.settings = settings
+    var parameters = configuration.requirements.raise(
+      try ServerParameter.table(settings, user: configuration.parameters)
+    ) { configuration.onLog("borealis WARNING:  \($0)") }
     if version < 15, !parameters.contains(where: { $0.name == "stats_temp_directory" }) {
       parameters.append(
         ServerParameter(
@@ -112,6 +117,12 @@ package final class PostgreSQLServer: Sendable {
     try waitForConnections(startMilliseconds, isWanted)
   }
   deinit { terminate() }
+
+  /// Rewrites the configuration file and makes the server reload it.
+  func reload(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
+    try files.writeSettings(parameters)
+    process.signal(SIGHUP)
+  }
 
   /// How long a start may take before it is told what it waits for.
   private static let quietMilliseconds: UInt64 = 3000

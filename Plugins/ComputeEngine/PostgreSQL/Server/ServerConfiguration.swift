@@ -40,6 +40,8 @@ package struct ServerConfiguration: Sendable {
   package var encryptsLocally = false
   /// Parameters of the user.
   package var parameters: [String: String] = [:]
+  /// The lowest values with which a server starts on its data directory; they override `parameters`.
+  var requirements = DataRequirements()
   /// What one copy of its volume may take on the disks, from which follows how much log is kept; nil: not known.
   package var room: ByteCount?
   /// How often it says how far it is while it recovers, in milliseconds; from version 15 on.

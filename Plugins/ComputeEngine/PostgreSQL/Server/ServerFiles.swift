@@ -78,7 +78,7 @@ struct ServerFiles: Sendable {
     // The one that the server writes in: nothing of this process's is ever put there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)
-    try put(text(of: parameters), settings)
+    try writeSettings(parameters)
     try put(clientRules, clients)
     try put(userMap, users)
     // libpq takes it from nobody else.
@@ -88,6 +88,11 @@ struct ServerFiles: Sendable {
       unlink(passwords)
     }
   }
+  /// Replaces the configuration file, which a running server may read at any time.
+  func writeSettings(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
+    try put(text(of: parameters), settings + ".next")
+    try SystemFiles.move(settings + ".next", to: settings)
+  }
   private func put(_ text: String, _ path: String) throws(PostgreSQLError) {
     try SystemFiles.write(text, to: path, mode: 0o600)
     try SystemFiles.share(path, with: owner)
@@ -95,7 +100,7 @@ struct ServerFiles: Sendable {
 
   private func text(of parameters: [ServerParameter]) -> String {
     var lines = [
-      "# Written by Borealis at each start of instance \(configuration.instance). Manual changes are overwritten."
+      "# Written by Borealis for instance \(configuration.instance). Manual changes are overwritten."
     ]
     for parameter in parameters where parameter.place == .file {
       lines += ["", "# \(parameter.reason)", "\(parameter.name) = \(Self.quoted(parameter.value))"]

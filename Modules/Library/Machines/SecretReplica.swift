@@ -1,0 +1,95 @@
+import Borealis
+import BorealisSystem
+
+/// The copy of the servers' secrets on one host or in one Region.
+///
+/// The writer's copy is the source of everything but the superuser's password, which an operator can change in the
+/// database and in the file of any host. If two files differ, the database decides: the password that it accepts
+/// replaces the other one, and if it accepts neither, both files stay as they are.
+final class SecretReplica: Sendable {
+  /// The time before two passwords that the database rejected are tried again, in milliseconds.
+  private static let retrying: UInt64 = 60_000
+
+  private let cluster: Cluster
+  private let engine: any SecretKeepingEngine
+  private let files: ServerSecrets
+  private let comparison = Guarded<(isRunning: Bool, rejected: [String?], until: Instant)>((false, [], .zero))
+
+  /// Creates the replica, or returns nil if the engine has no secrets.
+  init?(of cluster: Cluster) {
+    guard let engine = cluster.configuration.engine as? any SecretKeepingEngine else { return nil }
+    (self.cluster, self.engine, files) = (cluster, engine, engine.secrets(of: cluster.identifier))
+  }
+
+  /// Returns the texts of the files by name; blocks.
+  func read() -> [String: String] { files.read() }
+
+  /// Stores the secrets of another host or Region, and compares the passwords in the background if they differ.
+  ///
+  /// - Parameters:
+  ///   - theirs: The other's secrets.
+  ///   - writer: The address of the writer's server, if there is one.
+  ///   - offer: Sends the password of this copy to the other.
+  func adopt(_ theirs: [String: String], writer: EngineAddress?, offer: @escaping @Sendable (String) async -> Void)
+    async
+  {
+    let own = await onThread { [self] () -> String? in
+      let found = files.read()
+      let own = found[ServerSecrets.unsetMark] == nil ? ServerSecrets.password(in: found) : nil
+      saving { try files.write(theirs, keepingPassword: own != nil) }
+      return own
+    }
+    let other = ServerSecrets.password(in: theirs)
+    guard let own, own != other, let writer else { return }
+    let begins = comparison.withLock { state in
+      guard !state.isRunning, state.rejected != [own, other] || SystemClock.now >= state.until else { return false }
+      state.isRunning = true
+      return true
+    }
+    guard begins else { return }
+    Task {
+      if await onThread({ [self] in prefers(own, to: other, at: writer) }) { await offer(own) }
+      comparison.withLock { $0.isRunning = false }
+    }
+  }
+  /// Stores a password that another host or Region has sent, if this one's writer accepts it.
+  func consider(offered password: String) async {
+    guard let writer = await cluster.standing.writer?.address else { return }
+    await onThread { [self] in if accepts(password, at: writer) == true { store(password) } }
+  }
+
+  /// Returns whether the database accepts `own`, after storing `other` if it accepts that instead; blocks.
+  private func prefers(_ own: String, to other: String?, at writer: EngineAddress) -> Bool {
+    if let other, accepts(other, at: writer) == true {
+      // An edit that was made during the check is compared next time.
+      if ServerSecrets.password(in: files.read()) == own { store(other) }
+      return false
+    }
+    guard let isAccepted = accepts(own, at: writer) else { return false }
+    if isAccepted { return true }
+    let isNews = comparison.withLock { state in
+      defer { (state.rejected, state.until) = ([own, other], SystemClock.now.advanced(byMilliseconds: Self.retrying)) }
+      return state.rejected != [own, other]
+    }
+    if isNews {
+      cluster.post(
+        "passwordFileRejected",
+        "the database accepts neither the superuser's password in this directory nor the one in the writer's; write "
+          + "the current password into either file", level: .warning)
+    }
+    return false
+  }
+  private func accepts(_ password: String, at address: EngineAddress) -> Bool? {
+    engine.accepts(password: password, at: address, of: cluster.identifier)
+  }
+  private func store(_ password: String) {
+    saving {
+      try files.write(password: password)
+      cluster.post(
+        "passwordFileUpdated", "the superuser's password file now has the password that the database accepts")
+    }
+  }
+  private func saving(_ body: () throws -> Void) {
+    do { try body() } catch { cluster.tell("the database credentials cannot be saved here: \(error)", .error) }
+  }
+}

@@ -1,0 +1,199 @@
+import Borealis
+import BorealisSystem
+import Foundation
+
+/// The definition of a cluster as its backup holds it, from which a restore derives the new `cluster.json`.
+///
+/// The key of the certificate authority and the parameters that may hold credentials are encrypted under the
+/// superuser's password. A backup has only the latest definition. That one starts on the data of any point in time,
+/// because a writer raises the parameters that its data requires.
+package struct BackupDefinition: Sendable {
+  /// The stored object.
+  private struct Document: Codable {
+    var format = 1
+    var revision: Int
+    /// The cluster's file without the parameters in `withheld`.
+    var file: ClusterFile
+    var withheld: [String]
+    /// The encrypted `Secrets`, or nil if the cluster has no password.
+    var sealed: String?
+  }
+  private struct Secrets: Codable, Equatable {
+    var format = 1
+    var files: [String: String]
+    var parameters: [String: String]
+  }
+  /// The cluster's file; while the definition is locked, it lacks the parameters that may hold credentials.
+  package private(set) var original: ClusterFile
+  private var secretFiles: [String: String] = [:]
+  private var withheld: [String] = []
+  private var sealed: String?
+
+  /// Whether the definition has encrypted secrets that `unlock(password:)` has not decrypted.
+  package var isLocked: Bool { sealed != nil }
+
+  /// Takes the definition and the secrets from a cluster's directory; blocks.
+  package init(_ original: ClusterFile, in directory: String) {
+    self.original = original
+    (self.original.parameters, self.original.localParameters) = (nil, nil)
+    if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
+    secretFiles = DirectoryCopy.secrets(of: original, in: directory)
+  }
+  /// Reads the text of a stored definition that was found at `place`.
+  package init(text: String, at place: String) throws(ControlError) {
+    let document: Document = try StoredJSON.decode(
+      text, at: place, advice: "remove that object to restore the data with default settings")
+    (original, withheld, sealed) = (document.file, document.withheld, document.sealed)
+  }
+  /// Returns the text to store, with the secrets encrypted; blocks.
+  package func text(revision: Int) throws(ControlError) -> String {
+    let parameters = original.parameters ?? [:]
+    let hidden = parameters.filter(Self.mayHoldCredentials)
+    var document = Document(revision: revision, file: original, withheld: hidden.keys.sorted())
+    if !hidden.isEmpty { document.file.parameters = parameters.filter { hidden[$0.key] == nil } }
+    if let password = ServerSecrets.password(in: secretFiles) {
+      let secrets = StoredJSON.encode(Secrets(files: secretFiles, parameters: hidden))
+      do throws(SystemError) { document.sealed = try SealedText.seal(secrets, password: password) } catch {
+        throw ControlError("cannot encrypt the cluster's secrets: \(error)")
+      }
+    }
+    return StoredJSON.encode(document) + "\n"
+  }
+  /// Returns whether a backup of `other` would restore the same settings and secrets.
+  package func isEquivalent(to other: BackupDefinition) -> Bool {
+    original.settings == other.original.settings
+      && ["ca.crt", ServerSecrets.passwordName].allSatisfy { secretFiles[$0] == other.secretFiles[$0] }
+  }
+  static func mayHoldCredentials(_ parameter: (key: String, value: String)) -> Bool {
+    let (name, value) = (parameter.key, parameter.value.lowercased())
+    let words = ["command", "conninfo", "credential", "key", "passphrase", "password", "secret", "token"]
+    return name != "password_encryption" && words.contains { name.contains($0) } || value.contains("password")
+      || value.contains("://")
+  }
+
+  /// Decrypts the secrets with the superuser's password of the original cluster; blocks.
+  package mutating func unlock(password: String) throws(ControlError) {
+    guard let sealed else { return }
+    let text: String?
+    do throws(SystemError) { text = try SealedText.open(sealed, password: password) } catch {
+      throw ControlError("cannot decrypt the cluster's secrets: \(error)")
+    }
+    guard let text, let secrets: Secrets = try? StoredJSON.decode(text, at: "") else {
+      throw ControlError(
+        """
+        the password does not decrypt the secrets in the backup of '\(original.identifier)'; specify the superuser's \
+        password that was last in the cluster's file secrets/superuser-password, or omit it to get a new \
+        certificate authority
+        """)
+    }
+    for (name, value) in secrets.parameters { original.set(ClusterFile.key(ofParameter: name), to: value) }
+    (secretFiles, withheld, self.sealed) = (secrets.files, [], nil)
+  }
+
+  /// Returns the file of a cluster that takes the place of the original, in one process and on local files.
+  package func replacement() -> ClusterFile {
+    var file = original
+    (file.storage, file.nodes, file.bundle, file.insecure) = (nil, nil, nil, nil)
+    (file.host, file.region, file.isBegun) = (nil, nil, nil)
+    // Ceph provided the redundancy of the original.
+    if original.storage != nil { file.replication = AuroraPolicy().name }
+    let writer = file.instances.firstIndex { $0.role == .writer } ?? 0
+    for i in file.instances.indices { file.instances[i].role = i == writer ? .writer : .reader }
+    return file
+  }
+  /// Returns the file of a cluster that can run beside the original, with its own name, ports and backup destination.
+  package func copy(named name: String) -> ClusterFile {
+    var file = replacement()
+    (file.identifier, file.ports, file.backupTo, file.backupSpool) = (name, nil, nil, nil)
+    file.instances = file.instances.filter { $0.role == .writer } + file.instances.filter { $0.role != .writer }
+    var names: [String: String] = [:]
+    for i in file.instances.indices {
+      names[file.instances[i].identifier] = "\(name)-\(i + 1)"
+      file.instances[i].identifier = "\(name)-\(i + 1)"
+    }
+    file.endpoints = file.endpoints.map { endpoint in
+      var renamed = endpoint
+      renamed.only = endpoint.only?.compactMap { names[$0] }
+      renamed.allExcept = endpoint.allExcept?.compactMap { names[$0] }
+      return renamed
+    }
+    return file
+  }
+  /// Gives the directory of a replacement the original's password file and certificate authority; blocks.
+  ///
+  /// If they are not available, the database keeps its passwords and the cluster creates a new authority.
+  package func installSecrets(for file: ClusterFile, in directory: String) throws(ControlError) {
+    guard file.engine != "sqlite" else { return }
+    var files = secretFiles
+    if ServerSecrets.password(in: files) == nil { files[ServerSecrets.unknownMark] = "" }
+    do throws(SystemError) { try ServerSecrets(in: "\(directory)/postgresql/\(file.identifier)").write(files) } catch {
+      throw ControlError("cannot store the cluster's secrets: \(error)")
+    }
+  }
+
+  /// Returns sentences that say how `new` differs from the original.
+  package func differences(of new: ClusterFile, isReplacement: Bool) -> [String] {
+    var sentences = new.differences(from: original)
+    let lost = withheld.filter { new.engineParameters[$0] == nil }
+    if !lost.isEmpty {
+      sentences.append(
+        "These parameters may hold credentials and are not restored without the superuser's password: "
+          + "\(lost.joined(separator: ", ")).")
+    }
+    guard original.engine != "sqlite" else { return sentences }
+    let folder = "postgresql/\(new.identifier)/secrets"
+    if !isReplacement {
+      sentences.append("The superuser's password and the certificate authority are new, and will be in \(folder).")
+    } else if secretFiles["ca.key"] == nil {
+      sentences += [
+        "The certificate authority is new, because its key cannot be recovered without the superuser's password; "
+          + "clients that verify the server need \(folder)/ca.crt after the first start.",
+        "All roles keep their passwords. Write the superuser's into \(folder)/superuser-password, so that "
+          + "`borealis sql` can use it and the backup can hold the new authority.",
+      ]
+    }
+    return sentences
+  }
+}
+
+// The definition is the object `definitions/TIME` of a history. A new one is written before the old one is deleted.
+extension BackupDefinition {
+  private static func folder(of history: BackupHistory) -> String { "\(history.identifier)/definitions/" }
+
+  /// Returns the names of the definitions of a history, with the newest last.
+  package static func names(in history: BackupHistory) async throws(BackupSinkError) -> [String] {
+    try await history.place.sink.list(folder(of: history), after: nil, limit: 1000).map(\.name)
+  }
+  /// Returns the definition in a backup, or nil if it was made by an earlier release or by a Swift program.
+  package static func read(from history: BackupHistory) async throws -> BackupDefinition? {
+    guard let (name, text) = try await newest(in: history) else { return nil }
+    return try BackupDefinition(text: text, at: "the cluster definition \(history.place.address)/\(name)")
+  }
+  /// Copies the definition of a backup, if it has one, to another backup.
+  package static func copy(from source: BackupHistory, to target: BackupHistory) async throws {
+    if let (_, text) = try await newest(in: source) { _ = try await store(text, in: target) }
+  }
+  /// Makes `text` the definition of a history, and returns the name of its object.
+  package static func store(_ text: String, in history: BackupHistory) async throws(BackupSinkError) -> String {
+    let (old, sink) = (try await names(in: history), history.place.sink)
+    let last = old.last.flatMap { UInt64($0.suffix(16), radix: 16) } ?? 0
+    let name = folder(of: history) + hexadecimal(max(SystemClock.wallClock, last &+ 1), digits: 16)
+    try await sink.write(name, Array(text.utf8))
+    // A destination that forbids deletion keeps the older ones, which nothing reads.
+    for name in old { try? await sink.delete(name) }
+    return name
+  }
+  private static func newest(in history: BackupHistory) async throws -> (name: String, text: String)? {
+    var attempts = 0
+    while let name = try await names(in: history).last {
+      do throws(BackupSinkError) {
+        return (name, String(decoding: try await history.place.sink.read(name, nil), as: UTF8.self))
+      } catch {
+        // A running cluster may have replaced it since it was listed.
+        attempts += 1
+        guard error.code == .notFound, attempts < 3 else { throw error }
+      }
+    }
+    return nil
+  }
+}

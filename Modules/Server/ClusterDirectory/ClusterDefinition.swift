@@ -1,0 +1,75 @@
+import Foundation
+
+/// The versioned settings of a cluster, of which every host and Region has a copy.
+///
+/// Each setting carries the time of its last change, and a merge keeps the later one. Copies therefore converge in
+/// whatever order they meet, and a copy that was not edited never overwrites a newer value.
+package struct ClusterDefinition: Codable, Hashable, Sendable {
+  /// The last change of one setting.
+  struct Entry: Codable, Hashable, Sendable {
+    /// The value, or nil if the setting was removed.
+    var value: String?
+    /// The revision that changed it, or 0 for a value that a directory had before it knew the definition.
+    var revision: Int
+    /// The time of the change in nanoseconds since 1970, which is always later than that of the change before.
+    var time: UInt64
+
+    func supersedes(_ other: Entry) -> Bool {
+      (time, revision, value ?? "") > (other.time, other.revision, other.value ?? "")
+    }
+  }
+  private var format = 1
+  /// The entries by the keys of `ClusterFile.settings`.
+  private(set) var entries: [String: Entry] = [:]
+
+  /// Creates an empty definition.
+  package init() {}
+  /// Reads a definition that was found at `place`.
+  package init(_ text: String, at place: String) throws(ControlError) { self = try StoredJSON.decode(text, at: place) }
+
+  /// The definition as JSON.
+  package var text: String { StoredJSON.encode(self) }
+  /// The number of the latest change.
+  package var revision: Int { entries.values.map(\.revision).max() ?? 0 }
+
+  /// Takes the settings that `other` has changed later.
+  package mutating func merge(_ other: ClusterDefinition) {
+    entries.merge(other.entries) { own, theirs in theirs.supersedes(own) ? theirs : own }
+  }
+  /// Makes one revision of `changes`, in which nil removes a setting.
+  package mutating func change(_ changes: [String: String?], now: UInt64) {
+    let next = revision + 1
+    for (key, value) in changes {
+      let last = entries[key]
+      if let last, last.revision > 0, last.value == value { continue }
+      entries[key] = Entry(value: value, revision: next, time: max(now, (last?.time ?? 0) + 1))
+    }
+  }
+  /// Adds a value that any change supersedes, unless the setting is known.
+  mutating func add(initial value: String?, for key: String) {
+    if entries[key] == nil { entries[key] = Entry(value: value, revision: 0, time: 0) }
+  }
+}
+
+/// The encoding of documents that have a `format` of 1.
+enum StoredJSON {
+  static func encode(_ value: some Encodable) -> String {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    return String(decoding: (try? encoder.encode(value)) ?? Data(), as: UTF8.self)
+  }
+  static func decode<Document: Decodable>(_ text: String, at place: String, advice: String = "remove it")
+    throws(ControlError) -> Document
+  {
+    let data = Data(text.utf8)
+    if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
+      throw ControlError(
+        "\(place) has format \(head.format), but this version supports only format 1; use the version that wrote it")
+    }
+    guard let document = try? JSONDecoder().decode(Document.self, from: data) else {
+      throw ControlError("\(place) is damaged; \(advice)")
+    }
+    return document
+  }
+  private struct Head: Decodable { var format: Int }
+}

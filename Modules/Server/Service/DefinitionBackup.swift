@@ -1,0 +1,96 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+
+/// Keeps the current cluster definition in the backup of a running cluster.
+actor DefinitionBackup {
+  /// The time between two checks that the stored definition is still there, and before a retry, in milliseconds.
+  private static let (verifying, retrying): (UInt64, UInt64) = (30_000, 5000)
+
+  private let store: DefinitionStore
+  private let cluster: Cluster
+  private let keeper: FileKeeper
+  private let place: BackupDestination?
+  /// The definition that was stored last, and the name of its object.
+  private var stored: (definition: BackupDefinition, name: String)?
+  private var nextCheck = Instant.zero
+  private var nextRetry = Instant.zero
+  /// The update in progress.
+  private var running: Task<Bool, any Error>?
+  /// Whether the directory is new and its volume may not be, so the backup may have better settings than it has.
+  private var mayInherit: Bool
+
+  init(_ store: DefinitionStore, _ cluster: Cluster, _ keeper: FileKeeper) {
+    (self.store, self.cluster, self.keeper) = (store, cluster, keeper)
+    let (configuration, file) = (cluster.configuration, store.started)
+    place = configuration.backup.isOn ? configuration.archiving(engine: file.engine).place : nil
+    mayInherit = file.isBegun == true && file.nodes != nil && file.host == nil && file.region == nil
+  }
+
+  /// Stores the definition if it has changed or its object is gone.
+  ///
+  /// - Parameter isLast: Whether the cluster is stopping, so a failed attempt is repeated without delay.
+  /// - Returns: False if the outcome of the last attempt still stands.
+  func update(isLast: Bool = false) async throws -> Bool {
+    while let running { _ = await running.result }
+    guard let place, isLast || SystemClock.now >= nextRetry else { return false }
+    let task = Task {
+      defer { running = nil }
+      do { return try await update(in: place, isLast: isLast) } catch {
+        nextRetry = SystemClock.now.advanced(byMilliseconds: Self.retrying)
+        throw error
+      }
+    }
+    running = task
+    return try await task.value
+  }
+
+  private func update(in place: BackupDestination, isLast: Bool) async throws -> Bool {
+    let (current, revision) = await onThread { [store] in
+      let snapshot = store.snapshot
+      return (BackupDefinition(snapshot.accepted, in: store.directory), snapshot.definition.revision)
+    }
+    let isStored = stored?.definition.isEquivalent(to: current) == true
+    guard !isStored || !isLast && SystemClock.now >= nextCheck else { return isStored }
+    let status = await cluster.status()
+    // Of several hosts, only the writer's one writes to the backup.
+    guard current.original.host == nil || status.instances.contains(where: { $0.role == "writer" }),
+      let number = status.backup?.history.flatMap({ UInt64($0, radix: 16) })
+    else {
+      stored = nil
+      return true
+    }
+    let history = BackupHistory(number, in: place)
+    nextCheck = SystemClock.now.advanced(byMilliseconds: Self.verifying)
+    if isStored {
+      // The backup reports by itself that its destination is unreachable.
+      guard let names = try? await BackupDefinition.names(in: history), names.last != stored?.name else { return true }
+      stored = nil
+    }
+    if mayInherit, try await inherit(from: history) { return false }
+    let text = try await onThread(throwing: { () throws(ControlError) in try current.text(revision: revision) })
+    stored = (current, try await BackupDefinition.store(text, in: history))
+    return true
+  }
+
+  /// Copies the settings in the backup to a new directory on existing storage nodes, and returns whether it had any.
+  private func inherit(from history: BackupHistory) async throws -> Bool {
+    guard let original = try await BackupDefinition.read(from: history)?.original else {
+      mayInherit = false
+      return false
+    }
+    try await onThread(throwing: { [store, keeper] in
+      let before = store.snapshot.accepted
+      var file = before
+      file.inherit(from: original, except: store.given)
+      let known = before.settings
+      try store.change(file.settings.filter { known[$0.key] != $0.value }.mapValues { Optional($0) }, keeper)
+    })
+    mayInherit = false
+    cluster.post(
+      "definitionRecovered",
+      "this directory is new, so cluster.json now has the settings that the backup holds; restart the cluster to apply "
+        + "all of them", level: .warning)
+    return true
+  }
+}

@@ -1,0 +1,192 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisPostgreSQL
+import BorealisSystem
+import Foundation
+
+/// The parameters of a cluster, as `borealis parameters` receives them.
+package struct ParameterReport: Codable, Sendable {
+  /// The revision of the cluster definition, or nil if the cluster is not running.
+  package var revision: Int?
+  /// The parameters that all hosts and Regions share.
+  package var parameters: [String: String]
+  /// The parameters that override those in this directory.
+  package var localParameters: [String: String]
+  /// The parameters for which the writer uses a value from `ALTER SYSTEM` instead.
+  package var overridden: [String] = []
+
+  /// Describes the parameters of a file.
+  package init(_ file: ClusterFile, revision: Int? = nil) {
+    (self.revision, parameters, localParameters) = (revision, file.parameters ?? [:], file.localParameters ?? [:])
+  }
+  /// Reads the results of `operation(changing:)`.
+  package init(_ results: [String: String]) throws {
+    self = try JSONDecoder().decode(Self.self, from: Data((results["report"] ?? "").utf8))
+  }
+
+  fileprivate static let operationName = "parameters"
+  /// Returns the operation that applies `changes`, in which nil resets a parameter, and reports the parameters.
+  package static func operation(changing changes: [String: String?]) -> ManagementOperation {
+    var arguments: [String: String] = [:]
+    for (name, value) in changes { arguments[(value == nil ? "reset " : "set ") + name] = value ?? "" }
+    return ManagementOperation(operationName, arguments: arguments)
+  }
+  fileprivate static func changes(in arguments: [String: String]) throws(ManagementError) -> [String: String?] {
+    var changes: [String: String?] = [:]
+    for (argument, value) in arguments {
+      let words = argument.split(separator: " ", maxSplits: 1)
+      guard words.count == 2, words[0] == "set" || words[0] == "reset" else {
+        throw ManagementError(.invalidArgument, "the operation '\(operationName)' has no argument '\(argument)'")
+      }
+      changes.updateValue(words[0] == "set" ? value : nil, forKey: ClusterFile.key(ofParameter: words[1].lowercased()))
+    }
+    return changes
+  }
+}
+
+// A change of parameters becomes a revision only after a server has started with it.
+extension DefinitionService {
+  /// The time before a check that could not be made is repeated, and between checks of the password, in milliseconds.
+  private static let rechecking: UInt64 = 60_000
+
+  func addParameterOperations(to hooks: inout ManagementService.Hooks) {
+    hooks.operations[ParameterReport.operationName] = { [self] arguments, _ in
+      let changes = try ParameterReport.changes(in: arguments)
+      guard let engine else { throw ManagementError(.refused, "only PostgreSQL clusters have parameters") }
+      if !changes.isEmpty {
+        try await inTurn { [self] in
+          do { try await check(changes, engine) } catch {
+            throw ManagementError(.refused, "\(error). No parameter was changed")
+          }
+          try await onThread(throwing: { [self] in try store.change(changes, keeper) })
+          await apply()
+        }
+        await distribute()
+      }
+      return ["report": String(decoding: try JSONEncoder().encode(await parameterReport()), as: UTF8.self)]
+    }
+  }
+  private func parameterReport() async -> ParameterReport {
+    let snapshot = await snapshot()
+    var report = ParameterReport(snapshot.accepted, revision: snapshot.definition.revision)
+    let parameters = snapshot.accepted.engineParameters
+    // A query would resume a paused cluster.
+    guard !parameters.isEmpty, await cluster.status().instances.allSatisfy({ $0.state != "paused" }) else {
+      return report
+    }
+    let rows = await askWriter(
+      """
+      select lower(name) from pg_catalog.pg_settings where sourcefile like '%/postgresql.auto.conf' order by 1
+      """)
+    report.overridden = (rows ?? []).compactMap { try? $0.get(0, as: String.self) }.filter { parameters[$0] != nil }
+    return report
+  }
+  /// Runs a query on the writer, or returns nil if no writer responds within five seconds.
+  private func askWriter(_ sql: String) async -> [SQLRow]? {
+    await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
+  }
+  /// Runs a check of parameters after those that were begun before it.
+  private func inTurn(_ body: @escaping @Sendable () async throws -> Void) async throws {
+    try await state.withLock { state in
+      let task = Task { [before = state.lastCheck] in
+        _ = await before?.result
+        try await body()
+      }
+      state.lastCheck = task
+      return task
+    }.value
+  }
+
+  /// Refuses changes with which no server starts on this machine, or which the database's contents do not allow.
+  private func check(_ changes: [String: String?], _ engine: ServerEngine) async throws {
+    var file = await snapshot().accepted
+    for (key, value) in changes { file.set(key, to: value) }
+    var parameters = file.engineParameters
+    let names = changes.keys.compactMap(file.parameter(of:))
+    // Other hosts will use a shared value that a local one hides here.
+    for name in names where changes[ClusterFile.key(ofParameter: name)] != nil {
+      parameters[name] = file.parameters?[name] ?? parameters[name]
+    }
+    // Without a writer this check is skipped, which is safe: a writer raises what its data requires.
+    if names.contains(where: DataRequirements.names.contains), let row = await askWriter(DataRequirements.query)?.first
+    {
+      try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))
+        .check(parameters, changed: names)
+    }
+    try await tryOut(parameters, engine)
+  }
+  private func tryOut(_ parameters: [String: String], _ engine: ServerEngine) async throws {
+    try await onThread(throwing: { try engine.engine.check(parameters: parameters, of: engine.cluster) })
+    state.withLock { $0.checked = parameters }
+  }
+
+  /// Checks the edits of parameters in `cluster.json`, the parameters that wait for a restart, and the password file.
+  func reviewParameters() async {
+    guard let engine else { return }
+    try? await inTurn { [self] in
+      await reviewEdits(engine)
+      await reviewRestart(engine)
+    }
+    await reviewPassword(engine)
+  }
+  private func reviewEdits(_ engine: ServerEngine) async {
+    let changes = await snapshot().parameterChanges
+    guard !changes.isEmpty else {
+      state.withLock { $0.refused = nil }
+      return report(nil, of: .edits)
+    }
+    if let last = state.withLock({ $0.refused }), last.changes == changes,
+      last.until.map({ SystemClock.now < $0 }) ?? true
+    {
+      return
+    }
+    do {
+      try await check(changes, engine)
+      await onThread { [store] in store.record(changes) }
+      report(nil, of: .edits)
+    } catch {
+      let isFinal = (error as? PostgreSQLError)?.code == .refusedParameter
+      state.withLock { state in
+        state.refused = (changes, isFinal ? nil : SystemClock.now.advanced(byMilliseconds: Self.rechecking))
+        if isFinal { state.startEdits = [:] }
+      }
+      report("the edited parameters in cluster.json were not applied: \(error)", of: .edits)
+    }
+    await apply()
+  }
+  /// Warns if parameters that were checked on another machine would keep a server from starting on this one.
+  private func reviewRestart(_ engine: ServerEngine) async {
+    let live = engine.engine.parameters
+    guard !live.pendingRestart.isEmpty else { return report(nil, of: .restart) }
+    let (parameters, now) = (live.current, SystemClock.now)
+    let (checked, nextTrial) = state.withLock { ($0.checked, $0.nextTrial) }
+    guard checked != parameters else { return report(nil, of: .restart) }
+    guard now >= nextTrial else { return }
+    do {
+      try await tryOut(parameters, engine)
+      report(nil, of: .restart)
+    } catch {
+      state.withLock { $0.nextTrial = now.advanced(byMilliseconds: Self.rechecking) }
+      report("the instances of this directory may fail at their next restart: \(error)", of: .restart)
+    }
+  }
+  /// Warns if the database rejects the password under which the secrets in the backup are encrypted.
+  private func reviewPassword(_ engine: ServerEngine) async {
+    let (text, now) = (await onThread { (try? engine.password()) ?? "" }, SystemClock.now)
+    let isDue = state.withLock { state in
+      guard state.password.map({ $0.text != text || now >= $0.until }) ?? true else { return false }
+      defer { state.password = (text, now.advanced(byMilliseconds: Self.rechecking)) }
+      return state.password != nil || text.isEmpty
+    }
+    guard isDue else { return }
+    guard let address = await cluster.standing.writer?.address else { return report(nil, of: .password) }
+    let isAccepted = await onThread {
+      text.isEmpty ? false : engine.engine.accepts(password: text, at: address, of: engine.cluster)
+    }
+    let problem = """
+      \(engine.engine.passwordFile(of: engine.cluster)) does not have the superuser's current password; write it \
+      there, so that a restore can recover the certificate authority with it
+      """
+    report(isAccepted == false ? problem : nil, of: .password)
+  }
+}

@@ -1,0 +1,221 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// Applies the cluster definition to a running cluster, and sends it to etcd, other hosts and Regions, and the backup.
+///
+/// Each of those runs in its own loop, so that one that is unreachable does not delay the others.
+final class DefinitionService: Sendable {
+  /// The parts of the work that can each have a problem.
+  enum Part: CaseIterable { case file, edits, reload, restart, settings, peers, store, backup, password }
+  struct State: Sendable {
+    var revision: Int?
+    var problems: [Part: String] = [:]
+    var tasks: [Task<Void, Never>] = []
+    /// The edits of parameters with which this process started; they stay in effect until they have been checked.
+    var startEdits: [String: String?]?
+    /// The edits that were refused last, and when they are checked again; nil means never.
+    var refused: (changes: [String: String?], until: Instant?)?
+    /// The parameters with which a server is known to start on this machine.
+    var checked: [String: String]?
+    /// When parameters that wait for a restart may be tried again after a failure.
+    var nextTrial = Instant.zero
+    /// The last check of parameters that was begun; the next one waits for it.
+    var lastCheck: Task<Void, any Error>?
+    /// The definition that the cluster store had at the last contact.
+    var stored: ClusterDefinition?
+    /// The last check of the superuser's password file, and when it is repeated.
+    var password: (text: String, until: Instant)?
+  }
+  let store: DefinitionStore
+  let cluster: Cluster
+  let keeper: FileKeeper
+  let engine: ServerEngine?
+  let state = Guarded(State())
+  private let launcher: ClusterLauncher
+  private let backup: DefinitionBackup
+  /// Held while the definition is applied, so that an older one is never applied last.
+  private let applying = Guarded(())
+
+  init(
+    _ store: DefinitionStore, _ cluster: Cluster, _ launcher: ClusterLauncher, _ keeper: FileKeeper,
+    _ engine: ServerEngine?
+  ) {
+    (self.store, self.cluster, self.launcher, self.keeper, self.engine) = (store, cluster, launcher, keeper, engine)
+    backup = DefinitionBackup(store, cluster, keeper)
+  }
+
+  /// Starts the loops, and adds the status and the operations of the definition to `hooks`.
+  func start(with hooks: inout ManagementService.Hooks) async {
+    await apply()
+    let (onStatus, onChange) = (hooks.onStatus, hooks.onChange)
+    hooks.onStatus = { [self] in described(await onStatus($0)) }
+    hooks.onChange = { [self] in
+      try await onChange()
+      await apply()
+      Task { await backUp() }
+    }
+    addParameterOperations(to: &hooks)
+    var tasks = [
+      repeating { [self] in await apply() }, repeating { [self] in await backUp() },
+      Task { [self] in await backUpFirst() },
+    ]
+    if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
+    if store.failover != nil { tasks.append(repeating { [self] in await exchangeWithStore() }) }
+    if let receiver {
+      receiver.use { [self] in await receive($0) }
+      tasks.append(repeating { [self] in await exchangeWithPeers() })
+    }
+    state.withLock { [tasks] in $0.tasks = tasks }
+  }
+  /// Ends the loops, after a last attempt to store a change that they have not stored yet.
+  func stop() async {
+    for task in state.withLock({ $0.tasks }) { task.cancel() }
+    receiver?.use(nil)
+    guard keeper.shared?.storage.isTaken != true else { return }
+    await apply()
+    _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
+  }
+  private var receiver: DefinitionReceiver? { launcher.host?.definitionReceiver ?? launcher.region?.definitionReceiver }
+  private func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+    Task { repeat { await body() } while (try? await Task.sleep(for: .seconds(1))) != nil }
+  }
+  func snapshot() async -> DefinitionStore.Snapshot { await onThread { [store] in store.snapshot } }
+
+  // MARK: Status
+
+  private func described(_ status: ClusterStatus) -> ClusterStatus {
+    var status = status
+    for (name, pending) in engine?.engine.parameters.pendingRestart ?? [:] {
+      guard let i = status.instances.firstIndex(where: { $0.identifier == name }) else { continue }
+      status.instances[i].pendingRestart = pending
+    }
+    let (revision, own) = state.withLock { state in (state.revision, Part.allCases.compactMap { state.problems[$0] }) }
+    let problems = own + (status.definitionProblems ?? [])
+    (status.definitionRevision, status.definitionProblems) = (revision, problems.isEmpty ? nil : problems)
+    return status
+  }
+  /// Sets or clears the problem of a part, and posts an event when one begins.
+  func report(_ problem: String?, of part: Part) {
+    let isNews = state.withLock { state in
+      defer { state.problems[part] = problem }
+      return state.problems[part] == nil
+    }
+    if let problem, isNews { cluster.post("definitionProblem", problem, level: .warning) }
+  }
+
+  // MARK: This directory
+
+  /// Brings the definition, the directory's files and the parameters of the servers into agreement.
+  func apply() async {
+    await onThread { [self] in
+      applying.withLock { _ in
+        do {
+          try store.synchronize(keeper)
+          report(nil, of: .file)
+        } catch { report("the cluster definition and cluster.json cannot be synchronized: \(error)", of: .file) }
+        let snapshot = store.snapshot
+        state.withLock { $0.revision = snapshot.definition.revision }
+        reportSettings(snapshot)
+        reload(snapshot)
+      }
+    }
+  }
+  private func reportSettings(_ snapshot: DefinitionStore.Snapshot) {
+    let (file, started, wanted) = (snapshot.accepted, store.started.settings, snapshot.accepted.settings)
+    let waiting = ClusterFile.hostSettings.filter { started[file.key(of: $0)] != wanted[file.key(of: $0)] }
+    var problems: [String] = []
+    if !waiting.isEmpty {
+      problems.append("this process waits for a restart to apply \(waiting.joined(separator: ", "))")
+    }
+    if !snapshot.conflicts.isEmpty {
+      let names = snapshot.conflicts.map { file.parameter(of: $0) ?? $0 }.joined(separator: ", ")
+      problems.append(
+        "another host or Region has a different value for \(names); use `borealis parameters` or edit cluster.json "
+          + "to set one value for all")
+    }
+    report(problems.isEmpty ? nil : problems.joined(separator: "; "), of: .settings)
+  }
+  private func reload(_ snapshot: DefinitionStore.Snapshot) {
+    guard let live = engine?.engine.parameters else { return store.record(snapshot.parameterChanges) }
+    var file = snapshot.accepted
+    let edits = state.withLock { state in
+      // Only those that the file still has.
+      let edits = (state.startEdits ?? snapshot.parameterChanges).filter { snapshot.changes[$0.key] == .some($0.value) }
+      state.startEdits = edits
+      return edits
+    }
+    for (key, value) in edits { file.set(key, to: value) }
+    let (old, new) = (live.current, file.engineParameters)
+    do throws(PostgreSQLError) {
+      try live.set(new)
+      report(nil, of: .reload)
+    } catch { report("the parameters could not be reloaded: \(error)", of: .reload) }
+    guard live.current != old else { return }
+    let names = Set(old.keys).union(new.keys).filter { old[$0] != new[$0] }.sorted().joined(separator: ", ")
+    cluster.post(
+      "parametersChanged", "revision \(snapshot.definition.revision) of the cluster definition changes \(names)",
+      fields: ["parameters": names])
+  }
+
+  // MARK: Other copies
+
+  /// Sends the definition to every other copy, and waits for those that respond within ten seconds.
+  func distribute() async {
+    let tasks = [Task { await exchangeWithStore() }, Task { await exchangeWithPeers() }, Task { await backUp() }]
+    _ = await withTimeLimit(milliseconds: 10_000) { for task in tasks { await task.value } }
+    await keeper.shared?.storeOrWarn()
+  }
+  private func receive(_ text: String) async -> String {
+    if !text.isEmpty { await merge([text]) }
+    return await snapshot().definition.text
+  }
+  private func exchangeWithPeers() async {
+    let text = await snapshot().definition.text
+    if let host = launcher.host { await merge(await host.exchange(definition: text)) }
+    if let region = launcher.region { await merge(await region.exchange(definition: text)) }
+  }
+  private func merge(_ texts: [String]) async {
+    let isChanged = await onThread { [self] in
+      let before = store.snapshot.definition
+      do throws(ControlError) {
+        for text in texts { try store.merge(text, from: "another host or Region") }
+        report(nil, of: .peers)
+      } catch { report("\(error)", of: .peers) }
+      return store.snapshot.definition != before
+    }
+    if isChanged { await apply() }
+  }
+  private func exchangeWithStore() async {
+    guard let failover = store.failover else { return }
+    await onThread { [self] in
+      do {
+        var merged: ClusterDefinition?
+        try failover.updateDefinition(of: cluster.identifier) { text in
+          if let text { try store.merge(text, from: "the cluster store") }
+          let definition = store.snapshot.definition
+          merged = definition
+          return definition.text
+        }
+        state.withLock { [merged] in $0.stored = merged }
+        report(nil, of: .store)
+      } catch {
+        guard store.snapshot.definition != state.withLock({ $0.stored }) else { return }
+        report("the cluster definition is not in the cluster store yet: \(error)", of: .store)
+      }
+    }
+  }
+  private func backUp() async {
+    do {
+      if try await backup.update() { report(nil, of: .backup) }
+    } catch {
+      if !Task.isCancelled { report("the cluster definition is not in the backup yet: \(error)", of: .backup) }
+    }
+  }
+  /// Stores the definition as soon as a new backup exists, so that its first restorable moment has one.
+  private func backUpFirst() async {
+    for _ in 0..<20 where (try? await Task.sleep(for: .milliseconds(50))) != nil { await backUp() }
+  }
+}

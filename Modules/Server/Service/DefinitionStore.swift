@@ -1,0 +1,142 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+
+/// Keeps `definition.json` and `cluster.json` of a running directory consistent; its instance methods block.
+final class DefinitionStore: Sendable {
+  private struct State: Sendable {
+    var current: DefinitionState
+    /// The contents of `definition.json`, or nil if it has not been written.
+    var saved: DefinitionState?
+    /// The last valid contents of `cluster.json`.
+    var file: ClusterFile
+  }
+  /// The state at one moment.
+  struct Snapshot: Sendable {
+    let definition: ClusterDefinition
+    /// The directory's file as the definition describes it.
+    let accepted: ClusterFile
+    /// The edits of `cluster.json` that have not become a revision.
+    let changes: [String: String?]
+    let conflicts: [String]
+
+    /// The edits of parameters, which must be checked before they become a revision.
+    var parameterChanges: [String: String?] { changes.filter { accepted.parameter(of: $0.key) != nil } }
+  }
+  let directory: String
+  /// The file with which the cluster starts.
+  let started: ClusterFile
+  /// The settings that the command line specified.
+  let given: Set<String>
+  /// The way to the cluster store, if the directory is one of several hosts.
+  let failover: ClusterHost.FailoverOptions?
+  private let state: Guarded<State>
+
+  private init(
+    _ state: State, _ given: Set<String>, _ failover: ClusterHost.FailoverOptions?, in directory: String
+  ) {
+    (self.directory, started, self.given, self.failover) = (directory, state.file, given, failover)
+    self.state = Guarded(state)
+  }
+
+  /// Brings the file of a directory that is about to start up to date with the newest definition that is reachable.
+  static func open(_ described: ClusterFile, given: Set<String>, in directory: String) async throws -> DefinitionStore {
+    let isNew = described.isBegun == true
+    var followed: (String, region: String)?
+    if isNew, let options = try described.regionOptions(in: directory) {
+      followed = await RegionHost.definition(of: described.identifier, followedBy: options)
+    }
+    return try await onThread(throwing: { [followed] in
+      ClusterFile.restrictAccess(in: directory)
+      let failover = try described.hostOptions(in: directory)?.failover
+      // A host starts without the cluster store, and receives the definition as soon as it or a peer responds.
+      let text = followed?.0 ?? (try? failover?.definition(of: described.identifier))
+      let newest = text.flatMap { try? ClusterDefinition($0, at: "") } ?? ClusterDefinition()
+      var file = described
+      if isNew { file.inherit(from: newest, sibling: followed?.region, except: given) }
+      let saved = isNew ? nil : try DefinitionState.load(from: directory)
+      var state = saved ?? DefinitionState(file)
+      state.ignoreRepeatedOptions(given, in: &file)
+      // The first update completes one that a crash interrupted, whose changes must not count as edits.
+      state.update(&file)
+      state.definition.merge(newest)
+      if !isNew, state != saved, saved != nil { try? state.save(in: directory) }
+      state.update(&file)
+      tell(file, differsFrom: described, given: given)
+      if !isNew, file != described {
+        try file.save(in: directory)
+        try state.save(in: directory)
+      }
+      return DefinitionStore(State(current: state, saved: nil, file: file), given, failover, in: directory)
+    })
+  }
+  private static func tell(_ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>) {
+    let (new, old) = (file.settings, described.settings)
+    for key in ClusterFile.hostSettings where given.contains(key) && new[key] != old[key] {
+      LineWriter.errors.add(
+        """
+        warning: the option for "\(key)" is ignored, because the cluster definition has the newer value \
+        \(new[key] ?? "(default)"); edit cluster.json while the host runs to change it on all hosts
+        """)
+    }
+  }
+
+  var snapshot: Snapshot {
+    state.withLock { state in
+      Snapshot(
+        definition: state.current.definition, accepted: state.current.accepted(state.file),
+        changes: state.current.changes(in: state.file), conflicts: state.current.conflicts(in: state.file))
+    }
+  }
+
+  /// Merges the definition of a peer or of the cluster store; `synchronize(_:)` stores the result.
+  func merge(_ text: String, from source: String) throws(ControlError) {
+    let other = try ClusterDefinition(text, at: "the cluster definition of \(source)")
+    state.withLock { $0.current.definition.merge(other) }
+  }
+  /// Makes a revision of edits of parameters that have been checked.
+  func record(_ changes: [String: String?]) {
+    state.withLock { $0.current.record(changes, now: SystemClock.wallClock) }
+  }
+  /// Makes a revision of `changes`, which replace any edits of the same settings; durable on return.
+  func change(_ changes: [String: String?], _ keeper: FileKeeper) throws {
+    try state.withLock { state in
+      var next = state
+      next.current.definition.change(changes, now: SystemClock.wallClock)
+      try save(&next)
+      state = next
+    }
+    // If the file cannot be written now, `synchronize(_:)` reports that and tries again.
+    try? keeper.edit { file in for (key, value) in changes { file.set(key, to: value) } }
+  }
+
+  /// Makes a revision of the edits of settings other than parameters, and writes newer revisions to `cluster.json`.
+  ///
+  /// - Throws: If the file is invalid, in which case its edits are not recorded, or if a file cannot be written.
+  func synchronize(_ keeper: FileKeeper) throws {
+    try state.withLock { state in
+      // A definition is stored before the file shows it, so that a crash does not turn its values into edits.
+      try save(&state)
+      var next = state
+      var refusal: (any Error)?
+      try keeper.edit { file in
+        next.current.update(&file)
+        next.file = file
+        let changes = next.current.changes(in: file).filter { file.parameter(of: $0.key) == nil }
+        do {
+          if !changes.isEmpty { try file.checkSettings(in: directory) }
+          next.current.record(changes, now: SystemClock.wallClock)
+        } catch { refusal = ControlError("\(ClusterFile.path(in: directory)) is invalid: \(error)") }
+      }
+      state = next
+      try save(&state)
+      if let refusal { throw refusal }
+    }
+  }
+  private func save(_ state: inout State) throws(ControlError) {
+    guard state.saved != state.current else { return }
+    try state.current.save(in: directory)
+    state.saved = state.current
+  }
+}

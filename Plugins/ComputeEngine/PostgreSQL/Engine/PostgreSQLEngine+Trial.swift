@@ -1,0 +1,71 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisSystem
+
+// Only PostgreSQL knows every rule for its parameters, so new values are tried on a server with an empty database.
+extension PostgreSQLEngine {
+  /// Checks that a server starts and accepts a connection with `parameters`; blocks for a few seconds.
+  ///
+  /// The cluster's own servers are not affected. Calls for one cluster must not overlap.
+  ///
+  /// - Throws: `.refusedParameter` with PostgreSQL's explanation, or another code if the check could not be made.
+  package func check(parameters: [String: String], of cluster: String) throws(PostgreSQLError) {
+    for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
+    let running = self.parameters.servers
+    if running.contains(where: { $0.configuration.parameters == parameters }) { return }
+    let path = "\(directory)/\(cluster)/.trial"
+    SystemFiles.removeAll(path)
+    defer { SystemFiles.removeAll(path) }
+    var configuration = try trialConfiguration(in: path, of: cluster)
+    if let bounds = running.first?.configuration.bounds { configuration.bounds = bounds }
+    // The WAL of the empty database must not reach the user's archive.
+    configuration.parameters = parameters.filter { !["archive_command", "archive_library"].contains($0.key) }
+    let server: PostgreSQLServer
+    do throws(PostgreSQLError) {
+      server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds)
+    } catch {
+      guard error.code == .notStarted, !error.detail.contains("could not bind") else { throw error }
+      throw PostgreSQLError(
+        .refusedParameter, "PostgreSQL does not start with this value", Self.causes(in: error.detail))
+    }
+    defer { server.stop() }
+    do throws(SQLError) { try PQSession(server.ownTarget(), timeoutMilliseconds: 60_000).close() } catch {
+      throw PostgreSQLError(
+        error.isAnswer ? .refusedParameter : .timedOut, "PostgreSQL accepts no connection with this value",
+        error.message)
+    }
+  }
+
+  /// Creates an empty database below `path`, and returns the configuration of a server for it.
+  private func trialConfiguration(in path: String, of cluster: String) throws(PostgreSQLError) -> ServerConfiguration {
+    let version = directories.version(of: cluster)
+    let places = [try PostgreSQLInstallation.find(version: version == 0 ? nil : version, in: options.places).directory]
+    let password = (0..<3).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }.joined()
+    try SystemFiles.makeDirectory(path, mode: 0o711)
+    try PostgreSQLServer.initialize(
+      at: path + "/data", superuser: options.superuser, password: password, workDirectory: path + "/initdb",
+      serviceUser: options.serviceUser, places: places)
+    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
+      throw PostgreSQLError(.notStarted, "the server that checks parameters", "no free port is available")
+    }
+    var configuration = ServerConfiguration(
+      "trial", dataDirectory: path + "/data", runDirectory: path, address: EngineAddress(host: "127.0.0.1", port: port),
+      password: password)
+    (configuration.superuser, configuration.serviceUser) = (options.superuser, options.serviceUser)
+    configuration.places = places
+    return configuration
+  }
+
+  /// Extracts the messages that explain a failed start from the last lines of a server's log.
+  private static func causes(in log: String) -> String {
+    let routine = ["database system is shut down", "starting PostgreSQL", "listening on", "configuration file \""]
+    let messages = log.split(separator: "\n").compactMap { line in
+      line.firstRange(of: ":  ").map { line[$0.upperBound...] }
+    }.filter { message in !routine.contains { message.hasPrefix($0) } }
+    // The file that such a message names is temporary.
+    let causes = messages.map { message in
+      message.firstRange(of: " in file \"").map { message[..<$0.lowerBound] } ?? message
+    }
+    return causes.isEmpty ? log : causes.joined(separator: "; ")
+  }
+}
