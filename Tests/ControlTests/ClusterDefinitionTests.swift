@@ -85,6 +85,24 @@ import Testing
     #expect(host.file.backupDays == 3)
   }
 
+  @Test func theFirstFormatsAreRead() async throws {
+    let folder = URL(filePath: #filePath + "/../../Machines/Fixtures").standardized.path
+    var host = Directory("a", parameters: ["jit": "off"])
+    host.file.backupDays = 7
+    host.state = try #require(try DefinitionState.load(from: folder))
+    host.receive(from: host)
+    #expect(host.file.parameters == ["work_mem": "8MB"] && host.file.ports == ["cluster": 5432])
+    let text = try #require(Files.text(of: folder + "/backup-definition.json"))
+    let file = try await onThread(throwing: {
+      var definition = try BackupDefinition(text: text, at: folder)
+      try definition.unlock(password: "example")
+      return definition.replacement()
+    })
+    #expect(file.parameters == ["work_mem": "8MB", "archive_command": "true"] && file.identifier == "shop")
+    let error = #expect(throws: ControlError.self) { try ClusterDefinition(#"{"format":2}"#, at: "etcd") }
+    #expect(error?.description.contains("etcd has format 2") == true)
+  }
+
   @Test func theSecretsOfABackupNeedThePassword() async throws {
     let directory = FileManager.default.temporaryDirectory.appending(path: "definition-\(UUID().uuidString)").path
     defer { Files.removeAll(directory) }

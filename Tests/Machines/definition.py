@@ -88,6 +88,7 @@ def single(fleet: Fleet) -> None:
     expect("demo-2 waits for a restart to apply wal_level" in shop.ask("status"), "status omits the restart")
     fleet.until("both reload", lambda: {show(shop, "work_mem", one) for one in ("cluster", "reader")} == {"24MB"})
     refused(shop, "shared_preload_libraries=missing", "missing")
+    refused(shop, "ssl_ciphers=unknown", "cipher")
     refused(shop, "fsync=off", "commits could be lost")
 
     edit(shop, lambda file: file["parameters"].update(work_mem="12 furlongs"))

@@ -29,7 +29,7 @@ extension HealthCheck {
       return problem(if: !hasWriter, "no writer accepts connections; `borealis events` shows why")
     },
     Rule("definition-problem", .warning) { _, seen in
-      [seen.clusterFileProblem].compactMap(\.self).map { (nil, $0) }
+      ([seen.clusterFileProblem].compactMap(\.self) + (seen.status.definitionProblems ?? [])).map { (nil, $0) }
     },
     Rule("reader-unavailable", .warning) { _, seen in
       seen.status.instances.filter { $0.role != "writer" && !$0.isHealthy }.map {

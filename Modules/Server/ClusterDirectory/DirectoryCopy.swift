@@ -53,11 +53,13 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     {
       usage = text
     }
+    // This is read first: beside an older cluster.json, a newer state would make that file's values count as edits.
+    let state = Files.text(of: DefinitionState.path(in: directory))
     guard let text = Self.cluster(in: directory), let file = try? ClusterFile.read(Data(text.utf8), path: ""),
       file.storage != nil
     else { return }
     cluster = text
-    definition = Files.text(of: DefinitionState.path(in: directory)) ?? definition
+    definition = state ?? definition
     let found = Self.secrets(of: file, in: directory)
     if found["superuser-password"] != nil { secrets[ServerSecrets.unsetMark] = nil }
     secrets.merge(found) { $1 }

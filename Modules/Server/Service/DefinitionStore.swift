@@ -68,7 +68,8 @@ final class DefinitionStore: Sendable {
         try file.save(in: directory)
         try state.save(in: directory)
       }
-      return DefinitionStore(State(current: state, saved: nil, file: file), given, failover, in: directory)
+      return DefinitionStore(
+        State(current: state, saved: state == saved ? saved : nil, file: file), given, failover, in: directory)
     })
   }
   private static func tell(_ file: ClusterFile, differsFrom described: ClusterFile, given: Set<String>) {

@@ -100,6 +100,10 @@ final class FileKeeper: Sendable {
       edit(&edited)
       if edited != found { try edited.save(in: directory) }
       state.written = edited
+      // If the file is ever rewritten from `known`, the values of the start would count as edits.
+      (state.known.backupTo, state.known.backupDays) = (edited.backupTo, edited.backupDays)
+      state.known.storageTier = edited.storageTier
+      (state.known.parameters, state.known.localParameters) = (edited.parameters, edited.localParameters)
     }
   }
 

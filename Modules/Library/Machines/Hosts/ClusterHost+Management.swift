@@ -17,7 +17,7 @@ extension ClusterHost {
     let (appointment, controlHeardAt, storeTrouble) = state.withLock {
       ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble)
     }
-    var troubles = [storeTrouble].compactMap(\.self)
+    var troubles = [storeTrouble].compactMap(\.self) + writerFailures
     if now > controlHeardAt.advanced(byMilliseconds: Self.controlSilence), keys != nil {
       troubles.append(
         "no failover controller is reachable, so automatic failover is unavailable; start `borealis controller`")
@@ -35,6 +35,7 @@ extension ClusterHost {
       }
       status.instances += theirs.instances
       status.failovers += theirs.failovers
+      troubles += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
       if let underWay = theirs.underWay {
         status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" }
       }
@@ -64,6 +65,11 @@ extension ClusterHost {
     troubles += processes.flatMap { $0.problems(among: processes) }
     status.hostTroubles = troubles.isEmpty ? nil : troubles
     return status
+  }
+  private static func writerFailurePrefix(of host: String) -> String { "host \(host) could not start the writer: " }
+  /// The reason why this host could not start the writer, for as long as no host has.
+  private var writerFailures: [String] {
+    state.withLock { $0.writerFailure }.map { [Self.writerFailurePrefix(of: name) + $0] } ?? []
   }
   /// The connected processes of the cluster, including this one: nodes, hosts and applications, and controllers.
   private var processes: [KnownProcess] {
@@ -177,7 +183,10 @@ extension ClusterHost {
         "a backtrack needs a backup that all hosts can read; start every host with the same --backup-to destination")
     default: break
     }
-    return try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
+    let reply = try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
+    guard case .status(var status) = reply else { return reply }
+    status.hostTroubles = (status.hostTroubles ?? []) + writerFailures
+    return .status(status)
   }
 
   /// Appoints another host, and waits until that writes; nil where the successor is an instance of this one.

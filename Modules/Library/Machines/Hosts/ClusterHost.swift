@@ -63,6 +63,8 @@ public final class ClusterHost: Sendable {
     /// The writer of another host as it was heard last, for the report of a failover.
     var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
     var storeTrouble: String?
+    /// Why this host last failed to start the writer; nil once any host runs one.
+    var writerFailure: String?
     var controlHeardAt = SystemClock.now
     /// The last report of each failover controller that is connected.
     var controllers: [PeerID: ControlReport] = [:]

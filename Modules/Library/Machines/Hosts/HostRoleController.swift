@@ -81,6 +81,7 @@ actor HostRoleController {
           ? nil : "the writer is assigned to another host"
       }
       failure = nil
+      host.state.withLock { $0.writerFailure = nil }
       if let last, let epoch = await cluster.standing.writer?.epoch {
         let cause: FailoverReport.Cause =
           appointment.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
@@ -95,7 +96,7 @@ actor HostRoleController {
     } catch {
       if failure?.reason != "\(error)" { cluster.tell("this host cannot start the writer yet: \(error)", .error) }
       failure = (served ?? appointment, "\(error)", SystemClock.now.advanced(byMilliseconds: Self.retrying))
-      host.state.withLock { $0.lastWriter = $0.lastWriter ?? last }
+      host.state.withLock { ($0.lastWriter, $0.writerFailure) = ($0.lastWriter ?? last, "\(error)") }
       await cluster.standDown(isOrderly: false)
       served = nil
     }
@@ -190,7 +191,7 @@ actor HostRoleController {
     else { return await cluster.follow(nil) }
     let name = other.report.instances.first { $0.role == .writer }?.name ?? other.report.state.name
     let heardAt = SystemClock.wallClock - now.nanoseconds(since: other.at)
-    host.state.withLock { $0.lastWriter = (name, writer.epoch, heardAt, other.peer) }
+    host.state.withLock { ($0.lastWriter, $0.writerFailure) = ((name, writer.epoch, heardAt, other.peer), nil) }
     guard await copySecrets(of: other, writer.epoch, now) else { return await cluster.follow(nil) }
     await cluster.follow(
       FollowedWriter(epoch: VolumeEpoch(writer.epoch), vdl: LSN(writer.vdl), address: writer.address?.value))

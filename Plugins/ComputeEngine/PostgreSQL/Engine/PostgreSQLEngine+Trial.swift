@@ -41,10 +41,18 @@ extension PostgreSQLEngine {
     let version = directories.version(of: cluster)
     let places = [try PostgreSQLInstallation.find(version: version == 0 ? nil : version, in: options.places).directory]
     let password = (0..<3).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }.joined()
+    // The server runs as the cluster's own do, so it can load the same files and is as isolated as they are.
+    let account = try directories.account(of: cluster, options, mounter)
     try SystemFiles.makeDirectory(path, mode: 0o711)
+    try account?.restrict(path)
     try PostgreSQLServer.initialize(
       at: path + "/data", superuser: options.superuser, password: password, workDirectory: path + "/initdb",
-      serviceUser: options.serviceUser, places: places)
+      serviceUser: account?.named.name ?? options.serviceUser, group: account?.user.group, places: places)
+    if let user = account?.user {
+      var chown = Program(path: "/bin/sh", arguments: ["-c", #"chown -hR "$0" "$1""#, "\(user.user)", path + "/data"])
+      chown.environment = ["PATH=/usr/bin:/bin:/usr/sbin"]
+      _ = try ChildProcess.run(chown, milliseconds: 60_000)
+    }
     guard let port = ListeningAddress.freePort(on: "127.0.0.1") else {
       throw PostgreSQLError(.notStarted, "the server that checks parameters", "no free port is available")
     }
@@ -52,7 +60,12 @@ extension PostgreSQLEngine {
       "trial", dataDirectory: path + "/data", runDirectory: path, address: EngineAddress(host: "127.0.0.1", port: port),
       password: password)
     (configuration.superuser, configuration.serviceUser) = (options.superuser, options.serviceUser)
-    configuration.places = places
+    (configuration.places, configuration.account) = (places, account)
+    if case .ownAuthority = options.encryption {
+      // Without TLS, a server ignores invalid values of parameters such as `ssl_ciphers`.
+      configuration.certificates = try directories.certificates(
+        of: cluster, names: [], in: path + "/certificates", owner: account?.user)
+    }
     return configuration
   }
 
@@ -66,6 +79,6 @@ extension PostgreSQLEngine {
     let causes = messages.map { message in
       message.firstRange(of: " in file \"").map { message[..<$0.lowerBound] } ?? message
     }
-    return causes.isEmpty ? log : causes.joined(separator: "; ")
+    return causes.isEmpty ? log : causes.map { $0.hasSuffix(".") ? $0.dropLast() : $0 }.joined(separator: "; ")
   }
 }
