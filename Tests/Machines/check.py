@@ -74,12 +74,14 @@ def single(fleet: Fleet) -> None:
     reaches(place, "critical", "backup-stalled")
     backup.unlink()
     os.rename(f"{backup}.away", backup)
-    reaches(place, "ok")
+    reaches(place, "ok", "", "--ignore", "backup-gap")
 
     # A new base backup repairs the window, but not a snapshot.
     place.ask("snapshot", "kept")
     for folder in backup.glob("*/pages"):
         shutil.rmtree(folder)
+    # Another snapshot makes the cluster verify the destination at once.
+    place.ask("snapshot", "later", fails=None)
     reaches(place, "critical", "backup-damaged")
 
     bill = place.ask("cost")
