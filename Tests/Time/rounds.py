@@ -143,9 +143,8 @@ def copy(command, option):
         wait_within(command, process)
         process.kill()
         process.wait(PATIENCE)
-        shutil.rmtree("copy.new", ignore_errors=True)
-    # The directory is there whole or not at all.
-    if not os.path.exists("copy"):
+    # The directory has either a complete cluster or none, in which case the command can be repeated.
+    if not os.path.exists("copy/cluster.json"):
         timed(*arguments)
     launch("copy")
     time.sleep(dice.uniform(0, 0.3 if ENGINE == "sqlite" else 2))

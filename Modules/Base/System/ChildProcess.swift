@@ -11,7 +11,7 @@ package struct Program: Sendable {
   package var user: ServiceUser?
   /// Its working directory.
   package var directory = "/"
-  /// More of its environment, as `NAME=value`; it inherits nothing else, so that nobody's settings reach it.
+  /// Environment variables as `NAME=value`, which override the default `PATH`, `LC_ALL` and `TZ`; none are inherited.
   package var environment: [String] = []
   /// What it is sent when this process dies (Linux only).
   package var signalAtDeath = SIGKILL
@@ -112,7 +112,10 @@ package final class ChildProcess: Sendable {
     guard nothing >= 0 else { return errno }
     defer { close(nothing) }
     // The path of the system, and texts in English: lines of the log are read by programs, too.
-    let environment = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"] + program.environment
+    let entries = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"] + program.environment
+    // The C library uses the first entry of a name, so only the last one is kept.
+    var names: Set<Substring> = []
+    let environment = Array(entries.reversed().filter { names.insert($0.prefix { $0 != "=" }).inserted }.reversed())
     return withCStrings([program.path] + program.arguments) { arguments in
       withCStrings(environment) { environment in
         program.path.withCString { path in

@@ -29,10 +29,14 @@ public struct Backup: ClusterPart {
   ///
   /// While the destination keeps up, this is the recovery point objective for the loss of all copies of the volume.
   public var interval = Duration.seconds(5)
-  /// The destinations of backups from which the volume was cloned or restored, if their kind differs from `place`.
+  /// The destinations of backups from which the volume was cloned or restored.
+  ///
+  /// List a destination here if its kind differs from that of `place`, or if the backup has moved to it.
   public var sources: [BackupDestination] = []
   /// Whether the backup is turned on.
   public var isOn = true
+  /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
+  package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
   /// Changes what nobody but a test changes.
   package var adjust: @Sendable (inout ArchiverSettings) -> Void = { _ in }
 
@@ -59,7 +63,7 @@ extension ClusterConfiguration {
     var settings = ArchiverSettings(
       place: place, places: KnownPlaces([place] + backup.sources + [beside].compactMap(\.self)), cluster: identifier,
       engine: engine, window: backup.window, interval: backup.interval)
-    settings.isOn = backup.isOn
+    (settings.isOn, settings.copiesSource, settings.onPosition) = (backup.isOn, backup.place != nil, backup.onPosition)
     backup.adjust(&settings)
     return settings
   }

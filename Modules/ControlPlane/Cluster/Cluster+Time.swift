@@ -49,10 +49,20 @@ extension Cluster {
   public nonisolated func backups() async throws(BackupError) -> BackupHistory {
     BackupHistory(try await archive().history, in: archiving.place)
   }
-  private nonisolated func resolve(_ point: PointInTime) async throws(BackupError) -> (BackupHistory, ArchivedPoint) {
-    let end = try await archive()
+  /// Finds a commit in the backup, without waiting for a stalled backup if that commit is already stored.
+  private nonisolated func resolve(_ given: PointInTime) async throws(BackupError) -> (BackupHistory, ArchivedPoint) {
+    let (point, retention) = (given.absolute, archiving.window)
+    var prompt: BackupEnd?
+    if point != .latest {
+      prompt = await withTimeLimit(milliseconds: 3000) { try? await self.archive() } ?? nil
+      if prompt == nil, let number = host.backup?.history.flatMap({ UInt64($0, radix: 16) }) {
+        let stored = BackupHistory(number, in: archiving.place).unspooled
+        if let found = try? await stored.resolve(point, retention: retention) { return (stored, found) }
+      }
+    }
+    let end = if let prompt { prompt } else { try await archive() }
     let history = BackupHistory(end.history, in: archiving.place)
-    return (history, try await history.resolve(point, head: end.head, complete: end.time))
+    return (history, try await history.resolve(point, head: end.head, complete: end.time, retention: retention))
   }
 
   /// Creates a named snapshot of a commit, which outlasts the retention period and the cluster until it is deleted.
@@ -94,6 +104,15 @@ extension Cluster {
   {
     try await clone(ClusterConfiguration(identifier) { Storage(.inMemory, replication: .single) }, at: point)
   }
+  /// Makes a clone independent of its source by copying all pages that it inherits in the background.
+  ///
+  /// The request is durable when the method returns, and the copy continues after a restart or a failover.
+  /// `BackupStatus.origin` becomes nil when it is complete.
+  ///
+  /// - Returns: `false` if the cluster was already independent.
+  /// - Throws: `BackupError` if the cluster has no writer that can commit.
+  @discardableResult
+  public nonisolated func detachFromSource() async throws(BackupError) -> Bool { try await host.detach() }
   /// Opens a read-only view of the cluster as it was at `point`, without affecting the cluster.
   ///
   /// - Throws: `BackupError` if `point` cannot be restored.
@@ -135,7 +154,7 @@ extension Cluster {
     let (places, isPassing) = (
       configuration.archiving(engine: engine.name).places, configuration.storage.place.isPassing
     )
-    let origin = try await history.origin(
+    let (origin, rejection) = try await history.readableOrigin(
       at: point, for: "\(configuration.identifier) in \(configuration.storage.place.name)", isCopied: isCopied,
       expires: isPassing ? SystemClock.wallClock + passingHold.nanoseconds : .max, places)
     let release: @Sendable () async -> Void = { try? await history.release(origin.hold, at: origin.position, places) }
@@ -143,6 +162,12 @@ extension Cluster {
       let cluster = try await start(
         configuration, defaultEngine: engine, observedBy: ClusterStart(), .create(from: origin))
       if isPassing { await cluster.setAtEnd(release) }
+      if let rejection {
+        cluster.post(
+          "sourceNotHeld",
+          "no hold could be stored in the source backup, so a running source cluster may delete pages that this "
+            + "cluster has not copied yet: \(rejection)", level: .warning)
+      }
       return cluster
     } catch {
       // Where only an engine has failed, the volume is there, and needs the hold at its next start.
@@ -166,6 +191,12 @@ extension Cluster {
       throw BackupError(.refused, "a Region of a global database cannot be backtracked; clone it at that point instead")
     }
     let (history, found) = try await resolve(point)
+    do throws(BackupError) { _ = try await resolve(.latest) } catch {
+      throw BackupError(
+        error.code,
+        "a backtrack needs the commits that it undoes to be in the backup, so nothing was changed; restore or clone "
+          + "that point instead, or repair the backup: \(error)")
+    }
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
     origin.address = ""

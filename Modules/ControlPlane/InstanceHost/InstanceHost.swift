@@ -25,6 +25,8 @@ package protocol InstanceHost: Sendable {
   func releaseVolume(isOrderly: Bool) async
   /// Waits until all that is durable now can be restored; gives the number of the history, and where it ends.
   func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition)
+  /// Makes a clone copy the pages that it inherits, and returns whether it inherits any.
+  func detach() async throws(BackupError) -> Bool
   /// Starts an engine; returns when it takes connections.
   func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun
   /// Gives a running engine another duty: it is promoted, or follows a new writer.

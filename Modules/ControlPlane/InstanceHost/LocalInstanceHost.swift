@@ -75,6 +75,7 @@ package final class LocalInstanceHost: InstanceHost {
       return state.archiver
     }
     await archiver.start(succeeding: former)
+    await archiver.reportPosition(end: nil)
     var taken = TakenVolume(epoch: new.epoch)
     if case .backtrack(let origin) = taking { taken.left = try await backtrack(new, to: origin, archiver) }
     await archiver.startCopying()
@@ -104,11 +105,15 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition) {
+    let (history, head) = try await runningArchiver().flush()
+    return (history.number, head)
+  }
+  package func detach() async throws(BackupError) -> Bool { try await runningArchiver().detach() }
+  private func runningArchiver() throws(BackupError) -> LogArchiverHost {
     guard let archiver = state.withLock({ $0.archiver }) else {
       throw BackupError(.cluster, "the cluster is not running, or its writer is on another host")
     }
-    let (history, head) = try await archiver.flush()
-    return (history.number, head)
+    return archiver
   }
 
   package func start(_ order: InstanceOrder) async throws(InstanceError) -> InstanceRun {
@@ -237,7 +242,9 @@ package final class LocalInstanceHost: InstanceHost {
     await withTaskGroup(of: Void.self) { group in
       for running in last.running { group.addTask { await running.engine.stop() } }
     }
+    let end = last.writer?.vdl
     await last.archiver?.stop(isOrderly: true)
+    await last.archiver?.reportPosition(end: end)
     last.writer?.close()
   }
 

@@ -17,7 +17,8 @@ extension ClusterFile {
         backupTo.contains("://")
         ? try BackupDestination(saved: backupTo) : .directory(path, capacity: nil, ofClusterIn: directory)
     }
-    backup.sources = [.ofAnyKind]
+    backup.sources = sourceDestinations(in: directory) + [.ofAnyKind]
+    backup.onPosition = { BackupState.record(history: $0, end: $1, in: directory) }
     return backup
   }
 

@@ -51,6 +51,7 @@ extension ClusterFile {
     take(\.backupTo)
     take(\.backupDays)
     take(\.backupSpool)
+    take(\.backupSources)
     take(\.storageTier)
     take(\.readerScaling)
     if let ports {

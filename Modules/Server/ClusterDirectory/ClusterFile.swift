@@ -101,6 +101,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var backupDays: Int?
   /// Whether the backup is written to the folder `spool` beside it, and forwarded from there; nil for no.
   public var backupSpool: Bool?
+  /// The destinations in which to look for the source backup of a clone or a restore, if that backup has moved.
+  public var backupSources: [String]?
   /// How storage and I/O would be billed, `standard` or `io-optimized`; nil for `standard`.
   public var storageTier: String?
   /// How readers come and go, as `BuiltInScalers` reads it; nil where they do not.

@@ -49,7 +49,7 @@ struct BorealisTool: AsyncParsableCommand {
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,
-    AtCommand.self,
+    AtCommand.self, DetachCommand.self,
   ]
   private static let volumes: [any ParsableCommand.Type] = [
     FormatCommand.self, FileSystemCommand.self, MountCommand.self,

@@ -32,7 +32,12 @@ struct SQLCommand: ParsableCommand {
   var endpoint = "cluster"
   @Option(help: ArgumentHelp("The directory of a standalone volume, as an alternative to --cluster.", valueName: "dir"))
   var volume: String?
-  @Option(help: "The path of the database on the volume. Applies only with --volume.") var database = "/main.db"
+  @Option(
+    help: """
+      The name of a PostgreSQL database (default: postgres), which requires psql and the format table or csv. With \
+      --volume, the path of the database on the volume (default: /main.db).
+      """)
+  var database: String?
   @Option(help: "The output format.")
   var mode = ResultFormat.table
   @Argument(help: "SQL statements or dot commands to run.") var sql: [String] = []
@@ -48,7 +53,7 @@ struct SQLCommand: ParsableCommand {
   private func onVolume(_ directory: String) throws -> Bool {
     let mounted = try MountedDirectory(directory)
     defer { mounted.close() }
-    let vfs = try SQLiteVFS(writer: mounted.files)
+    let (vfs, database) = (try SQLiteVFS(writer: mounted.files), database ?? "/main.db")
     let session = try SQLiteSession(vfs, database)
     defer { session.close() }
     return ShellRun.run(
@@ -87,7 +92,20 @@ struct SQLCommand: ParsableCommand {
     _ = try ControlClient(directory: directory)
     let file = try ClusterFile.load(from: directory)
     let isServer = file.map { $0.engine == "postgresql" } ?? false
-    let psql = try isServer ? file.flatMap { try PSQL($0, in: directory, endpoint: endpoint) } : nil
+    var psql = try isServer ? file.flatMap { try PSQL($0, in: directory, endpoint: endpoint) } : nil
+    // A path is meant for --volume, and has no effect on a cluster.
+    if isServer, let database, !database.hasPrefix("/") {
+      psql?.database = database
+      psql?.isCSV = mode == .csv
+      guard mode == .table || mode == .csv, let isFine = try psql?.run(sql) else {
+        throw ControlError(
+          """
+          cannot connect to database '\(database)': --database requires psql, an available endpoint and the output \
+          format table or csv
+          """)
+      }
+      return isFine
+    }
     if mode == .table, let isFine = try psql?.run(sql) { return isFine }
     let executor = try ControlExecutor(directory: directory, endpoint: endpoint)
     let name = file?.identifier ?? "cluster"

@@ -5,60 +5,140 @@ import BorealisControl
 import BorealisSystem
 import Foundation
 
-/// A backup as people name it: by the directory of its cluster, or by its place.
+/// A backup that a user has named by its cluster's directory or by its destination.
+///
+/// All calls block.
 package struct BackupSource: Sendable {
+  /// What is known about the last commit of the backup's cluster.
+  private enum End {
+    /// Only the backup itself tells.
+    case unknown
+    /// The cluster is running, and has not archived its latest commits on request.
+    case running
+    /// The running cluster has archived everything up to here.
+    case archived(BackupEnd)
+    /// The cluster has stopped at this LSN.
+    case stopped(LSN)
+    /// The cluster may have commits that the backup lacks, for this reason.
+    case incomplete(String)
+  }
   package let history: BackupHistory
-  /// The cluster's file, where its directory was named.
+  /// The cluster's file, if its directory was named.
   package let file: ClusterFile?
-  /// Where the backup ended when its running cluster was asked; nil where none runs, or it was not asked.
-  private let end: BackupEnd?
-  package var places: KnownPlaces { KnownPlaces([history.place, .ofAnyKind]) }
+  /// The destinations to which the backups that this one depends on have moved.
+  let sources: [BackupDestination]
+  /// The cluster's directory, if it was named and the backup belongs to that cluster.
+  private var directory: String?
+  private var end = End.unknown
 
-  /// Finds the backup; blocks.
+  package var places: KnownPlaces { KnownPlaces([history.place] + sources + [.ofAnyKind]) }
+  /// Whether the directory of a running cluster was named.
+  var isRunning: Bool { directory.map(ControlClient.isRunning) ?? false }
+  private var retention: Duration? { directory == nil ? nil : .days(file?.backupDays ?? 1) }
+
+  /// Opens a destination, or the destination of the cluster in a directory.
+  package static func destination(_ written: String) throws -> (place: BackupDestination, file: ClusterFile?) {
+    guard !written.contains("://"), let file = try ClusterFile.load(from: written) else {
+      return (try BackupDestination(written: written), nil)
+    }
+    return (try file.backup(in: written).place ?? .beside(written), file)
+  }
+  /// Opens all backups in a destination that `name` selects, or the backup of the cluster in a directory.
+  package static func all(_ written: String, named name: String?, sources: [BackupDestination]) throws -> [BackupSource]
+  {
+    let (place, file) = try destination(written)
+    let found = try wait { try await BackupHistory.all(in: place) }.filter {
+      name == nil ? file == nil : $0.cluster == name
+    }
+    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources)] }
+    return found.map { BackupSource($0.history, sources: sources) }
+  }
+  private init(_ history: BackupHistory, sources: [BackupDestination]) {
+    (self.history, file, self.sources) = (history, nil, sources)
+  }
+
+  /// Finds a backup.
   ///
   /// - Parameters:
-  ///   - name: a cluster's name or a backup's identifier, where the place has several.
-  ///   - isCompleted: a cluster that runs first sends all that it has acknowledged.
-  package init(_ written: String, named name: String?, isCompleted: Bool = true) throws {
-    file = written.contains("://") ? nil : try ClusterFile.load(from: written)
+  ///   - written: A cluster directory or a backup destination.
+  ///   - name: A cluster's name or a backup's identifier, if the destination has several backups.
+  ///   - point: The point that will be resolved, for which a running cluster archives what it has acknowledged.
+  ///   - sources: The destinations to which the backups that this one depends on have moved.
+  package init(_ written: String, named name: String?, for point: PointInTime? = nil, sources: [BackupDestination] = [])
+    throws
+  {
+    let (place, file) = try Self.destination(written)
+    (self.file, self.sources) = (file, sources + (file?.sourceDestinations(in: written) ?? []))
     guard let file else {
-      let place = try BackupDestination(written: written)
-      (history, end) = (try wait { try await BackupHistory.find(name, in: place) }, nil)
+      history = try Self.find(name, in: place)
       return
     }
-    let place = try file.backup(in: written).place ?? .beside(written)
-    var (end, running): (BackupEnd?, String?) = (nil, nil)
+    let (state, status) = (BackupState.load(from: written), try Self.status(in: written))
     if file.host != nil, file.backupTo == nil {
-      try Self.checkHost(file, in: written, isRefused: name == nil && isCompleted)
+      try Self.checkHost(file, status, in: written, isRefused: name == nil && point != nil)
     }
-    if name == nil, ControlClient.isRunning(written) {
-      try ControlClient(directory: written).ask(ControlRequest(isCompleted ? .archive : .status)) { reply in
-        switch reply {
-        case .reply(.archived(let found)): (end, running) = (found, hexadecimal(found.history, digits: 16))
-        case .status(let status): running = status.backup?.history
-        default: break
-        }
-      }
-    } else if case .left = ClusterLease.state(of: written) {
-      tell("note: the cluster was killed; its last few seconds of commits will reach the backup when it is restarted")
-    } else if name == nil, ClusterFile.hasSpooled(in: written) {
-      tell(
-        """
-        note: the latest commits are still in the cluster's spool; they will reach the backup when the cluster is \
-        restarted
-        """)
+    var own = status?.backup?.history ?? state?.history
+    let named = try name.map { try Self.find($0, in: place) }
+    // A host's own backup is selected by name while the writer runs on another host.
+    if let named, named.identifier != own || file.host != nil && file.backupTo == nil {
+      history = named
+      return
     }
-    let wanted = name ?? running ?? file.identifier
-    (history, self.end) = (try wait { try await BackupHistory.find(wanted, in: place) }, end)
+    (directory, end) = (written, status == nil ? Self.end(of: file, state, in: written) : .running)
+    if status != nil, let point {
+      // A commit that is already stored does not wait for a backup that is stalled.
+      let isNeeded = point == .latest || status?.backup?.history == nil && own == nil
+      do {
+        let archived = try Self.archive(in: written, seconds: isNeeded ? 0 : 3)
+        (end, own) = (.archived(archived), hexadecimal(archived.history, digits: 16))
+      } catch { if isNeeded { throw Self.notArchived(error, place) } }
+    }
+    history = try Self.find(own ?? file.identifier, in: place)
   }
-  /// A host's own backup ends where the writer has left it, which must not pass for the cluster's latest state.
-  private static func checkHost(_ file: ClusterFile, in directory: String, isRefused: Bool) throws {
-    var writer: String?
-    if ControlClient.isRunning(directory) {
-      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
-        if case .status(let status) = reply { writer = status.instances.first { $0.role == "writer" }?.host }
-      }
+  private static func find(_ name: String?, in place: BackupDestination) throws -> BackupHistory {
+    do { return try wait { try await BackupHistory.find(name, in: place) } } catch {
+      for warning in place.sink.warnings { tell("warning: \(warning)") }
+      throw error
     }
+  }
+  private static func status(in directory: String) throws -> ClusterStatus? {
+    guard ControlClient.isRunning(directory) else { return nil }
+    var status: ClusterStatus?
+    try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+      if case .status(let found) = reply { status = found }
+    }
+    return status
+  }
+  /// Asks a running cluster to archive all that it has acknowledged; with 0 seconds there is no timeout.
+  private static func archive(in directory: String, seconds: Int) throws -> BackupEnd {
+    var end: BackupEnd?
+    try ControlClient(directory: directory).ask(ControlRequest(.archive), within: seconds) { reply in
+      if case .reply(.archived(let found)) = reply { end = found }
+    }
+    guard let end else { throw ControlError("the cluster in \(directory) did not report the end of its backup") }
+    return end
+  }
+  private static func notArchived(_ error: any Error, _ place: BackupDestination) -> ControlError {
+    ControlError(
+      """
+      the latest commits could not be archived: \(error). Earlier points that `borealis backups \
+      \(ShellWord.quoted(place.address))` lists can still be restored
+      """)
+  }
+  private static func end(of file: ClusterFile, _ state: BackupState?, in directory: String) -> End {
+    var isKilled = state != nil && state?.end == nil
+    if case .left = ClusterLease.state(of: directory) { isKilled = true }
+    // The other hosts may have continued the cluster and its backup.
+    guard file.host == nil else { return .unknown }
+    if isKilled { return .incomplete("the cluster in \(directory) did not stop gracefully") }
+    if let end = state?.end { return .stopped(LSN(end)) }
+    return ClusterFile.hasSpooled(in: directory) ? .incomplete("\(directory)/spool is not empty") : .unknown
+  }
+  /// A host's own backup ends where the writer has left that host, which must not pass for the cluster's latest state.
+  private static func checkHost(_ file: ClusterFile, _ status: ClusterStatus?, in directory: String, isRefused: Bool)
+    throws
+  {
+    let writer = status?.instances.first { $0.role == "writer" }?.host
     guard writer != file.host?.name else { return }
     let limit = "the backup in \(directory) covers only the periods in which this host ran the writer"
     guard let writer, isRefused else {
@@ -71,90 +151,62 @@ package struct BackupSource: Sendable {
       """)
   }
 
-  /// The last commit at or before a moment; blocks.
+  /// Returns the last commit at or before a point in time.
   package func resolve(_ point: PointInTime) throws -> ArchivedPoint {
-    try wait { try await history.resolve(point, head: end?.head, complete: end?.time) }
+    defer { tellWarnings() }
+    return try resolve(point, end)
   }
-
-  /// Makes the directory of a new cluster that shows `point`; blocks.
-  ///
-  /// Nothing is copied, and nothing is started.
-  ///
-  /// The directory appears whole or not at all.
-  /// - Parameters:
-  ///   - described: the new cluster; it gets the backup's engine, and the parameters of the cluster that was named.
-  ///   - isCopied: the cluster copies all pages once it runs, and then stands on its own.
-  ///   - isLive: PostgreSQL goes on with the subscriptions and the archiving of the original.
-  ///   - storage: the place of the volume, where `described` names one.
-  ///   - expires: when the hold on the backup ends by itself, in nanoseconds since 1970.
-  @discardableResult
-  package func makeCluster(
-    _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool, isLive: Bool = false,
-    storage: StorageAddress? = nil, expires: UInt64 = .max
-  ) throws -> VolumeOrigin {
-    let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-    guard Files.names(in: path).isEmpty else {
-      throw ControlError("cannot create the cluster: \(directory) is not empty; specify a new directory")
+  private func resolve(_ point: PointInTime, _ end: End) throws -> ArchivedPoint {
+    func search(head: ArchivePosition? = nil, reaching: LSN = .zero, complete: UInt64? = nil) throws -> ArchivedPoint {
+      try wait {
+        try await history.resolve(point, head: head, reaching: reaching, complete: complete, retention: retention)
+      }
     }
-    let card = try wait { try await history.card() }
-    var new = described
-    (new.engine, new.parameters, new.isBegun) = (card.engine, file?.parameters, nil)
-    if card.engine == "postgresql", !isLive {
-      new.parameters = (new.parameters ?? [:]).merging(["archive_mode": "off", "max_logical_replication_workers": "0"])
-      { $1 }
-    }
-    var plain = new
-    plain.engine = "sqlite"
-    let configuration = try plain.configuration(in: path)
-    try configuration.validate()
-    guard card.pageSize == configuration.storage.nodes.pageSize else {
+    switch end {
+    case .unknown: return try search()
+    case .archived(let archived): return try search(head: archived.head, complete: archived.time)
+    case .stopped(let lsn):
+      // Another machine may have taken over a volume that is not in the directory.
+      let isFinal = file?.storage == nil && file?.nodes == nil
+      return try search(reaching: lsn, complete: isFinal ? SystemClock.wallClock : nil)
+    case .incomplete(let reason):
+      let found = try search()
+      guard point == .latest else { return found }
       throw ControlError(
-        "the command line cannot restore a backup with \(card.pageSize)-byte pages; use `Cluster.restore` in Swift")
+        """
+        the latest commit may be missing from the backup, because \(reason). Start the cluster so that it archives \
+        its last commits, or specify lsn:\(found.commit.lsn) for the last commit in the backup (\(utc(found.commit.time)))
+        """)
+    case .running:
+      if point != .latest, let found = try? search() { return found }
+      let archived: BackupEnd
+      do { archived = try Self.archive(in: directory ?? "", seconds: 0) } catch {
+        throw Self.notArchived(error, history.place)
+      }
+      return try archived.history == history.number ? resolve(point, .archived(archived)) : search()
     }
-    let begun = path + ".new"
-    guard !Files.exists(begun) else {
-      throw ControlError("\(begun) already exists, possibly from an interrupted restore; remove it and try again")
-    }
-    try ClusterDirectory.prepare(begun)
-    defer { Files.removeAll(begun) }
-    let shared = try storage.map { try SharedDirectory.takeEmpty($0, for: begun, configuration.storage.replication) }
-    defer { shared?.storage.release() }
-    let owner = "\(new.identifier) in \(path)"
-    let origin = try wait {
-      try await history.origin(at: point, for: owner, isCopied: isCopied, expires: expires, places)
-    }
-    do {
-      var unmade = new
-      unmade.isBegun = true
-      let fleet = try new.nodes == nil ? shared?.fleet(configuration.storage) : unmade.openNodes(in: begun)
-      try makeVolume(configuration.storage, in: begun, on: fleet, from: origin)
-      try new.save(in: begun)
-      try shared?.store()
-      try Files.move(begun, to: path)
-    } catch {
-      try? shared?.storage.remove()
-      release(origin)
-      throw error
-    }
-    return origin
   }
-  private func makeVolume(
-    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin
-  ) throws {
-    let fleet =
-      try given
-      ?? StorageFleet.files(
-        at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
-    defer { fleet.stop() }
-    var (access, options) = (fleet.access, storage.volume)
-    access.findOrigins(in: places, own: nil)
-    options.policy = storage.replication
-    let volume = try Volume.create(on: access, options: options)
-    defer { volume.close() }
-    try volume.inherit(origin.encoded)
+  /// Returns the last commit that a restore from the destination alone would select.
+  package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
+
+  package func card() throws -> HistoryCard { try wait { try await history.card() } }
+  package func summary() throws -> BackupSummary {
+    defer { tellWarnings() }
+    return try wait { try await history.summary(retention: retention, places) }
   }
-  /// Ends the hold of a cluster that is gone, as far as the backup can be reached.
-  package func release(_ origin: VolumeOrigin) {
-    try? wait { try await history.release(origin.hold, at: origin.position, places) }
+  /// Returns the commits nearest to a point in time, or the largest ones within `span` before and after it.
+  package func commits(around moment: PointInTime, count: Int, largestWithin span: Duration?) throws -> [CommitSize] {
+    let point = try moment == .latest && !isRunning ? lastArchivedCommit() : resolve(moment)
+    let time = if case .time(let time) = moment { time } else { point.commit.time }
+    let times = span.map { (time - min(time, $0.nanoseconds))...(time + min(.max - time, $0.nanoseconds)) }
+    return try wait {
+      try await history.commitSizes(around: point, count: count, largestIn: times, retention: retention)
+    }
   }
+  /// Returns the definition of the backup's cluster, or nil if neither its directory nor the backup has one.
+  package func definition() throws -> BackupDefinition? {
+    if let file, let directory { return BackupDefinition(file, in: directory) }
+    return try wait { try await BackupDefinition.read(from: history) }
+  }
+  private func tellWarnings() { for warning in history.place.sink.warnings { tell("warning: \(warning)") } }
 }

@@ -88,6 +88,7 @@ package struct DirectoryService: Sendable {
     let recorder = try tracePath.map(LoadRecorder.init)
     let history = LoadHistoryFile(in: directory)
     configuration.loadHistory = await history.load()
+    await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
     if file.isBegun == true { try await keeper.make() }
     // Who asks how it is, or wants it to stop, gets an answer from now on.
     let start = ClusterStart()
@@ -146,6 +147,7 @@ package struct DirectoryService: Sendable {
     let counting = Task { await usage.run() }
     surroundings.onSaveUsage = { try await usage.save() }
     surroundings.onStop = { stopping.raise() }
+    surroundings.operations[CloneDetachment.operation.name] = CloneDetachment.handler
     #if Router
       if let listening {
         surroundings.onStatus = { await listening.counted($0) }

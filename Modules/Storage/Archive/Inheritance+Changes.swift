@@ -42,6 +42,12 @@ extension Inheritance {
       return n[0] == generation ? PageID(object: ObjectID(n[1]), index: n[2]) : PageID(object: ObjectID(1), index: 0)
     }
   }
+  /// Whether the position of a copy was stored, which is also how a clone records that it is being detached.
+  package func hasCursor(_ read: RawRead) throws(VolumeError) -> Bool {
+    try Self.whole(Self.cursorPage, size: pageSize, read).bytes.withUnsafeBytes {
+      UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) == generation
+    }
+  }
   /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
   ///
   /// No bit is set: nobody sees a difference before the inheritance ends.

@@ -52,6 +52,7 @@ extension VolumeError {
     self.init(
       error.code == .sink ? .unavailable : .damaged, operation: "read",
       detail: "the volume depends on pages in its source backup, which cannot be read: \(error)",
-      advice: "make the source backup available at its original address")
+      advice: "make the source backup available at its original address; if it has moved, name its new destination "
+        + "with --backup-source, or in `Backup.sources` in Swift")
   }
 }

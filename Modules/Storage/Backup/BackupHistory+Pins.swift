@@ -1,4 +1,5 @@
 import BorealisArchive
+import BorealisBackupSink
 import BorealisClusterModel
 import BorealisCore
 import BorealisSystem
@@ -20,9 +21,11 @@ extension BackupHistory {
   {
     try await write(object, pin.encoded)
     do throws(BackupError) {
-      guard let (_, origin) = try await PastPages(self, at: pin.position).origin() else { return }
+      guard let (_, origin) = try await PastPages(self, at: pin.position).origin(), try await copy(of: origin) == nil
+      else { return }
       let point = ArchivedPoint(commit: origin.commit, run: origin.run)
-      try await other(origin, places).hold(point, as: name, for: pin.owner, expires: pin.expires, places)
+      try await places.history(of: origin, own: place).hold(
+        point, as: name, for: pin.owner, expires: pin.expires, places)
     } catch {
       try? await delete(object)
       throw error
@@ -37,18 +40,46 @@ extension BackupHistory {
   }
   private func releaseInherited(_ name: String, at position: ArchivePosition, _ places: KnownPlaces) async {
     guard let (_, origin) = try? await PastPages(self, at: position).origin() else { return }
-    try? await other(origin, places).release(name, at: origin.position, places)
+    try? await places.history(of: origin, own: place).release(name, at: origin.position, places)
   }
 
   /// Holds a point for a volume that is to inherit it, and says that in the words of the volume's header.
   package func origin(
     at point: ArchivedPoint, for owner: String, isCopied: Bool, expires: UInt64 = .max, _ places: KnownPlaces
   ) async throws(BackupError) -> VolumeOrigin {
-    let name = hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8)
+    let name = Self.newHoldName()
     try await hold(point, as: name, for: owner, expires: expires, places)
     return VolumeOrigin(
       address: place.location, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
   }
+  /// Like `origin(at:for:isCopied:expires:_:)`, but continues without a hold if the destination rejects writes.
+  ///
+  /// Without a hold, a running source cluster may delete objects that are still needed. Reads then fail with an error.
+  /// A clone that does not copy its pages and does not expire is therefore refused.
+  ///
+  /// - Returns: The origin, and the reason why no hold was stored, if none was.
+  package func readableOrigin(
+    at point: ArchivedPoint, as name: String = BackupHistory.newHoldName(), for owner: String, isCopied: Bool,
+    expires: UInt64, _ places: KnownPlaces
+  ) async throws(BackupError) -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
+    let origin = VolumeOrigin(
+      address: place.location, history: number, commit: point.commit, run: point.run, hold: name, isCopied: isCopied)
+    do throws(BackupError) { try await hold(point, as: name, for: owner, expires: expires, places) } catch {
+      guard let rejection = error.sinkError, rejection.code == .denied || rejection.code == .full,
+        rejection.name.contains(ArchiveName.holds) || rejection.name.isEmpty
+      else { throw error }
+      guard isCopied || expires != .max else {
+        throw BackupError(
+          .refused,
+          "a clone needs a hold on its source backup, which could not be written (\(error)); make the destination "
+            + "writable, or create an independent clone with --independent")
+      }
+      return (origin, rejection)
+    }
+    return (origin, nil)
+  }
+  /// Returns a random name for a hold.
+  package static func newHoldName() -> String { hexadecimal(UInt64(UInt32.random(in: 0...UInt32.max)), digits: 8) }
   /// Lets the hold of an origin end after `window`: the volume no longer inherits it, but states in its own archive do.
   package func retire(_ origin: VolumeOrigin, after window: Duration, for owner: String, _ places: KnownPlaces)
     async throws(BackupError)
@@ -74,16 +105,17 @@ extension BackupHistory {
 
   func snapshot(_ name: String) async throws(BackupError) -> ArchivePin {
     let all = try await pins(in: ArchiveName.snapshots)
-    if let found = all.first(where: { $0.name == name }) { return found.pin }
+    if let found = all.first(where: { $0.name == name.lowercased() }) { return found.pin }
     let names = all.isEmpty ? "none" : all.map(\.name).joined(separator: ", ")
     throw BackupError(.notFound, "snapshot '\(name)' does not exist; available snapshots: \(names)")
   }
   /// Gives a point a name, and keeps it until the snapshot is deleted.
   ///
-  /// Nothing is copied.
-  package func makeSnapshot(_ name: String, at point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {
+  /// Nothing is copied. As in Aurora, the name is stored in lower case.
+  package func makeSnapshot(_ given: String, at point: ArchivedPoint, _ places: KnownPlaces) async throws(BackupError) {
+    let name = given.lowercased()
     if let problem = IdentifierRules.problem(of: name) {
-      throw BackupError(.refused, "'\(name)' is not a valid snapshot name: it \(problem)")
+      throw BackupError(.refused, "'\(given)' is not a valid snapshot name: it \(problem)")
     }
     guard try await sizes(ArchiveName.snapshots + name)[ArchiveName.snapshots + name] == nil else {
       throw BackupError(.refused, "snapshot '\(name)' already exists; delete it first, or choose another name")
@@ -100,7 +132,7 @@ extension BackupHistory {
   ///   - sources: The destinations of the volume's source backups, if they are of a different kind from this one.
   /// - Throws: `.notFound` if the snapshot does not exist.
   public func deleteSnapshot(_ name: String, sources: [BackupDestination] = []) async throws(BackupError) {
-    let pin = try await snapshot(name)
+    let (pin, name) = (try await snapshot(name), name.lowercased())
     await releaseInherited("\(identifier)-\(name)", at: pin.position, KnownPlaces([place] + sources))
     try await delete(ArchiveName.snapshots + name)
   }
@@ -121,16 +153,21 @@ extension BackupHistory {
     let (pin, card) = (try await snapshot(name), try await card())
     let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))
     let copy = BackupHistory(.random(in: 1...UInt64.max), in: target)
-    let (lsn, run) = (pin.position.lsn, pin.position.run)
-    let base = ArchiveBase(begin: lsn, end: lsn, run: run, time: pin.time)
-    let list = try await copy.writeParts(of: base, from: source, progress: progress)
-    let layer = LogLayer(
-      after: .init(LSN(lsn.value - 1), run: 0), through: pin.position, firstTime: pin.time, lastTime: pin.time)
-    try await copy.write(
-      layer.name, LayerWriter(pageSize: card.pageSize).finish(commits: [.init(lsn: lsn, time: pin.time)]))
-    try await copy.write(base.name, list.encoded)
-    try await copy.write(ArchiveName.snapshots + name, pin.encoded)
+    let point = ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
+    try await copy.writeState(of: source, at: point, progress: progress)
+    try await copy.write(ArchiveName.snapshots + name.lowercased(), pin.encoded)
     try await copy.introduce(card)
     return copy
+  }
+  /// Writes a base backup and a log file that restore exactly one commit of `source`, with all inherited pages.
+  func writeState(of source: PastVolume, at point: ArchivedPoint, progress: (UInt64) -> Void) async throws(BackupError)
+  {
+    let (lsn, time) = (point.commit.lsn, point.commit.time)
+    let base = ArchiveBase(begin: lsn, end: lsn, run: point.run, time: time)
+    let list = try await writeParts(of: base, from: source, progress: progress)
+    let layer = LogLayer(
+      after: .init(LSN(lsn.value - 1), run: 0), through: point.position, firstTime: time, lastTime: time)
+    try await write(layer.name, LayerWriter(pageSize: source.pageSize).finish(commits: [point.commit]))
+    try await write(base.name, list.encoded)
   }
 }

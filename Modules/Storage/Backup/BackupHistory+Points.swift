@@ -11,77 +11,174 @@ package struct ArchivedPoint: Hashable, Sendable {
   package var described: RestorePoint { RestorePoint(lsn: commit.lsn, time: commit.time) }
 }
 
-// From the moment that somebody names to a commit.
+// Finds the commit that a point in time selects.
 extension BackupHistory {
-  /// The last commit at or before `point`.
+  /// Returns the last commit at or before `point`.
   ///
   /// - Parameters:
-  ///   - head: where a running cluster's history ends; nil for the furthest position that is archived.
-  ///   - complete: the time up to which nothing more was committed than is archived; nil where that is not known.
-  /// - Throws: `.notRestorable`, with the nearest moments that can be restored.
-  package func resolve(_ point: PointInTime, head: ArchivePosition? = nil, complete: UInt64? = nil)
-    async throws(BackupError) -> ArchivedPoint
-  {
-    if case .snapshot(let name) = point {
+  ///   - point: The time, LSN or snapshot.
+  ///   - head: The end of a running cluster's history, or nil for the furthest position that is archived.
+  ///   - end: An LSN that the cluster is known to have reached.
+  ///   - complete: The time up to which nothing was committed after `head` or `end`, if it is known.
+  ///   - retention: The cluster's retention period, or nil for the one that the backup has recorded.
+  /// - Throws: `.notRestorable`, with the points that can be restored. `.latest` never selects a commit before a gap.
+  package func resolve(
+    _ point: PointInTime, head: ArchivePosition? = nil, reaching end: LSN = .zero, complete: UInt64? = nil,
+    retention: Duration? = nil
+  ) async throws(BackupError) -> ArchivedPoint {
+    let moment: CommitSearch.Moment
+    switch point {
+    case .snapshot(let name):
       let pin = try await snapshot(name)
       return ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
+    case .latest: moment = .latest
+    case .lsn(let lsn): moment = .lsn(LSN(lsn))
+    case .time(let time): moment = .time(time, complete: nil)
+    case .ago(let span):
+      let now = complete ?? SystemClock.wallClock
+      moment = .time(now - min(now, span.nanoseconds), complete: nil)
     }
-    // Small layers are joined while they are looked at.
+    return try await repeatingAfterJoins { () async throws(BackupError) in
+      try await Timeline(self, head: head, reaching: end, complete: complete, retention: retention).commit(at: moment)
+    }
+  }
+  /// Runs `body` again if a log file has disappeared, because a running cluster joins small files at any time.
+  func repeatingAfterJoins<T>(_ body: () async throws(BackupError) -> T) async throws(BackupError) -> T {
     for _ in 0..<3 {
-      do throws(BackupError) { return try await search(point, head, complete) } catch {
+      do throws(BackupError) { return try await body() } catch {
         guard error.sinkError?.code == .notFound else { throw error }
       }
     }
-    return try await search(point, head, complete)
-  }
-
-  private func search(_ point: PointInTime, _ head: ArchivePosition?, _ complete: UInt64?) async throws(BackupError)
-    -> ArchivedPoint
-  {
-    let map = try await map()
-    let time = point.time(now: complete ?? SystemClock.wallClock)
-    let (moment, asked): (CommitSearch.Moment, String) =
-      switch point {
-      case .latest, .snapshot: (.latest, "the latest commit")
-      case .lsn(let lsn): (.lsn(LSN(lsn)), "LSN \(lsn)")
-      case .time, .ago: (.time(time, complete: complete), utc(time))
-      }
-    var search = CommitSearch(for: moment, in: map, upTo: head ?? map.head)
-    guard !search.stretches.isEmpty else {
-      throw BackupError(
-        .notRestorable,
-        "cannot restore from \(place.address) yet: the first base backup is not complete; try again later")
-    }
-    while let layer = search.wanted { search.take(try await commits(of: layer)) }
-    let found = search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
-    if found.count == 1 { return found[0] }
-    guard found.isEmpty else {
-      let both = found.map { "LSN \($0.commit.lsn)" }.joined(separator: " or ")
-      throw BackupError(
-        .notRestorable, "\(asked) is ambiguous because the clock was set back; specify \(both)")
-    }
-    let windows = search.stretches.reversed().compactMap(\.window).map { "from \($0.from) to \($0.to)" }
-    throw BackupError(
-      .notRestorable, "\(asked) cannot be restored; the restorable window is \(windows.joined(separator: ", and "))")
+    return try await body()
   }
 }
 
-extension PointInTime {
-  fileprivate func time(now: UInt64) -> UInt64 {
-    switch self {
-    case .time(let time): time
-    case .ago(let span): now - min(now, span.nanoseconds)
-    default: now
+/// The restorable commits of a history at one listing.
+struct Timeline {
+  let history: BackupHistory
+  let map: ArchiveMap
+  let head: ArchivePosition?
+  /// The parts of the log that have a base backup, newest first.
+  let stretches: [ArchiveMap.Stretch]
+  /// Whether the newest of those parts ends with the last commit that is known to exist.
+  private let reachesEnd: Bool
+  /// The time up to which that last commit was the latest one, or nil if that is unknown or it is not restorable.
+  private let complete: UInt64?
+  /// The start of the retention period, which is counted back from the end of the backup.
+  let start: UInt64
+
+  /// Lists a history; `BackupHistory.resolve` describes the parameters.
+  init(
+    _ history: BackupHistory, head: ArchivePosition? = nil, reaching end: LSN = .zero, complete: UInt64? = nil,
+    retention: Duration? = nil
+  ) async throws(BackupError) {
+    var map = try await history.wholeMap()
+    // A listing is not atomic, so it can contain a checkpoint but not the log file that was written just before it.
+    if head == nil, map.checkpoint?.position.lsn ?? .zero > map.head?.lsn ?? .zero {
+      map = try await history.wholeMap()
     }
+    let record = head == nil ? map.checkpoint : nil
+    let all = map.stretches(upTo: head ?? map.head)
+    let restorable = all.filter { !$0.bases.isEmpty }
+    let last = restorable.first?.steps.last
+    let known = max(end, (head ?? map.head)?.lsn ?? .zero, record?.position.lsn ?? .zero)
+    let recorded = record?.position.lsn == known ? record?.time : nil
+    let until = [complete, recorded].compactMap(\.self).max()
+    (self.history, self.map, self.head, stretches) = (history, map, head ?? map.head, restorable)
+    reachesEnd = last?.upTo == known
+    self.complete = last?.upTo == known ? until : nil
+    // A backup whose cluster is gone does not age, and neither does a stopped cluster's.
+    let newest = max(head == nil ? record?.time ?? 0 : complete ?? 0, all.first?.steps.last?.layer.lastTime ?? 0)
+    let reference = min(newest, SystemClock.wallClock)
+    start = (retention?.nanoseconds ?? map.checkpoint?.retention).map { reference - min(reference, $0) } ?? 0
+  }
+
+  /// The commits that a moment selects: none if it is not restorable, and several if the clock was set back.
+  private func search(_ moment: CommitSearch.Moment) async throws(BackupError) -> [ArchivedPoint] {
+    var search = CommitSearch(for: moment, in: map, upTo: head)
+    while let layer = search.wanted { search.take(try await history.commits(of: layer)) }
+    return search.found.map { ArchivedPoint(commit: $0.commit, run: $0.run) }
+  }
+  func commit(at moment: CommitSearch.Moment) async throws(BackupError) -> ArchivedPoint {
+    guard !stretches.isEmpty else {
+      throw BackupError(
+        .notRestorable,
+        "cannot restore from \(history.place.address): the first base backup is not complete, or its objects were "
+          + "deleted; try again when the running cluster has written a base backup")
+    }
+    let asked: String
+    var found: [ArchivedPoint]
+    var isExpired = false
+    switch moment {
+    case .latest:
+      (asked, found) = ("the latest commit", try await search(.latest))
+      if !reachesEnd, let last = found.first { throw gap(after: last) }
+    case .time(let time, _):
+      (asked, isExpired) = (utc(time), time < start)
+      found = try await search(.time(time, complete: complete))
+    case .lsn(let lsn):
+      (asked, found) = ("LSN \(lsn)", try await search(moment))
+      if let point = found.first, point.commit.time < start {
+        // An older commit is within the period if it was still the latest one at the period's start.
+        isExpired = try await !(search(.time(start, complete: complete)) + search(.latest)).contains(point)
+      }
+    }
+    if found.count == 1, !isExpired { return found[0] }
+    if found.count > 1, !isExpired {
+      let both = found.map { "LSN \($0.commit.lsn)" }.joined(separator: " or ")
+      throw BackupError(.notRestorable, "\(asked) is ambiguous because the clock was set back; specify \(both)")
+    }
+    let ranges = try await windows().map { "from \($0.from) to \($0.to)" }.joined(separator: ", and ")
+    var advice = isExpired ? ". Earlier commits are outside the retention period, unless a snapshot names them" : ""
+    if case .time(let time, _) = moment, reachesEnd, time > stretches.first?.steps.last?.layer.lastTime ?? .max {
+      advice = ". Specify `latest` for the last commit in the backup"
+    }
+    throw BackupError(.notRestorable, "\(asked) cannot be restored; the restorable window is \(ranges)\(advice)")
+  }
+  private func gap(after last: ArchivedPoint) -> BackupError {
+    BackupError(
+      .notRestorable,
+      "the latest commit cannot be restored, because the backup in \(history.place.address) has a gap after "
+        + "\(last.described), and the cluster has committed more since then. Specify lsn:\(last.commit.lsn) to restore "
+        + "the last commit before the gap. If the cluster still exists, run it until `borealis status` shows a current "
+        + "restorable window, and try again")
+  }
+
+  /// The restorable windows within the retention period, oldest first.
+  func windows() async throws(BackupError) -> [RestoreWindow] {
+    var windows: [RestoreWindow] = []
+    for (number, stretch) in stretches.enumerated() {
+      guard let window = stretch.window else { continue }
+      let to = RestorePoint(lsn: LSN(window.to.lsn), time: max(window.to.time, number == 0 ? complete ?? 0 : 0))
+      guard to.time >= start || number == 0 else { continue }
+      var from = window.from
+      if from.time < start {
+        let first = try await search(.time(start, complete: complete)).first
+        from = first.map { RestorePoint(lsn: $0.commit.lsn, time: min(roundedUp(start), to.time)) } ?? to
+      }
+      windows.append(RestoreWindow(from: from, to: to))
+    }
+    return windows.reversed()
+  }
+}
+
+/// Rounds a time up to a millisecond, so that the start of a window lies within it as it is displayed.
+private func roundedUp(_ time: UInt64) -> UInt64 { time + 999_999 - (time + 999_999) % 1_000_000 }
+
+extension PointInTime {
+  /// The same point, with a relative time replaced by the absolute time that it means now.
+  package var absolute: PointInTime {
+    guard case .ago(let span) = self else { return self }
+    let now = SystemClock.wallClock
+    return .time(now - min(now, span.nanoseconds))
   }
 }
 
 extension ArchiveMap.Stretch {
-  /// The first and the last moment that can be restored; nil where there is no base.
+  /// The first and the last point that can be restored, or nil if there is no base backup.
   var window: RestoreWindow? {
     guard let base = bases.first, let last = steps.last else { return nil }
-    // Times are shown in milliseconds, and what is shown must lie within.
-    let from = base.time + 999_999 - (base.time + 999_999) % 1_000_000
+    let from = roundedUp(base.time)
     return RestoreWindow(
       from: RestorePoint(
         lsn: base.end, time: last.upTo == base.end ? last.layer.lastTime : min(from, last.layer.lastTime)),
@@ -93,6 +190,6 @@ extension ArchiveMap.Stretch {
 public struct RestoreWindow: Hashable, Sendable, Codable {
   /// The earliest restorable point.
   public let from: RestorePoint
-  /// The latest restorable commit.
+  /// The latest restorable commit, with the time up to which it is known to have been the latest one.
   public let to: RestorePoint
 }

@@ -15,6 +15,19 @@ public struct BackupSummary: Hashable, Sendable, Codable {
     /// The expiry time in nanoseconds since the Unix epoch, or nil if it does not expire.
     public let expires: UInt64?
   }
+  /// The backup from which a cluster was cloned or restored.
+  public struct Source: Hashable, Sendable, Codable {
+    /// The address that its destination had at that time.
+    public let place: String
+    /// The identifier of its history.
+    public let history: String
+    /// The commit that was cloned or restored.
+    public let point: RestorePoint
+    /// Whether some commits of this backup cannot be restored without the source.
+    public let isNeeded: Bool
+    /// Whether that includes the latest commit.
+    public let isNeededForLatest: Bool
+  }
   /// The history's identifier.
   public let history: String
   /// The name of the cluster that created the history.
@@ -31,11 +44,17 @@ public struct BackupSummary: Hashable, Sendable, Codable {
   public let holds: [Pin]
   /// The size of the history in the sink, in bytes.
   public let bytes: UInt64
+  /// The backup that the cluster was created from, or nil if no commit in this backup has pages from another one.
+  public let source: Source?
 }
 
 extension BackupHistory {
-  /// Summarizes the history without reading any pages.
+  /// Summarizes the history without reading the database's pages.
   public func summary() async throws(BackupError) -> BackupSummary {
+    try await summary(retention: nil, KnownPlaces([place]))
+  }
+  /// Summarizes the history for a cluster with a known retention period.
+  package func summary(retention: Duration?, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary {
     func described(_ folder: String) async throws(BackupError) -> [BackupSummary.Pin] {
       try await pins(in: folder).map { name, pin in
         BackupSummary.Pin(
@@ -43,12 +62,21 @@ extension BackupHistory {
           owner: pin.owner, expires: pin.expires == .max ? nil : pin.expires)
       }
     }
-    let (card, map) = (try await card(), try await map())
+    let card = try await card()
+    let (timeline, windows) = try await repeatingAfterJoins { () async throws(BackupError) in
+      let timeline = try await Timeline(self, retention: retention)
+      return (timeline, try await timeline.windows())
+    }
+    var source: BackupSummary.Source?
+    // A damaged backup can still be listed, and `verify` names the damage.
+    do throws(BackupError) { source = try await self.source(in: timeline, places) } catch {
+      guard error.code == .damaged else { throw error }
+    }
     return BackupSummary(
       history: identifier, cluster: card.cluster, engine: card.engine,
-      windows: map.stretches(upTo: map.head).reversed().compactMap(\.window),
+      windows: windows,
       snapshots: try await described(ArchiveName.snapshots), holds: try await described(ArchiveName.holds),
-      bytes: map.bytes(of: map.names))
+      bytes: timeline.map.bytes(of: timeline.map.names), source: source)
   }
 
   /// Reads every object that a restorable window, snapshot or hold needs, and verifies its checksums.
@@ -87,6 +115,12 @@ extension BackupHistory {
       do throws(BackupError) {
         layers += try await (document(base.name) as BaseList?)?.parts.indices.map(base.partName) ?? []
       } catch { problems.append("\(error)") }
+    }
+    layers += map.names(in: Self.sourceFolder).filter { $0.contains("/pages/") || $0.contains("/log/") }
+    if let record = map.checkpoint, head.lsn < record.position.lsn,
+      try await self.map().head?.lsn ?? .zero < record.position.lsn
+    {
+      problems.append("the archived log ends before LSN \(record.position.lsn), which the cluster had archived")
     }
     var done: UInt64 = 0
     let total = map.bytes(of: layers)

@@ -14,6 +14,9 @@ public struct BackupHistory: Sendable {
 
   package init(_ number: UInt64, in place: BackupDestination) { (self.number, self.place) = (number, place) }
 
+  /// The same history without the objects that are still in a spool.
+  package var unspooled: BackupHistory { BackupHistory(number, in: place.unspooled) }
+
   /// Finds the history whose identifier or cluster name is `name`, or the only history if `name` is nil.
   ///
   /// - Throws: `.notFound` if no history or several histories match; the description lists the existing ones.
@@ -22,11 +25,40 @@ public struct BackupHistory: Sendable {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
     if found.count == 1 { return found[0].history }
-    guard !all.isEmpty else {
-      throw BackupError(.notFound, "no backups were found in \(place.address); check the backup destination")
+    guard !all.isEmpty else { throw await noBackups(in: place) }
+    var lines = ""
+    for (history, cluster) in found.isEmpty ? all : found {
+      let map = try? await history.map()
+      let last = map?.stretches(upTo: map?.head).first?.steps.last?.layer.lastTime
+      lines += "\n  \(history.identifier) (\(cluster))" + (last.map { ", last commit at \(utc($0))" } ?? "")
     }
-    let list = all.map { "\($0.history.identifier) (\($0.cluster))" }.joined(separator: ", ")
-    throw BackupError(.notFound, "specify one of the backups in \(place.address): \(list)")
+    throw BackupError(
+      .notFound, "specify one of the backups in \(place.address) with --backup, or by its name in Swift:\(lines)")
+  }
+  /// Returns the error for a destination without backups, which names any folders directly below it that have some.
+  package static func noBackups(in place: BackupDestination) async -> BackupError {
+    let search = Task {
+      var (folders, after): ([String], String?) = ([], nil)
+      for _ in 0..<100 where !Task.isCancelled {
+        guard let name = try? await place.sink.list("", after: after, limit: 1).first?.name else { break }
+        let folder = String(name.prefix { $0 != "/" })
+        // "0" is the character after "/", so the next listing skips the whole folder.
+        after = folder == name ? name : folder + "0"
+        if (try? await place.sink.list("\(folder)/\(cards)", after: nil, limit: 1).first) != nil {
+          folders.append("\(place.address.hasSuffix("/") ? place.address : place.address + "/")\(folder)")
+        }
+      }
+      return folders
+    }
+    let timeout = Task {
+      try await Task.sleep(for: .seconds(10))
+      search.cancel()
+    }
+    let folders = await search.value
+    timeout.cancel()
+    let advice =
+      folders.isEmpty ? "check the backup destination" : "there are backups in \(folders.joined(separator: ", "))"
+    return BackupError(.notFound, "no backups were found in \(place.address); \(advice)")
   }
   /// Returns all histories in a backup destination, with the names of their clusters.
   public static func all(in place: BackupDestination) async throws(BackupError) -> [(

@@ -34,6 +34,8 @@ public struct BackupStatus: Hashable, Sendable, Codable {
   public var copiedBytes: UInt64?
   /// An estimate of the total number of bytes to copy from the source backup.
   public var bytesToCopy: UInt64?
+  /// The other backup that a restore of this one needs, or nil if this backup is self-contained.
+  public var dependsOn: String?
 }
 
 /// An event of a cluster's backup that is identified by its name instead of a case of `BackupEvent`.

@@ -4,17 +4,38 @@ import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 
-// A restored or backtracked volume gets its inherited pages in the background, and then stands on its own.
+// A restored, backtracked or detached volume copies its inherited pages in the background, and is then independent.
 extension LogArchiverHost {
-  /// Copies what the volume inherits, from where an earlier writer has got to, and ends the inheritance.
-  func copyInheritedPages() async throws(BackupError) {
+  /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
+  var inherited: (origin: VolumeOrigin, source: PastVolume)? {
     guard let heir = volume.heir, let source = heir.pages as? PastVolume,
       let origin = try? VolumeOrigin(decoding: heir.inheritance.origin)
-    else { return }
-    let history = BackupHistory(origin.history, in: try settings.places.place(at: origin.address, own: settings.place))
-    let point = ArchivedPoint(commit: origin.commit, run: origin.run)
+    else { return nil }
+    return (origin, source)
+  }
+  /// Makes a clone copy its inherited pages, also after a restart, and returns whether it inherits any.
+  ///
+  /// The request is stored as the position of the copy. It cannot be stored in the header, because readers take any
+  /// change of the header for the end of the inheritance.
+  package func detach() async throws(BackupError) -> Bool {
+    guard let heir = volume.heir else { return false }
+    try await onVolume { [volume] () throws(VolumeError) in try volume.beginCopy(as: heir) }
+    if volume.heir != nil { shown.withLock { $0.copiedBytes = $0.copiedBytes ?? 0 } }
+    wake("copy")
+    return true
+  }
+  /// Copies what the volume inherits, from where an earlier writer has stopped, and ends the inheritance.
+  func copyInheritedPages() async throws(BackupError) {
+    guard let heir = volume.heir, let (origin, source) = inherited else { return }
+    let (history, point) = (source.history, ArchivedPoint(commit: origin.commit, run: origin.run))
     shown.withLock { $0.origin = "\(history.place.address), \(point.described)" }
-    guard origin.isCopied else { return }
+    if !origin.isCopied, try await !onVolume({ [volume] () throws(VolumeError) in try volume.hasBegunCopy(as: heir) }) {
+      // A clone waits here until it is detached.
+      while shown.withLock({ $0.copiedBytes }) == nil {
+        guard !Task.isCancelled else { return }
+        await nap("copy", for: .seconds(3600))
+      }
+    }
     let (spans, volume) = (try await differing(from: source, origin, history), volume)
     let total = try await onThread(throwing: { () throws(BackupError) in
       try spans.count(from: PageID(object: ObjectID(1), index: 0))
@@ -46,14 +67,14 @@ extension LogArchiverHost {
     try await onVolume { () throws(VolumeError) in try volume.endInheriting(heir) }
     shown.withLock { ($0.origin, $0.copiedBytes, $0.bytesToCopy) = (nil, nil, nil) }
     tell(.copied)
+    wake("source")
     await retire(origin)
   }
   /// The volume no longer inherits `origin`.
   ///
   /// Where the hold cannot be ended, it stays, and `backups` shows it.
   package func retire(_ origin: VolumeOrigin) async {
-    guard let place = try? settings.places.place(at: origin.address, own: settings.place) else { return }
-    try? await BackupHistory(origin.history, in: place).retire(
+    try? await settings.places.history(of: origin, own: settings.place).retire(
       origin, after: settings.window, for: settings.cluster, settings.places)
   }
   /// Begins to read some megabytes of inherited pages.

@@ -26,6 +26,10 @@ package struct ArchiverSettings: Sendable {
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
   /// Bytes of log for which no base is written, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
+  /// Whether a clone stores a copy of its source in its own destination, if the source is in another one.
+  package var copiesSource = false
+  /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
+  package var onPosition: (@Sendable (_ history: String?, _ end: LSN?) -> Void)?
 
   package init(
     place: BackupDestination, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
@@ -170,6 +174,7 @@ package actor LogArchiverHost {
   }
   /// Begins to copy what the volume inherits, where that is wanted.
   package func startCopying() {
+    tasks.append(Task { await maintainSource() })
     tasks.append(Task { await persist("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
   }
   /// Ends all work; `isOrderly` archives what is durable first, as long as the sink takes it.

@@ -14,6 +14,7 @@ package final class PastVolume: InheritedPages {
   private let maps = Guarded(ClockCache<PageID, [UInt8]>(capacity: 256))
 
   var pageSize: Int { own.pageSize }
+  var history: BackupHistory { own.history }
   /// Whether the volume inherited pages at that position.
   var inherits: Bool { heritage != nil }
 
@@ -25,7 +26,11 @@ package final class PastVolume: InheritedPages {
       heritage = nil
       return
     }
-    heritage = (inheritance, origin, try await PastVolume(history.other(origin, places), at: origin.position, places))
+    let source =
+      if let copy = try await history.copy(of: origin) { copy } else {
+        try await places.history(of: origin, own: history.place)
+      }
+    heritage = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
   }
 
   func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
@@ -84,10 +89,20 @@ extension PastPages {
   }
 }
 
-extension BackupHistory {
-  /// The history that a volume of this one inherits from.
-  func other(_ origin: VolumeOrigin, _ places: KnownPlaces) throws(BackupError) -> BackupHistory {
-    BackupHistory(origin.history, in: try places.place(at: origin.address, own: place))
+extension KnownPlaces {
+  /// Opens the pages that a volume inherits, from the copy in its own destination if its source cannot be opened.
+  fileprivate func open(_ origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> PastVolume {
+    do throws(BackupError) {
+      return try await PastVolume(history(of: origin, own: own), at: origin.position, self)
+    } catch {
+      guard let own, let histories = try? await BackupHistory.all(in: own) else { throw error }
+      for (history, _) in histories {
+        if let copy = try? await history.copy(of: origin) {
+          return try await PastVolume(copy, at: origin.position, self)
+        }
+      }
+      throw error
+    }
   }
 }
 
@@ -104,10 +119,7 @@ extension VolumeAccess {
             "could not decode the address of the source backup; it may have been written by a later version of "
               + "Borealis")
         }
-        let history = BackupHistory(origin.history, in: try places.place(at: origin.address, own: own))
-        let volume = try blocking { () async throws(BackupError) in
-          try await PastVolume(history, at: origin.position, places)
-        }
+        let volume = try blocking { () async throws(BackupError) in try await places.open(origin, own: own) }
         last.withLock { $0 = (bytes, volume) }
         return volume
       } catch { throw VolumeError(error) }

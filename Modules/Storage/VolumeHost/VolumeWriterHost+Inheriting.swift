@@ -82,6 +82,17 @@ extension VolumeWriterHost {
   package func copyCursor(of heir: InheritedPageReader) throws(VolumeError) -> PageID {
     try heir.inheritance.cursor(readHead)
   }
+  /// Whether the inherited pages are being copied.
+  package func hasBegunCopy(as heir: InheritedPageReader) throws(VolumeError) -> Bool {
+    try heir.inheritance.hasCursor(readHead)
+  }
+  /// Records that the inherited pages are to be copied, without moving a copy in progress; durable on return.
+  package func beginCopy(as heir: InheritedPageReader) throws(VolumeError) {
+    let lsn = try commitInTurn(of: heir) { transaction throws(VolumeError) in
+      try heir.inheritance.copy([], goingOnAt: heir.inheritance.cursor(readHead), into: &transaction, readHead)
+    }
+    try waitUntilStored(lsn)
+  }
   /// Gives the nodes inherited pages (nil: an absent one), but none that the volume has changed meanwhile.
   ///
   /// No bit is set: nobody sees a difference before `endInheriting`.

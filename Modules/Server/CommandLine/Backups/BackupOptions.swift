@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisControl
 import BorealisService
 
 /// Where a cluster is backed up to, and for how long.
@@ -12,7 +13,8 @@ struct BackupOptions: ParsableArguments {
   var backupTo: String?
   @Option(
     help: ArgumentHelp(
-      "The retention period for point-in-time recovery, from 1d to 35d. Default: 1d.", valueName: "days"))
+      "The retention period for point-in-time recovery, from 1d to 35d. Default for a new cluster: 1d.",
+      valueName: "days"))
   var backupWindow: String?
   @Flag(
     inversion: .prefixedNo,
@@ -51,7 +53,33 @@ struct BackupOptions: ParsableArguments {
   }
 }
 
-/// Which backup is meant.
+/// The new destination of a backup that a clone or a restored cluster depends on.
+struct MovedSourceOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      """
+      Where to find the source backup of a clone or a restore, if it has moved: a backup destination or a cluster \
+      directory. You can repeat this option.
+      """, valueName: "destination"))
+  var backupSource: [String] = []
+
+  func destinations() throws -> [BackupDestination] {
+    try backupSource.map { written in
+      let (place, _) = try BackupSource.destination(written)
+      guard try !wait({ try await BackupHistory.all(in: place) }).isEmpty else {
+        throw try wait { await BackupHistory.noBackups(in: place) }
+      }
+      return place
+    }
+  }
+  func apply(to file: inout ClusterFile) throws {
+    guard !backupSource.isEmpty else { return }
+    // A service repeats its options at every start, also when the cluster no longer needs its source.
+    file.backupSources = try backupSource.map { try BackupSource.destination($0).place.location }
+  }
+}
+
+/// The options that select a backup.
 struct SourceOptions: ParsableArguments {
   @Argument(help: "A cluster directory, or a backup destination (a directory or s3://bucket/prefix).") var source:
     String
@@ -59,8 +87,19 @@ struct SourceOptions: ParsableArguments {
     help: ArgumentHelp(
       "The cluster name or backup identifier to use if the destination contains several backups.", valueName: "name"))
   var backup: String?
+  @OptionGroup var moved: MovedSourceOptions
 
-  func open(isCompleted: Bool = true) throws -> BackupSource {
-    try BackupSource(source, named: backup, isCompleted: isCompleted)
+  /// Opens the backup, after a running cluster has archived what `point` needs.
+  func open(for point: PointInTime? = nil) throws -> BackupSource {
+    try BackupSource(source, named: backup, for: point, sources: try moved.destinations())
+  }
+}
+
+extension PointInTime {
+  /// Parses a point in time, and prints the moment that it means if it is a time.
+  static func echoing(_ written: String) throws -> PointInTime {
+    let point = try PointInTimeParser.point(written).absolute
+    if let text = PointInTimeParser.describe(point) { tell("'\(printable(written))' means \(text)") }
+    return point
   }
 }

@@ -13,37 +13,91 @@ struct BackupsCommand: ParsableCommand {
       Examples:
         borealis backups /srv/orders
         borealis backups verify s3://bucket/orders --rehearse
+        borealis backups commits /srv/orders --around 14:03 --within 10min
       """,
-    subcommands: [List.self, Verify.self, Release.self], defaultSubcommand: List.self)
+    subcommands: [List.self, Verify.self, Commits.self, Release.self], defaultSubcommand: List.self)
 
   /// `borealis backups list`.
   struct List: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "list", abstract: "List the restorable windows, snapshots and holds of a backup.")
+      commandName: "list", abstract: "List the restorable windows, snapshots and holds of a backup.",
+      discussion: "A destination lists all of its backups, and a cluster directory lists that cluster's backup.")
     @OptionGroup var source: SourceOptions
-    @Flag(help: "Print the result as a JSON object.") var json = false
+    @Flag(help: "Print each backup as a JSON object on a line of its own.") var json = false
 
     func run() throws {
-      let history = try source.open(isCompleted: false).history
-      let summary = try wait { try await history.summary() }
-      guard !json else {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.sortedKeys]
-        return print(String(decoding: try encoder.encode(summary), as: UTF8.self))
+      for opened in try BackupSource.all(source.source, named: source.backup, sources: source.moved.destinations()) {
+        let summary = try opened.summary()
+        if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
       }
+    }
+    private func show(_ summary: BackupSummary, in address: String) {
       print(
-        "backup \(summary.history) of \(printable(summary.cluster)) (\(printable(summary.engine))) in \(history.place.address), \(ByteCount(summary.bytes))"
-      )
+        "backup \(summary.history) of \(printable(summary.cluster)) (\(printable(summary.engine))) in \(address), "
+          + "\(ByteCount(summary.bytes))")
       for window in summary.windows {
         print("  restorable  \(utc(window.from.time)) to \(utc(window.to.time)), any commit")
       }
       if summary.windows.isEmpty { print("  no commit is restorable yet") }
+      if let source = summary.source {
+        print("  origin      backup \(source.history) in \(printable(source.place)), at \(source.point)")
+        let dependency =
+          source.isNeededForLatest
+          ? "this backup depends on its origin, and cannot be restored without it"
+          : source.isNeeded
+            ? "only commits before all pages were copied depend on the origin"
+            : "this backup contains a copy of its origin, and is self-contained"
+        print("              \(dependency)")
+      }
       for pin in summary.snapshots { print("  snapshot    \(pin.name)   \(pin.point)") }
       for pin in summary.holds {
         print(
           "  hold        \(pin.name)   \(pin.point)   for \(printable(pin.owner))"
             + (pin.expires.map { ", until \(utc($0))" } ?? ""))
       }
+    }
+  }
+
+  /// `borealis backups commits`.
+  struct Commits: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "commits", abstract: "List the commits around a point in time, with their sizes.",
+      discussion: """
+        Use this command to find the moment before a mistake: a large update writes many pages, and a dropped \
+        PostgreSQL table frees them. The last column is the point to pass to `at`, `restore` or `backtrack` in order to leave out a \
+        commit and all later ones. These are commits of the volume. With PostgreSQL, one of them can contain several \
+        transactions, a part of a large transaction, or the writes of a checkpoint.
+        """)
+    @OptionGroup var source: SourceOptions
+    @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+    var around = "latest"
+    @Option(
+      help: ArgumentHelp(
+        "List the largest commits within this time before and after the point, such as 10min, instead of the nearest.",
+        valueName: "duration"))
+    var within: String?
+    @Option(help: "The maximum number of commits.") var count = 20
+    @Flag(help: "Print each commit as a JSON object on a line of its own.") var json = false
+
+    func validate() throws {
+      guard (1...100_000).contains(count) else { throw ValidationError("--count must be from 1 to 100000") }
+      if let within, PointInTimeParser.span(within) == nil {
+        throw ValidationError("invalid value '\(within)' for --within: specify a duration such as 30s or 10min")
+      }
+    }
+    func run() throws {
+      let moment = try PointInTime.echoing(around)
+      let commits = try source.open(for: moment).commits(
+        around: moment, count: count, largestWithin: within.flatMap(PointInTimeParser.span))
+      if json { return try commits.forEach { print(try jsonLine($0)) } }
+      guard !commits.isEmpty else { return print("the backup has no commits in this range") }
+      let rows = commits.map {
+        [
+          utc($0.commit.time), "\($0.commit.lsn)", "\(ByteCount($0.bytes))", "\($0.pagesWritten)", "\($0.pagesFreed)",
+          "lsn:\($0.previousLSN)",
+        ]
+      }
+      for line in table(["time", "LSN", "size", "pages written", "pages freed", "state before"], rows) { print(line) }
     }
   }
 
@@ -56,16 +110,22 @@ struct BackupsCommand: ParsableCommand {
     @Flag(help: "Also start a temporary cluster from the latest commit and run integrity_check or pg_amcheck on it.")
     var rehearse =
       false
+    @OptionGroup var parameters: ParameterOptions
 
+    func validate() throws {
+      if !rehearse, !parameters.parameter.isEmpty { throw ValidationError("--parameter requires --rehearse") }
+    }
     func run() throws {
-      let opened = try source.open(isCompleted: false)
-      let progress = Progress("checked")
-      var problems = try wait { try await opened.history.verify(sources: [.ofAnyKind]) { progress.show($0, of: $1) } }
+      let opened = try source.open()
+      let progress = ByteProgress("checked")
+      var problems = try wait {
+        try await opened.history.verify(sources: opened.places.places) { progress.show($0, of: $1) }
+      }
       progress.end()
       if rehearse, problems.isEmpty {
-        let point = try opened.resolve(.latest)
+        let point = try opened.lastArchivedCommit()
         tell("starting a temporary cluster from \(point.described)")
-        problems += try TemporaryClone.with(opened, at: point, readers: 0) { try $0.check() }
+        problems += try TemporaryClone.with(opened, at: point, readers: 0, parameters) { try $0.check() }
       }
       for problem in problems { print("PROBLEM \(printable(problem))") }
       guard problems.isEmpty else { throw ExitCode.failure }
@@ -87,8 +147,8 @@ struct BackupsCommand: ParsableCommand {
     @Argument(help: "The name of the hold, as listed by `borealis backups`.") var hold: String
 
     func run() throws {
-      let (history, hold) = (try source.open(isCompleted: false).history, hold)
-      try wait { try await history.release(hold: hold, sources: [.ofAnyKind]) }
+      let (opened, hold) = (try source.open(), hold)
+      try wait { try await opened.history.release(hold: hold, sources: opened.places.places) }
       print("hold \(hold) was released")
     }
   }
@@ -117,10 +177,11 @@ struct SnapshotCommand: ParsableCommand {
     @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when")) var at = "latest"
 
     func run() throws {
-      let (moment, opened, name) = (try PointInTimeParser.point(at), try source.open(), name)
+      let (moment, name) = (try PointInTime.echoing(at), name)
+      let opened = try source.open(for: moment)
       let point = try opened.resolve(moment)
       try wait { try await opened.history.makeSnapshot(name, at: point, opened.places) }
-      print("snapshot \(name): \(point.described)")
+      print("snapshot \(name.lowercased()): \(point.described)")
       if let file = opened.file, file.backupTo == nil {
         tell(
           """
@@ -140,12 +201,14 @@ struct SnapshotCommand: ParsableCommand {
       String
 
     func run() throws {
-      let (target, history, name) = (
-        try BackupDestination(written: to), try source.open(isCompleted: false).history, name
-      )
-      let progress = Progress("copied")
+      let (target, opened, name) = (try BackupDestination(written: to), try source.open(), name)
+      let progress = ByteProgress("copied")
       let copy = try wait {
-        try await history.copySnapshot(name, to: target, sources: [.ofAnyKind]) { progress.show($0) }
+        let copy = try await opened.history.copySnapshot(name, to: target, sources: opened.places.places) {
+          progress.show($0)
+        }
+        try await BackupDefinition.copy(from: opened.history, to: copy)
+        return copy
       }
       progress.end()
       print("snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)")
@@ -158,15 +221,21 @@ struct SnapshotCommand: ParsableCommand {
     @Argument(help: "The name of the snapshot.") var name: String
 
     func run() throws {
-      let (history, name) = (try source.open(isCompleted: false).history, name)
-      try wait { try await history.deleteSnapshot(name, sources: [.ofAnyKind]) }
+      let (opened, name) = (try source.open(), name)
+      try wait { try await opened.history.deleteSnapshot(name, sources: opened.places.places) }
       print("snapshot \(name) was deleted")
     }
   }
 }
 
-/// Shows on a terminal how far long work has come.
-private struct Progress {
+private func jsonLine(_ value: some Encodable) throws -> String {
+  let encoder = JSONEncoder()
+  encoder.outputFormatting = [.sortedKeys]
+  return String(decoding: try encoder.encode(value), as: UTF8.self)
+}
+
+/// Shows the progress of a long operation on a terminal.
+struct ByteProgress {
   private let verb: String
   init(_ verb: String) { self.verb = verb }
   func show(_ bytes: UInt64, of total: UInt64? = nil) {

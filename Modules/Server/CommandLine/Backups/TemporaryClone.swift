@@ -1,4 +1,5 @@
 import Borealis
+import BorealisArchive
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisPostgreSQL
@@ -13,20 +14,22 @@ struct TemporaryClone {
 
   /// Calls `body` while the clone runs, and removes it afterwards.
   static func with<T>(
-    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ body: (TemporaryClone) throws -> T
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ parameters: ParameterOptions,
+    _ body: (TemporaryClone) throws -> T
   ) throws -> T {
     let directory = FileManager.default.temporaryDirectory.appending(
       path: "borealis-past-\(UUID().uuidString.prefix(8))"
     ).path
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
-    // Where this process is killed, its hold ends by itself.
+    file.engine = try source.card().engine
+    file.parameters = try source.definition()?.copy(named: file.identifier).parameters
+    try parameters.apply(to: &file, isLive: false)
+    // If this process is killed, its hold expires.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
-    let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires)
-    defer {
-      Files.removeAll(directory)
-      source.release(origin)
-    }
+    defer { Files.removeAll(directory) }
+    let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires).origin
+    defer { source.release(hold: origin.hold) }
     var program = Program(
       path: SystemInfo.executable, arguments: ["up", directory],
       environment: ProcessInfo.processInfo.environment.map { "\($0)=\($1)" })
@@ -43,7 +46,9 @@ struct TemporaryClone {
     while (try? ControlClient(directory: directory)) == nil {
       guard up.waitForEnd(milliseconds: 10) == nil else {
         throw ControlError(
-          "could not start a temporary cluster from the backup:\n" + said.withLock { $0.joined(separator: "\n") })
+          "could not start a temporary cluster from the backup:\n" + said.withLock { $0.joined(separator: "\n") }
+            + "\nIf the log names a PostgreSQL parameter, override it with --parameter NAME=VALUE. If it names a "
+            + "library or a version, install that on this machine. `borealis backups verify` finds damaged objects.")
       }
     }
     return try body(TemporaryClone(directory: directory))

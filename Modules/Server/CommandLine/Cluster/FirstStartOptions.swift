@@ -76,6 +76,7 @@ struct FirstStartOptions: ParsableArguments {
       try compare(with: known, in: directory)
       return known
     }
+    if known == nil { try RestoreTarget.checkNoneIsUnfinished(in: directory) }
     if known == nil, engine ?? "sqlite" == "sqlite", FileManager.default.fileExists(atPath: directory + "/postgresql") {
       throw ControlError(
         """

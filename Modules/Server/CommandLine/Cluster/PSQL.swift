@@ -17,6 +17,10 @@ struct PSQL {
   private let address: EngineAddress
   private let directory: String
   private let endpoint: String
+  /// The database to connect to, or nil for the default one.
+  var database: String?
+  /// Whether results are printed as CSV.
+  var isCSV = false
 
   /// nil where the endpoint has no address, as one that leads to nobody.
   init?(_ file: ClusterFile, in directory: String, endpoint: String) throws {
@@ -56,20 +60,24 @@ struct PSQL {
       try Self.take(file: path)
     } else if sql.contains(where: PSQLScript.copiesFromInput) {
       // The data is on standard input.
-      return try start(program, [ownTarget()] + Self.scriptOptions + sql.flatMap { ["-c", $0] })
-    } else if sql.contains(where: PSQLScript.isNeeded) {
+      return try start(program, [ownTarget()] + scriptOptions + sql.flatMap { ["-c", $0] })
+    } else if database != nil || sql.contains(where: PSQLScript.isNeeded) {
       try Self.take(text: sql.joined(separator: "\n;\n") + "\n")
     } else {
       return nil
     }
     let target = try ownTarget()
     try translateInput()
-    return try start(program, [target] + Self.scriptOptions)
+    return try start(program, [target] + scriptOptions)
   }
   /// As the shell here: no tags, NULL can be seen, and the first error ends a script.
-  private static let scriptOptions = [
-    "-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "null=[null]", "-P", "pager=off",
-  ]
+  private var scriptOptions: [String] {
+    ["-X", "-q", "-v", "ON_ERROR_STOP=1", "-P", "pager=off"] + (isCSV ? ["--csv"] : ["-P", "null=[null]"])
+  }
+  /// The connection string of the endpoint; of two values for a key, libpq takes the later one.
+  private var endpointTarget: String {
+    engine.target(address) + (database.map { " dbname=\(ConnectionTarget.quoted($0))" } ?? "")
+  }
   private func start(_ program: String, _ arguments: [String]) throws -> Bool {
     try ForegroundProcess(program, arguments).wait()
   }
@@ -82,7 +90,7 @@ struct PSQL {
     // The instance may be on another machine: there is only the way by the endpoint, and the password.
     if engine.isOfHost {
       setenv("PGPASSWORD", try engine.password(), 0)
-      return engine.target(address)
+      return endpointTarget
     }
     let question = "SELECT current_setting('unix_socket_directories'), current_setting('port')"
     let row = try ControlExecutor(directory: directory, endpoint: endpoint).rows(question).first
@@ -93,7 +101,7 @@ struct PSQL {
     // What is set for other servers would lead elsewhere, or ask for a password.
     for name in ["PGHOSTADDR", "PGSERVICE", "PGCHANNELBINDING", "PGREQUIREAUTH", "PGREQUIREPEER"] { unsetenv(name) }
     // Of two values libpq takes the later one.
-    return "\(engine.target(address)) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
+    return "\(endpointTarget) host=\(ConnectionTarget.quoted(folder)) port=\(port)"
   }
   /// The endpoint itself where a password is known that it takes, since psql then connects anew after a failover.
   private func promptTarget(_ psql: String) throws -> String {
@@ -101,7 +109,7 @@ struct PSQL {
     for password in [try? engine.password(), given].compactMap({ $0 }) {
       let trial = Process()
       trial.executableURL = URL(fileURLWithPath: psql)
-      trial.arguments = [engine.target(address), "-X", "-w", "-c", ""]
+      trial.arguments = [endpointTarget, "-X", "-w", "-c", ""]
       trial.environment = ProcessInfo.processInfo.environment.merging(["PGPASSWORD": password]) { $1 }
       trial.standardOutput = FileHandle.nullDevice
       trial.standardError = FileHandle.nullDevice
@@ -109,7 +117,7 @@ struct PSQL {
       trial.waitUntilExit()
       guard trial.terminationStatus == 0 else { continue }
       setenv("PGPASSWORD", password, 1)
-      return engine.target(address)
+      return endpointTarget
     }
     let target = try ownTarget()
     let file = engine.engine.passwordFile(of: engine.cluster)

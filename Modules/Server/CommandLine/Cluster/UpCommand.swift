@@ -73,6 +73,7 @@ struct ServiceOptions: ParsableArguments {
         """) var forwarding: Forwarding?
   #endif
   @OptionGroup(title: "Backup options") var backup: BackupOptions
+  @OptionGroup(title: "Backup options") var moved: MovedSourceOptions
   @OptionGroup(title: "Scaling and cost options") var capacity: CapacityOptions
   @Option(
     help: ArgumentHelp(
@@ -109,6 +110,7 @@ struct ServiceOptions: ParsableArguments {
       try await service.run {
         let known = try first.cluster(in: directory, defaultReaders: asHost == nil ? 1 : 0)
         var file = try capacity.applied(to: backup.applied(to: known, in: directory))
+        try moved.apply(to: &file)
         try regions?.apply(to: &file, in: directory)
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)

@@ -1,0 +1,41 @@
+import Borealis
+import BorealisSystem
+import Foundation
+
+/// The file `backup.state`, which tells commands about the backup of a cluster that is not running.
+package struct BackupState: Codable, Equatable, Sendable {
+  private var format = 1
+  /// The identifier of the volume's history, or nil if its destination has never responded.
+  package var history: String?
+  /// The volume's last LSN, or nil if the writer is running or did not stop gracefully.
+  package var end: UInt64?
+
+  private static func path(in directory: String) -> String { directory + "/backup.state" }
+
+  /// Reads the file, and returns nil if it is absent or cannot be understood; blocks.
+  package static func load(from directory: String) -> BackupState? {
+    let state = try? JSONDecoder().decode(Self.self, from: Data(Files.bytes(of: path(in: directory))))
+    return state?.format == 1 ? state : nil
+  }
+  /// Updates the file; blocks.
+  ///
+  /// A failure must not stop the database. The file is then removed if possible, so that it does not stay outdated.
+  static func record(history: String?, end: LSN?, in directory: String) {
+    let known = load(from: directory)
+    var state = BackupState()
+    (state.history, state.end) = (history ?? known?.history, end?.value)
+    guard state != known, let data = try? JSONEncoder().encode(state) else { return }
+    do throws(SystemError) {
+      try Files.write(String(decoding: data, as: UTF8.self) + "\n", to: path(in: directory), mode: 0o600)
+    } catch { Files.removeAll(path(in: directory)) }
+  }
+}
+
+extension ClusterFile {
+  /// The destinations that `backupSources` names; a relative path starts at `directory`.
+  package func sourceDestinations(in directory: String) -> [BackupDestination] {
+    (backupSources ?? []).compactMap {
+      try? BackupDestination(saved: $0.hasPrefix("/") || $0.contains("://") ? $0 : "\(directory)/\($0)")
+    }
+  }
+}

@@ -1,0 +1,213 @@
+import ArgumentParser
+import Borealis
+import BorealisArchive
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// `borealis restore`.
+struct RestoreCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "restore", abstract: "Restore a backup to a new cluster (point-in-time recovery).",
+    discussion: """
+      You can restore any commit within the retention period, or a snapshot. The new cluster gets the original's \
+      parameters, instances, endpoints and scaling, and the command prints what differs. The source is not modified, \
+      and read-only access to it is sufficient. Start the new cluster with `borealis up`.
+
+      Examples:
+        borealis restore /srv/orders /srv/restored --to '10 min ago'
+        borealis restore s3://bucket/orders /srv/orders --replace
+      """)
+  @OptionGroup var source: SourceOptions
+  @Argument(help: NewCluster.directoryHelp) var directory: String
+  @OptionGroup(title: "Restore options") var target: Target
+  @OptionGroup(title: "Cluster options") var options: NewClusterOptions
+  @OptionGroup(title: "Backup options") var backup: BackupOptions
+
+  /// A group of its own, so that the help text shows it first.
+  struct Target: ParsableArguments {
+    @Option(
+      name: [.customLong("to"), .customLong("at")],
+      help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+    var to = "latest"
+    @Flag(
+      help: """
+        Take the place of the original cluster, which must be stopped: keep its name, ports, passwords, certificate \
+        authority, subscriptions, archiving and backup settings, so that clients need no change.
+        """)
+    var replace = false
+    @Option(
+      help: ArgumentHelp(
+        """
+        A file with the original's superuser password. It decrypts the certificate authority for --replace, and any \
+        parameters that contain credentials. Default: the environment variable BOREALIS_SUPERUSER_PASSWORD.
+        """, valueName: "file"))
+    var passwordFile: String?
+    @Flag(help: "With --replace, continue without the password. Clients then need the new certificate authority.")
+    var withoutPassword = false
+
+    func validate() throws {
+      if withoutPassword, !replace { throw ValidationError("--without-password requires --replace") }
+      if passwordFile != nil, withoutPassword {
+        throw ValidationError("--password-file and --without-password cannot be used together")
+      }
+    }
+  }
+
+  func run() throws {
+    var new = try NewCluster(in: directory, from: source, at: target.to)
+    if new.definition?.isLocked == true, !target.withoutPassword, let password = try password() {
+      try new.definition?.unlock(password: password)
+    }
+    let file =
+      try target.replace ? replacement(new.definition) : new.definition?.copy(named: options.name ?? new.card.cluster)
+    try new.create(file, options, backup, isCopied: true, isReplacement: target.replace)
+  }
+
+  private func replacement(_ definition: BackupDefinition?) throws(ControlError) -> ClusterFile {
+    guard let definition else {
+      throw ControlError(
+        """
+        cannot use --replace: this backup has no cluster definition, because an earlier release or a Swift program \
+        wrote it; restore it with --live, and specify the original's --port, --parameter and --backup-to
+        """)
+    }
+    guard !definition.isLocked || target.withoutPassword else {
+      throw ControlError(
+        """
+        the secrets in this backup are encrypted with the original's superuser password; provide it with \
+        --password-file or in BOREALIS_SUPERUSER_PASSWORD, or add --without-password to get a new certificate authority
+        """)
+    }
+    let file = definition.replacement()
+    if let name = options.name, name != file.identifier {
+      throw ControlError("cannot use --name \(name) with --replace, which keeps the name '\(file.identifier)'; omit it")
+    }
+    return file
+  }
+  private func password() throws(ControlError) -> String? {
+    guard let passwordFile = target.passwordFile else {
+      return ProcessInfo.processInfo.environment["BOREALIS_SUPERUSER_PASSWORD"]
+    }
+    guard let text = Files.text(of: passwordFile) else {
+      throw ControlError("cannot read \(passwordFile): \(Files.reason())")
+    }
+    return String(text.prefix { !$0.isNewline })
+  }
+}
+
+/// `borealis clone`.
+struct CloneCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "clone", abstract: "Create a copy-on-write clone of a cluster from its backup.",
+    discussion: """
+      The clone reads pages from the backup until it modifies them, and has the original's PostgreSQL parameters. \
+      Start it with `borealis up`. `borealis detach` makes it independent later.
+
+      Examples:
+        borealis clone /srv/orders /srv/staging
+        borealis clone /srv/orders /srv/audit --at snapshot:before-upgrade
+      """)
+  @OptionGroup var source: SourceOptions
+  @Argument(help: NewCluster.directoryHelp) var directory: String
+  @OptionGroup(title: "Clone options") var target: Target
+  @OptionGroup(title: "Cluster options") var options: NewClusterOptions
+  @OptionGroup(title: "Backup options") var backup: BackupOptions
+
+  /// A group of its own, so that the help text shows it first.
+  struct Target: ParsableArguments {
+    @Option(
+      name: [.customLong("at"), .customLong("to")],
+      help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))
+    var at = "latest"
+    @Flag(help: "Copy all pages in the background, as a restore does.") var independent = false
+  }
+
+  func run() throws {
+    try NewCluster(in: directory, from: source, at: target.at).create(
+      nil, options, backup, isCopied: target.independent)
+  }
+}
+
+/// The steps that `restore` and `clone` have in common.
+private struct NewCluster {
+  static var directoryHelp: ArgumentHelp {
+    "The directory for the new cluster. It must be empty or not exist, and it can be a mount point."
+  }
+  let directory: String
+  let moment: PointInTime
+  let source: BackupSource
+  let card: HistoryCard
+  var definition: BackupDefinition?
+
+  init(in given: String, from options: SourceOptions, at written: String) throws {
+    (directory, moment) = (RestoreTarget.resolved(given), try PointInTime.echoing(written))
+    try RestoreTarget.checkIsEmpty(directory)
+    source = try options.open(for: moment)
+    (card, definition) = (try source.card(), try source.definition())
+  }
+
+  /// Creates the directory and prints the next steps; without `derived`, only the parameters are the original's.
+  func create(
+    _ derived: ClusterFile?, _ options: NewClusterOptions, _ backup: BackupOptions, isCopied: Bool,
+    isReplacement: Bool = false
+  ) throws {
+    let name = options.name ?? card.cluster
+    var file = derived ?? ClusterFile(identifier: name, readers: 1, size: InstanceClass.localSmall.name)
+    if derived == nil { file.parameters = definition?.copy(named: name).parameters }
+    file.engine = card.engine
+    file = try backup.applied(to: file, in: directory)
+    try options.apply(to: &file, in: directory, isReplacement: isReplacement)
+    if isReplacement { try source.checkOriginalIsStopped(before: file) }
+    let point = try source.resolve(moment)
+    let (_, rejection) = try source.makeCluster(
+      file, in: directory, at: point, isCopied: isCopied, storage: try options.address(),
+      replacing: isReplacement ? definition : nil)
+    let (word, address) = (ShellWord.quoted(directory), source.history.place.address)
+    print("created \(file.identifier) in \(directory) from \(point.described); start it with `borealis up \(word)`")
+    print(
+      isCopied
+        ? """
+        The cluster accepts queries as soon as it starts, and copies its pages from \(address) in the background; \
+        `borealis status \(word)` shows the progress.
+        """
+        : """
+        The clone reads unchanged pages from \(address), so that backup must remain available until you run \
+        `borealis detach \(word)`.
+        """)
+    try describe(file, isReplacement: isReplacement, rejection)
+  }
+
+  private func describe(_ file: ClusterFile, isReplacement: Bool, _ rejection: BackupSinkError?) throws {
+    let backup = try file.backup(in: directory)
+    let place = backup.place ?? .beside(directory)
+    print(
+      !backup.isOn
+        ? "The cluster is not backed up."
+        : backup.place == nil
+          ? "The cluster is backed up to \(place.address), which would be lost with its directory; use --backup-to to "
+            + "choose another destination."
+          : "The cluster is backed up to \(place.address), in a new backup of its own.")
+    let differences =
+      definition?.differences(of: file, isReplacement: isReplacement) ?? [
+        "The backup has no cluster definition, so the instances, endpoints and parameters have their defaults."
+      ]
+    print(differences.isEmpty ? "Nothing differs from the original." : "Differences from the original:")
+    for difference in differences { print("  - \(printable(difference))") }
+    if isReplacement { print("Do not start the original again: both clusters would act as '\(file.identifier)'.") }
+    guard let rejection else { return }
+    fflush(nil)
+    tell(
+      """
+      warning: no hold could be stored in the source backup (\(rejection)). If the original is running, it may delete \
+      objects that leave its retention period before they are copied, so start the new cluster soon
+      """)
+    guard backup.isOn, place.location == source.history.place.location else { return }
+    tell(
+      """
+      warning: the new cluster is backed up to \(place.address), which has just rejected a write. Start it with \
+      credentials that can write there, or with another --backup-to; until then it runs without a backup
+      """)
+  }
+}

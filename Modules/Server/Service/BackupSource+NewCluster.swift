@@ -1,0 +1,112 @@
+import Borealis
+import BorealisArchive
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+import Foundation
+
+// Creates the directory of a restored or cloned cluster. All calls block.
+extension BackupSource {
+  /// Creates a cluster that shows `point`, without copying any pages or starting it.
+  ///
+  /// If the process is killed, the directory contains no cluster, and the call can be repeated.
+  ///
+  /// - Parameters:
+  ///   - described: The new cluster, with the engine of the backup.
+  ///   - directory: An empty directory, or a path that does not exist.
+  ///   - point: The commit that the cluster shows.
+  ///   - isCopied: Whether the cluster copies all pages once it runs, and then is independent.
+  ///   - storage: The location of the volume, if `described` names one.
+  ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
+  ///   - replaced: The definition whose secrets the cluster takes over, if it replaces its original.
+  /// - Returns: The origin of the volume, and the destination's error if it has rejected the hold.
+  package func makeCluster(
+    _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
+    storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil
+  ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
+    var new = described
+    (new.isBegun, new.backupSources) = (nil, sources.isEmpty ? nil : sources.map(\.location))
+    var plain = new
+    plain.engine = "sqlite"
+    let configuration = try plain.configuration(in: directory)
+    try configuration.validate()
+    let pageSize = try card().pageSize
+    guard pageSize == configuration.storage.nodes.pageSize else {
+      throw ControlError(
+        "the command line cannot restore a backup with \(pageSize)-byte pages; use `Cluster.restore` in Swift")
+    }
+    let (target, hold) = (try RestoreTarget(directory), BackupHistory.newHoldName())
+    if let abandoned = target.abandonedHold { release(hold: abandoned) }
+    var shared: SharedDirectory?
+    defer { shared?.storage.release() }
+    do {
+      try target.begin(hold: hold)
+      shared = try storage.map {
+        try SharedDirectory.takeEmpty($0, for: target.staging, configuration.storage.replication)
+      }
+      let owner = "\(new.identifier) in \(target.path)"
+      let held = try wait {
+        try await history.readableOrigin(at: point, as: hold, for: owner, isCopied: isCopied, expires: expires, places)
+      }
+      var unmade = new
+      unmade.isBegun = true
+      let fleet = try new.nodes == nil ? shared?.fleet(configuration.storage) : unmade.openNodes(in: target.staging)
+      try makeVolume(configuration.storage, in: target.staging, on: fleet, from: held.origin)
+      try replaced?.installSecrets(for: new, in: target.staging)
+      try new.save(in: target.staging)
+      try shared?.store()
+      try target.commit()
+      return held
+    } catch {
+      try? shared?.storage.remove()
+      release(hold: hold)
+      target.discard()
+      throw error
+    }
+  }
+  private func makeVolume(
+    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin
+  ) throws {
+    let fleet =
+      try given
+      ?? StorageFleet.files(
+        at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
+    defer { fleet.stop() }
+    var (access, options) = (fleet.access, storage.volume)
+    access.findOrigins(in: places, own: nil)
+    options.policy = storage.replication
+    let volume = try Volume.create(on: access, options: options)
+    defer { volume.close() }
+    try volume.inherit(origin.encoded)
+  }
+  /// Releases the hold of a cluster that no longer exists, if the backup can be reached.
+  package func release(hold: String) {
+    try? wait { try await history.release(hold: hold, sources: places.places) }
+  }
+
+  /// Throws if there is evidence that the backup's cluster still runs, because two clusters would then act as one.
+  ///
+  /// An idle cluster on another machine cannot be detected.
+  package func checkOriginalIsStopped(before new: ClusterFile) throws {
+    func refusal(_ evidence: String) -> ControlError {
+      ControlError(
+        "cannot replace the original cluster, because \(evidence); stop it first, or omit --replace to restore a copy")
+    }
+    guard !isRunning else { throw refusal("it is still running") }
+    if new.engine != "sqlite", let port = new.ports?["cluster"], PortCheck.failure(port) == EADDRINUSE {
+      throw refusal("a process on this machine still listens on its port \(port)")
+    }
+    let before = try wait { try await history.map() }
+    guard let head = before.head, let last = before.stretches(upTo: head).first?.steps.last?.layer.lastTime,
+      last + Duration.seconds(60).nanoseconds > SystemClock.wallClock
+    else { return }
+    tell("the backup was written less than a minute ago; checking that the original cluster has stopped")
+    // A cluster archives its commits every five seconds.
+    for _ in 0..<7 {
+      Thread.sleep(forTimeInterval: 1)
+      guard try wait({ try await history.map().head }) == head else {
+        throw refusal("it is still writing to its backup")
+      }
+    }
+  }
+}

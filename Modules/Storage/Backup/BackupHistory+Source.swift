@@ -1,0 +1,114 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+
+// The backup of a clone contains only the pages that the clone has changed. It is self-contained once it also has a
+// copy of the state that was cloned, which is stored as a nested backup destination in the folder `source`.
+extension BackupHistory {
+  static let sourceFolder = "source/"
+
+  private func sourceFolder(of origin: VolumeOrigin) -> String {
+    Self.sourceFolder
+      + [origin.history, origin.commit.lsn.value].map { hexadecimal($0, digits: 16) }.joined(separator: "-") + "/"
+  }
+  private func destination(forCopyOf origin: VolumeOrigin) -> BackupDestination {
+    let folder = "\(identifier)/\(sourceFolder(of: origin))"
+    return BackupDestination(place.address, sink: FolderSink(base: place.unspooled.sink, folder: folder))
+  }
+  /// Returns this history's copy of an origin, or nil if it has none or objects of the copy are missing.
+  func copy(of origin: VolumeOrigin) async throws(BackupError) -> BackupHistory? {
+    guard origin.history != number else { return nil }
+    for (copy, _) in try await Self.all(in: destination(forCopyOf: origin)) {
+      if try await copy.wholeMap().plan(to: origin.position) != nil { return copy }
+    }
+    return nil
+  }
+  /// Stores a copy of an origin, replacing an incomplete one.
+  func storeCopy(of origin: VolumeOrigin, from source: PastVolume) async throws(BackupError) {
+    try await deleteCopies()
+    do throws(BackupError) {
+      let point = ArchivedPoint(commit: origin.commit, run: origin.run)
+      let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(forCopyOf: origin))
+      try await copy.writeState(of: source, at: point) { _ in }
+      try await copy.introduce(try await card())
+    } catch {
+      // An incomplete copy would take the space that the log needs.
+      if error.sinkError?.code == .full { try? await deleteCopies() }
+      throw error
+    }
+  }
+  func deleteCopies() async throws(BackupError) {
+    for name in try await unspooled.sizes(Self.sourceFolder).keys.sorted() { try await unspooled.delete(name) }
+  }
+
+  /// Returns the other backup and commit from which the oldest state in `map` or in a pin inherits pages.
+  ///
+  /// A volume inherits from another backup only from its creation until its pages are copied. If the oldest state does
+  /// not, no later state does.
+  func oldestOrigin(in map: ArchiveMap) async throws(BackupError) -> VolumeOrigin? {
+    var positions = map.stretches(upTo: map.head).compactMap(\.bases.first).map { ArchivePosition($0.end, run: $0.run) }
+    for folder in [ArchiveName.snapshots, ArchiveName.holds] {
+      positions += try await pins(in: folder).map(\.pin.position).filter { map.plan(to: $0) != nil }
+    }
+    guard let oldest = positions.min(by: { $0.lsn < $1.lsn }) else { return nil }
+    return try await otherOrigin(at: oldest)
+  }
+  private func otherOrigin(at position: ArchivePosition) async throws(BackupError) -> VolumeOrigin? {
+    guard let (_, origin) = try await PastPages(self, at: position).origin() else { return nil }
+    // After a backtrack, the volume inherits from an earlier position of its own history.
+    return origin.history == number ? try await otherOrigin(at: origin.position) : origin
+  }
+  /// Describes the other backup that this one was created from, if it still contains states that inherit from it.
+  func source(in timeline: Timeline, _ places: KnownPlaces) async throws(BackupError) -> BackupSummary.Source? {
+    guard let origin = try await oldestOrigin(in: timeline.map) else { return nil }
+    let isNeeded = try await copy(of: origin) == nil
+    var isNeededForLatest = false
+    if isNeeded, let last = timeline.stretches.first?.steps.last {
+      isNeededForLatest = try await otherOrigin(at: ArchivePosition(last.upTo, run: last.layer.through.run)) != nil
+    }
+    return BackupSummary.Source(
+      place: places.address(of: origin, own: place), history: hexadecimal(origin.history, digits: 16),
+      point: RestorePoint(lsn: origin.commit.lsn, time: origin.commit.time), isNeeded: isNeeded,
+      isNeededForLatest: isNeededForLatest)
+  }
+}
+
+extension KnownPlaces {
+  /// Finds the history of an origin at its recorded address, or in another known destination if it has moved.
+  ///
+  /// If no destination has it, the result is the history at the recorded address, so that errors name that address.
+  func history(of origin: VolumeOrigin, own: BackupDestination?) async throws(BackupError) -> BackupHistory {
+    let recorded = Result { () throws(BackupError) in try place(at: origin.address, own: own) }
+    let first = try? recorded.get()
+    for place in [first].compactMap(\.self) + places.filter({ $0.location != first?.location }) {
+      let history = BackupHistory(origin.history, in: place)
+      if (try? await history.card()) != nil { return history }
+    }
+    return BackupHistory(origin.history, in: try recorded.get())
+  }
+  /// The address of an origin's destination, as it is displayed.
+  func address(of origin: VolumeOrigin, own: BackupDestination) -> String {
+    (try? place(at: origin.address, own: own))?.address ?? origin.address
+  }
+}
+
+/// The objects below one folder of another sink.
+private struct FolderSink: BackupSink {
+  let base: any BackupSink
+  let folder: String
+
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    try await base.write(folder + name, bytes)
+  }
+  func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    try await base.read(folder + name, range)
+  }
+  func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    try await base.list(folder + prefix, after: after.map { folder + $0 }, limit: limit).map {
+      var object = BackupObject(name: String($0.name.dropFirst(folder.count)), size: $0.size)
+      object.isArchived = $0.isArchived
+      return object
+    }
+  }
+  func delete(_ name: String) async throws(BackupSinkError) { try await base.delete(folder + name) }
+}
