@@ -24,6 +24,7 @@ READABLE = [
     r"[^/]+/(volume\.id|volume\.meta|nodes/\d+)",  # The volume's identity and geometry.
     r"[^/]+/(up\.pid|up\.inode)",  # The process that runs the cluster.
     r"[^/]+/(usage\.json|load[^/]*)",  # Counters for the cost estimate and for scaling.
+    r"pg/postgresql/demo/user-id",  # The user that the servers run as.
     r"pg/postgresql/demo/[^/]+/address",  # A server's port.
     r"pg/postgresql/demo/(secrets/ca\.crt|[^/]+/certificates/(ca\.crt|server\.crt|server\.csr|serial))",
 ]
