@@ -71,17 +71,7 @@ package final class PostgreSQLServer: Sendable {
       settings.minima = try ControlData(of: data, by: installation, owner).minima
     }
     self.settings = settings
-    var parameters = configuration.requirements.raise(
-      try ServerParameter.table(settings, user: configuration.parameters)
-    ) { configuration.onLog("borealis WARNING:  \($0)") }
-    if version < 15, !parameters.contains(where: { $0.name == "stats_temp_directory" }) {
-      parameters.append(
-        ServerParameter(
-          name: "stats_temp_directory", value: files.socketDirectory,
-          reason: "these files are rewritten constantly and discarded at shutdown, so they are kept off the "
-            + "replicated volume",
-          place: .commandLine))
-    }
+    let parameters = try Self.parameters(configuration, settings, files)
     promised = parameters.filter { $0.place == .commandLine }
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(parameters)
@@ -118,6 +108,23 @@ package final class PostgreSQLServer: Sendable {
   }
   deinit { terminate() }
 
+  /// Returns the parameters with which a server starts.
+  private static func parameters(
+    _ configuration: ServerConfiguration, _ settings: ServerSettings, _ files: ServerFiles
+  ) throws(PostgreSQLError) -> [ServerParameter] {
+    var parameters = configuration.requirements.raise(
+      try ServerParameter.table(settings, user: configuration.parameters)
+    ) { configuration.onLog("borealis WARNING:  \($0)") }
+    if settings.version < 15, !parameters.contains(where: { $0.name == "stats_temp_directory" }) {
+      parameters.append(
+        ServerParameter(
+          name: "stats_temp_directory", value: files.socketDirectory,
+          reason: "these files are rewritten constantly and discarded at shutdown, so they are kept off the "
+            + "replicated volume",
+          place: .commandLine))
+    }
+    return parameters
+  }
   /// Rewrites the configuration file and makes the server reload it.
   func reload(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
     try files.writeSettings(parameters)
