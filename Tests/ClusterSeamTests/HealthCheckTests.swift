@@ -42,6 +42,7 @@ import Testing
   @Test func aHealthyOrPausedClusterHasNoFindings() throws {
     #expect(try reasons { _ in } == "")
     #expect(try reasons { $0.status.instances[0].state = "paused" } == "")
+    #expect(try reasons { ($0.status.instances[0].state, $0.status.isPaused) = ("changing", true) } == "")
     #expect(try reasons { $0.global?.areCommitsWaiting = true } == "")
     #expect(try reasons { $0.status.backup?.latest = .max } == "")
   }

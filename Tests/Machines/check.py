@@ -50,6 +50,7 @@ def single(fleet: Fleet) -> None:
     reaches(place, "unknown", "check-failed")
     place.up("--backup-to", str(backup), "--class", "serverless 0-1 ACU pause 2s")
     fleet.until("the cluster pauses", lambda: {one["state"] for one in place.status()["instances"]} == {"paused"})
+    expect(place.status()["isPaused"], "the status does not report the pause")
     resumptions = place.ask("events").count("resumed")
     reaches(place, "ok")
     expect(run_check(place).stdout.startswith("OK: cluster demo is paused"), "the summary does not name the pause")

@@ -158,6 +158,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var nodes: [Node]
   /// The redundancy of the volume; nil unless a writer or a secondary Region has the volume open.
   public var redundancy: Redundancy?
+  /// True from the start of a pause until the writer has resumed; otherwise nil.
+  public var isPaused: Bool?
   /// Endpoints.
   public var endpoints: [Endpoint]
   /// The path of the CA certificate with which clients verify the instances (`sslrootcert`); nil without TLS.
@@ -219,7 +221,7 @@ extension Cluster {
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
       instances: ordered.map { describe($0, vdl) }, nodes: describeNodes(reports, groups),
-      redundancy: redundancy(reports),
+      redundancy: redundancy(reports), isPaused: isDormant ? true : nil,
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,

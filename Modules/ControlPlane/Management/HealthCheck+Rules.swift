@@ -25,14 +25,14 @@ extension HealthCheck {
         let isWriting = global.regions.contains { $0.name == global.primary && $0.state == .writing }
         return problem(if: !isWriting, "no writer is reachable in the primary Region; see `borealis global status`")
       }
-      let hasWriter = seen.status.instances.contains { $0.role == "writer" && $0.isHealthy }
+      let hasWriter = seen.status.instances.contains { $0.role == "writer" && seen.status.isHealthy($0) }
       return problem(if: !hasWriter, "no writer accepts connections; `borealis events` shows why")
     },
     Rule("definition-problem", .warning) { _, seen in
       ([seen.clusterFileProblem].compactMap(\.self) + (seen.status.definitionProblems ?? [])).map { (nil, $0) }
     },
     Rule("reader-unavailable", .warning) { _, seen in
-      seen.status.instances.filter { $0.role != "writer" && !$0.isHealthy }.map {
+      seen.status.instances.filter { $0.role != "writer" && !seen.status.isHealthy($0) }.map {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")
       }
     },
@@ -197,7 +197,9 @@ extension HealthCheck {
   }
 }
 
-extension ClusterStatus.Instance {
-  /// Whether the instance serves clients, or is out of service on purpose.
-  fileprivate var isHealthy: Bool { ["available", "paused", "leaving"].contains(state) }
+extension ClusterStatus {
+  /// Whether an instance serves clients, or is out of service on purpose.
+  fileprivate func isHealthy(_ instance: Instance) -> Bool {
+    ["available", "paused", "leaving"].contains(instance.state) || instance.state == "changing" && isPaused == true
+  }
 }
