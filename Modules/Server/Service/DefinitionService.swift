@@ -203,7 +203,8 @@ final class DefinitionService: Sendable {
         report(nil, of: .store)
       } catch {
         guard store.snapshot.definition != state.withLock({ $0.stored }) else { return }
-        report("the cluster definition is not in the cluster store yet: \(error)", of: .store)
+        let reason = (error as? MetadataStoreError)?.detail ?? "\(error)"
+        report("the cluster definition is not in the cluster store yet: \(reason)", of: .store)
       }
     }
   }
