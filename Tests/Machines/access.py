@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Checks who can reach a cluster: other local users, applications, replaced authorities, and readers of its files.
 
-Usage, as root: access.py BOREALIS [users|applications|files]...
+Usage, as root: access.py BOREALIS [users|store|applications|files]...
 """
 
 import http.client
+import json
 import os
 import re
 import shutil
@@ -102,6 +103,31 @@ def users(fleet: Fleet) -> None:
     sql(fleet, primary, "CREATE TABLE t (v); INSERT INTO t VALUES ('tea')")
     other.up("--follow", address, "--listen", free_address(), "--bundle", fleet.work + "/us.pem", *small)
     expect("tea" in sql(fleet, other, "SELECT v FROM t"), "another user cannot follow with a bundle")
+
+
+def store(fleet: Fleet) -> None:
+    """A host takes no settings from an etcd that every local user can write to, unless it runs with --insecure."""
+    etcd, client, peer = fleet.place("etcd"), free_address(), free_address()
+    urls = [f"--{name}-client-urls=http://{client}" for name in ("listen", "advertise")]
+    etcd.launch("etcd", ["etcd", "--data-dir", etcd.directory, *urls, f"--listen-peer-urls=http://{peer}"])
+    node, address = fleet.place("node"), free_address()
+    start_node(fleet, node, address)
+
+    def retention(name: str, *options: str) -> int | None:
+        host = fleet.place(name)
+        words = ["--nodes", address, "--replication", "single", "--readers", "0", "--etcd", client, *options]
+        host.launch(
+            "host", [host.binary, "host", host.directory, "--host-name", name, "--listen", free_address(), *words]
+        )
+        fleet.until(f"host {name} runs", host.status)
+        host.stop()
+        return json.loads(Path(host.directory, "cluster.json").read_text()).get("backupDays")
+
+    definition = {"format": 1, "entries": {"backupDays": {"value": "9", "revision": 1, "time": 1}}}
+    put = [*AS_STRANGER, "etcdctl", "--endpoints", client, "put", "/borealis/demo/definition", json.dumps(definition)]
+    fleet.until("etcd accepts a change", lambda: subprocess.run(put, capture_output=True, check=False).returncode == 0)
+    expect(retention("a") is None, "a host has taken a setting from an etcd without TLS")
+    expect(retention("b", "--insecure") == 9, "a host with --insecure has ignored the definition")
 
 
 def etcd_accepts(address: str, port: int, bundle: str) -> bool:
@@ -229,7 +255,7 @@ def files(fleet: Fleet) -> None:
     expect(Path(root, "export.db").exists() and Path(root, "main.db").exists(), "the exports are missing")
 
 
-SECTIONS = {"users": users, "applications": applications, "files": files}
+SECTIONS = {"users": users, "store": store, "applications": applications, "files": files}
 if os.geteuid() != 0:
     sys.exit("this test needs root, because it starts processes of another user")
 for section in sys.argv[2:] or SECTIONS:

@@ -29,7 +29,7 @@ final class DefinitionStore: Sendable {
   let started: ClusterFile
   /// The settings that the command line specified.
   let given: Set<String>
-  /// The way to the cluster store, if the directory is one of several hosts.
+  /// The access to the cluster store, if the directory is one of several hosts and may keep the definition there.
   let failover: ClusterHost.FailoverOptions?
   private let state: Guarded<State>
 
@@ -49,7 +49,9 @@ final class DefinitionStore: Sendable {
     }
     return try await onThread(throwing: { [followed] in
       ClusterFile.restrictAccess(in: directory)
-      let failover = try described.hostOptions(in: directory)?.failover
+      // Every local user can write to an etcd without TLS, and a definition can run programs and redirect the backup.
+      let isStoreTrusted = described.bundle != nil || described.insecure == true
+      let failover = isStoreTrusted ? try described.hostOptions(in: directory)?.failover : nil
       // A host starts without the cluster store, and receives the definition as soon as it or a peer responds.
       let text = followed?.0 ?? (try? failover?.definition(of: described.identifier))
       let newest = text.flatMap { try? ClusterDefinition($0, at: "") } ?? ClusterDefinition()
