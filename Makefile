@@ -74,6 +74,7 @@ test-list:
 
 # `make test-only SUITES=VolumeTests [FILTER=name]` builds only these test targets, incrementally and without
 # optimization, and runs them.
+test-only: export AWS_EC2_METADATA_DISABLED := true
 test-only: setup-server setup-rados $(if $(findstring BackupSinkTests,$(SUITES)),setup-s3) \
   $(if $(findstring RADOSTests,$(SUITES)),setup-ceph) $(if $(findstring EtcdTests,$(SUITES)),setup-etcd)
 	BOREALIS_SUITES=$(SUITES) $(call test_build,.build-quick) --product borealisPackageTests
