@@ -75,11 +75,38 @@ import Testing
     let list = TruncationList(
       epoch: VolumeEpoch(2), ranges: [LSNRange(after: log.last, through: log.last.advanced(by: 64))])
     c.give(.truncate(list, vdl: log.last, tail: log.last), c.header(epoch: 2), to: 0)
-    c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(epoch: 2), to: 0)
+    let next = log.last.advanced(by: 65)
+    c.give(.advance(vdl: next, minReadPoint: next), c.header(epoch: 2), to: 0)
     c.pass(milliseconds: 800)
     #expect((c.nodes[0].machine.statistics.pagesCoalesced > 0) == isFull)
     c.pass(milliseconds: 400)
     #expect(c.nodes[0].machine.statistics.pagesCoalesced > 0)
+  }
+
+  @Test("log that a writer has held survives recoveries and restarts until a later writer lets it go")
+  func heldLogSurvivesRecoveries() throws {
+    var g = DeterministicGenerator(seed: 9)
+    let c = try TestCluster(1) { ($0.chunkSize, $0.logLimit) = (16 << 10, 1 << 20) }
+    c.create()
+    var log = TestLog()
+    for i in 0..<200 { log.write(UInt64(i % 20), at: 0, [UInt8](repeating: UInt8(i), count: 400)) }
+    c.give(.append(vdl: log.last, minReadPoint: .zero, log.batch()), c.header(), to: 0)
+    c.settle()
+    for epoch in [2, 3] as [UInt32] {
+      try c.nodes[0].restart(now: c.now, using: &g)
+      c.give(.prepare, c.header(epoch: epoch), to: 0)
+      c.pass(milliseconds: 5000)
+      let void = LSNRange(after: log.last, through: log.last.advanced(by: 64 * UInt64(epoch)))
+      let list = TruncationList(epoch: VolumeEpoch(epoch), ranges: [void])
+      c.give(.truncate(list, vdl: log.last, tail: log.last), c.header(epoch: epoch), to: 0)
+      c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(epoch: epoch), to: 0)
+      c.pass(milliseconds: 5000)
+      #expect(c.status(0)?.gcPoint == .zero)
+    }
+    let next = log.last.advanced(by: 200)
+    c.give(.advance(vdl: next, minReadPoint: next), c.header(epoch: 3), to: 0)
+    c.pass(milliseconds: 1000)
+    #expect(c.status(0)?.gcPoint ?? .zero > .zero)
   }
 
   @Test("VDL of a writer whose list is missing here lets nothing be folded, in no later epoch")

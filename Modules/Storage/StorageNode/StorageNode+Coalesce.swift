@@ -70,8 +70,10 @@ extension StorageNode {
       guard isCurrent(segments[i].readPointEpoch, segments[i]) else { return false }
       // A recovery raises PGMRPL above log that the previous writer kept for its backup. While there is room, that log
       // stays until the new writer has moved PGMRPL beyond its recovery, which it does once the backup has caught up.
+      // A segment that is catching up does not wait, because it may need the space, and its source has the log too.
       let isRecovered = truncation.ranges.last.map { segments[i].minReadPoint <= $0.after } ?? false
-      if mayFoldLater, isRecovered || !isCurrent(volumeEpoch, segments[i]) { return false }
+      let isCatchingUp = !segments[i].catchUps.isEmpty || segments[i].pull != nil
+      if mayFoldLater, !isCatchingUp, isRecovered || !isCurrent(volumeEpoch, segments[i]) { return false }
       guard segments[i].kind == .full else { continue }
       if end(of: span, i) > max(coalescePoint(i, now: now), segments[i].gcPoint) { return false }
     }
