@@ -132,6 +132,29 @@ private final class ManagedSink: BackupSink {
     await cluster.stop()
   }
 
+  @Test func aCloneShowsNoWindowWhileItsSourceLacksObjects() async throws {
+    let sink = ManagedSink()
+    let cluster = try await shop(sink) { _ in }
+    var backup = Backup()
+    backup.adjust = { $0.collectionInterval = .milliseconds(50) }
+    let clone = try await cluster.clone(
+      ClusterConfiguration("clone") {
+        Storage(.inMemory, replication: .single)
+        backup
+      })
+    try await clone.archive()
+    await cluster.stop()
+    let parts = try await sink.names("/pages/")
+    sink.archived.withLock { $0 = Set(parts) }
+    try await waitForEvent("backupDamaged", of: clone)
+    try await waitUntil("the window is withdrawn") {
+      await clone.status().backup.map { $0.latest == nil && $0.problems != nil } ?? false
+    }
+    sink.archived.withLock { $0 = [] }
+    try await waitUntil("the window is back") { await clone.status().backup?.latest != nil }
+    await clone.stop()
+  }
+
   @Test func aDestinationThatHangsIsReportedAndItsWindowWithdrawn() async throws {
     let sink = FaultyBackupSink(InMemoryBackupSink())
     let cluster = try await shop(sink) { ($0.collectionInterval, $0.callTimeout) = (.milliseconds(50), .seconds(1)) }

@@ -109,15 +109,19 @@ extension LogArchiverHost {
         await nap("upkeep", for: .seconds(60))
         continue
       }
-      defer { inventory = nil }
       // A failure is retried after the next verification, and does not keep the other step from running.
       var failure: BackupError?
       checkpoints = found.objects.checkpoints
       do throws(BackupError) { try await writeCheckpoint(isForced: false) } catch { failure = error }
       do throws(BackupError) { try await tidy(found) } catch { failure = error }
+      inventory = nil
       guard !Task.isCancelled else { return }
       note(failure?.description, of: "upkeep")
-      if failure?.sinkError?.code == .full { isSinkFull = true }
+      guard let failure, failure.isRetryable else { continue }
+      if failure.sinkError?.code == .full { isSinkFull = true }
+      await nap("upkeep", for: .seconds(10))
+      isUpkeepWanted = true
+      wake("verify")
     }
   }
   private func tidy(_ found: Inventory) async throws(BackupError) {

@@ -2,6 +2,8 @@ import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
 import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
 
 // The driver of `ArchiveVerifier`. Only a verification makes the backup count as restorable.
 extension LogArchiverHost {
@@ -73,6 +75,7 @@ extension LogArchiverHost {
       verifier.learn(base: name, partSizes: list.parts.map(\.size))
     }
     let pins = isPeriodic ? try await history.readPins(in: objects) : nil
+    if isPeriodic { await verifySource() }
     let wasCardLost = try await history.repair(card)
     freeBytes = await settings.place.freeBytes()
     guard run?.number == current.number else { return false }
@@ -89,7 +92,8 @@ extension LogArchiverHost {
       notify(BackupNotice(name: "backupWarning", message: warning))
     }
     adopt(report, of: current)
-    verifiedUntil.withLock { $0 = begin.advanced(byNanoseconds: (verificationInterval + callTimeout).nanoseconds) }
+    let validity = sourceProblem == nil ? verificationInterval + callTimeout : .zero
+    verifiedUntil.withLock { $0 = begin.advanced(byNanoseconds: validity.nanoseconds) }
     let bytes = objects.bytes(of: unusable.union(report.usable.names))
     shown.withLock { ($0.verifiedAt, $0.bytes) = (time, bytes) }
     verifications.done = number
@@ -101,6 +105,15 @@ extension LogArchiverHost {
       wake("upkeep")
     }
     return true
+  }
+
+  /// Checks the backups from which a clone or an unfinished restore inherits pages, because its own backup needs them.
+  private func verifySource() async {
+    guard let source = volume.heir?.pages as? PastVolume else { return sourceProblem = nil }
+    let cause = await withTimeLimit(milliseconds: 20_000) { await source.findProblem() ?? "" }
+    let problem = cause == "" ? nil : "the volume depends on pages in \(cause ?? "a backup that does not answer")"
+    if let problem, sourceProblem == nil { notify(.damaged(problem)) }
+    sourceProblem = problem
   }
 
   /// Shows the verified window, reports losses and repairs, and starts a base backup if one is needed.
@@ -133,7 +146,7 @@ extension LogArchiverHost {
       let message = "the backup in \(address) was repaired, and the latest commits can be restored again"
       notify(BackupNotice(name: "backupRepaired", message: message, isWarning: false))
     }
-    let problems = (isDamaged ? [remedy] : []) + damagedPins
+    let problems = (isDamaged ? [remedy] : []) + damagedPins + [sourceProblem].compactMap(\.self)
     let (last, completeAt) = (report.windows.first?.upperBound, plan == nil ? 0 : run?.completeAt ?? 0)
     shown.withLock { status in
       (status.earliest, status.latest) = (report.windows.last?.lowerBound, last.map { max($0, completeAt) })

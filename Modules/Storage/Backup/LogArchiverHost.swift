@@ -52,7 +52,7 @@ package actor LogArchiverHost {
     var archived: ArchivePosition
     /// Where the history ended when the run began.
     let former: ArchivePosition?
-    /// Whether the volume has had a backup in this history before, which the run expected to continue.
+    /// Whether the volume has had a complete backup in this history, which the run expected to continue.
     let isResumed: Bool
     /// The time up to which no commit after `archived` was acknowledged.
     var completeAt: UInt64 = 0
@@ -86,6 +86,8 @@ package actor LogArchiverHost {
   var isBaseExpired = false
   /// The descriptions of damaged snapshots and holds, and the warnings of the sink, that have been reported.
   var (damagedPins, warnings): ([String], Set<String>) = ([], [])
+  /// What is wrong with the backups from which the volume inherits pages, or nil if nothing is.
+  var sourceProblem: String?
   /// The number of objects at the last verification.
   var objectCount = 0
   /// The free space of a destination that is limited only by its disk.
@@ -271,7 +273,12 @@ package actor LogArchiverHost {
     if isAfterGap { volume.holdLog(after: start.lsn) }
     var lineage = try await readLineage()
     var history = BackupHistory(lineage.history, in: settings.place)
-    let map = try await retrying("log", isWatched: true) { () async throws(BackupError) in try await history.map() }
+    var wasCardLost = false
+    let map = try await retrying("log", isWatched: true) { () async throws(BackupError) in
+      // A destination that looks empty but rejects writes is unavailable, and may return with the log to continue.
+      if !lineage.runs.isEmpty, try await history.repair(card) { wasCardLost = true }
+      return try await history.map()
+    }
     var former = map.head
     checkpoints = map.checkpoints
     if let head = map.head {
@@ -285,7 +292,9 @@ package actor LogArchiverHost {
         (start, time) = (head, map.steps(backFrom: head).first { _ in true }?.layer.lastTime ?? 0)
       }
     }
-    let (number, isResumed) = (UInt32.random(in: 1...UInt32.max), !isAfterGap && !lineage.runs.isEmpty)
+    let number = UInt32.random(in: 1...UInt32.max)
+    let hadBase = wasCardLost || !checkpoints.isEmpty || !map.allBases.isEmpty
+    let isResumed = hadBase && !isAfterGap && !lineage.runs.isEmpty
     lineage.runs = lineage.runs.suffix(VolumeLineage.runsMax - 1) + [number]
     // The nodes keep the log meanwhile: a secondary Region may have to catch up before it can write.
     try await retrying("log") { [lineage] () async throws(BackupError) in try await write(lineage) }

@@ -33,6 +33,15 @@ package final class PastVolume: InheritedPages {
     heritage = (inheritance, origin, try await PastVolume(source, at: origin.position, places))
   }
 
+  /// Lists each backup from which this state reads, and describes the first one that lacks objects or cannot be listed.
+  func findProblem() async -> String? {
+    let backup = "backup \(own.history.identifier) in \(own.history.place.address)"
+    do throws(BackupError) {
+      guard try await own.history.wholePlan(to: own.position) != nil else { return "\(backup), which lacks objects" }
+    } catch { return "\(backup), which cannot be checked: \(error)" }
+    return await heritage?.volume.findProblem()
+  }
+
   func read(_ page: PageID) throws(BackupError) -> [UInt8]? {
     guard let heritage else { return try own.page(page) }
     let scratch = UnsafeMutableRawBufferPointer.allocate(byteCount: pageSize, alignment: 16)
