@@ -125,6 +125,8 @@ PARTS = [
     Part("backup-commands", CI, 40, 900, 'Tests/Time/commands.py "$BOREALIS"'),
     Part("disaster-sqlite", CI, 20, 900, 'Tests/Time/disaster.py "$BOREALIS" sqlite', needs=("minio",)),
     Part("disaster-postgresql", CI, 60, 1200, 'Tests/Time/disaster.py "$BOREALIS" postgresql', needs=("minio",)),
+    Part("backup-destination", LONG, 90, 1200, 'unshare --mount Tests/Time/destination.py "$BOREALIS"',
+         needs_root=True, sources=(*BACKUP, "Plugins/BackupSink/Directory/", "Tests/Time/")),
     Part("capacity", QUICK, 35, 900, 'Tests/Capacity/use.py "$BOREALIS" 1; Tests/Capacity/predict.py "$BOREALIS"'),
     Part("capacity-long", LONG, 50, 900, 'Tests/Capacity/use.py "$BOREALIS"',
          sources=("Modules/ControlPlane/Cluster/", "Modules/Protocols/CapacityScaler/", "Plugins/Frontends/Router/")),
