@@ -68,16 +68,25 @@ extension StorageNode {
       if segments[i].isHydrating || segments[i].needsRebuild { return false }
       // Not of the epoch promised: what is at or below PGMRPL is settled as of the epoch that PGMRPL is of.
       guard isCurrent(segments[i].readPointEpoch, segments[i]) else { return false }
-      // A recovery raises PGMRPL above log that the previous writer kept for its backup. While there is room, that log
-      // stays until the new writer has moved PGMRPL beyond its recovery, which it does once the backup has caught up.
-      // A segment that is catching up does not wait, because it may need the space, and its source has the log too.
-      let isRecovered = truncation.ranges.last.map { segments[i].minReadPoint <= $0.after } ?? false
-      let isCatchingUp = !segments[i].catchUps.isEmpty || segments[i].pull != nil
-      if mayFoldLater, !isCatchingUp, isRecovered || !isCurrent(volumeEpoch, segments[i]) { return false }
+      if keepsLogForBackup(i) { return false }
       guard segments[i].kind == .full else { continue }
       if end(of: span, i) > max(coalescePoint(i, now: now), segments[i].gcPoint) { return false }
     }
     return true
+  }
+  /// Whether a segment postpones coalescing so that a new writer can archive the log that the previous one held.
+  ///
+  /// A recovery raises PGMRPL above that log. While there is room, the log stays until the new writer has moved PGMRPL
+  /// beyond its recovery, which it does once its backup has caught up.
+  private func keepsLogForBackup(_ i: Int) -> Bool {
+    // A segment that is catching up may need the space, and its source has the log too.
+    guard mayFoldLater, segments[i].catchUps.isEmpty, segments[i].pull == nil else { return false }
+    guard isCurrent(volumeEpoch, segments[i]) else {
+      // The recovery may be waiting for a peer that has no room for this log, and can only copy coalesced pages.
+      let scl = segments[i].scl
+      return !segments[i].peers.contains { $0.scl > .zero && $0.scl < scl }
+    }
+    return truncation.ranges.last.map { segments[i].minReadPoint <= $0.after } ?? false
   }
   /// Whether the tail segments need none of the chunk's records.
   private func mayDropTails(_ chunk: ChunkSummary, now: Instant) -> Bool {
