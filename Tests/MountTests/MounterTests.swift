@@ -106,7 +106,10 @@ struct MounterTests {
     let process = try #require(line.split(separator: " ").last.flatMap { Int32($0) })
     switch end {
     case .unmounted:
-      #expect(try Programs.run(user + ["fusermount3", "-u", point]).status == 0)
+      let unmount = try Programs.run(user + ["fusermount3", "-u", point])
+      #expect(unmount.status == 0, "\(unmount.text)")
+      // Without the unmount, the server would never end.
+      if unmount.status != 0 { kill(process, SIGTERM) }
       #expect(server.readAll().contains("everything is durable"))
       #expect(server.wait() == 0)
     case .stopped:

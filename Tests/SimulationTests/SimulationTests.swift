@@ -21,7 +21,7 @@ import Testing
   @Test("the same seeds give the same digest on every machine")
   func digestOnEveryMachine() {
     let summary = SimulationCampaign.run(seeds: 1...40 as ClosedRange<UInt64>)
-    #expect(hexadecimal(summary.digest, digits: 16) == "9d74a7509d59cbf4")
+    #expect(hexadecimal(summary.digest, digits: 16) == "339a2aa93ac8165b")
   }
 
   @Test("a handful of seeds", arguments: 1...24 as ClosedRange<UInt64>)

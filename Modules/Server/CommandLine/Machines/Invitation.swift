@@ -57,7 +57,7 @@ struct Invitation: Codable, Equatable {
     guard ["sqlite", "postgresql"].contains(engine) else {
       throw ControlError("unknown engine '\(engine)'; use sqlite or postgresql")
     }
-    guard backupTo?.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-?=&+".contains($0)) }) ?? true else {
+    guard (backupTo ?? "").allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-?=&+".contains($0)) }) else {
       throw ControlError("the backup destination may contain only letters, digits and / : . _ - ? = & +")
     }
   }
