@@ -28,7 +28,11 @@ SIMULATOR = ("Modules/Testing/Simulation/",)
 CEPH = ("Plugins/StorageBackend/RADOS/", "Tests/Ceph/", "Tests/RADOSTests/")
 
 # Swift tests that are too slow for the quick tier.
-SLOW_MODELS = r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests|^VolumeTests\.RecoveryModelTests"
+SLOW_MODELS = (
+    r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests"
+    r"|^VolumeTests\.(RecoveryModelTests|\w+/modelReadingAhead)"
+)
+PLANTED_BUGS = r"^SimulationTests\.PlantedBugTests/isFound"
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
 SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
@@ -37,7 +41,11 @@ SLOW_PG_READERS = PG + (
     r"|ClusterTests/(aReaderWaitsForSavepoints|aReaderThatCannotGoOn))"
 )
 PG_STOPS = PG + r"PostgreSQLTests/(Stop|Slot)Tests"
-SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}"
+PG_RARE_CASES = PG + (
+    r"PostgreSQLTests/(ViewTests/(aReaderWhoseReadPoint|readersFollowWhatever|logThatSomebodyReads|aReaderShowsAll)"
+    r"|FullDiskTests/roomThatWasGranted|ClusterTests/aTablespaceWithin)"
+)
+SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
@@ -75,7 +83,8 @@ PARTS = [
     # Swift tests.
     Part("state-machines", QUICK, 110, 900, computes=True, width=1, skip=SLOW_MODELS,
          tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive")),
-    Part("simulation", QUICK, 160, 1200, tests=targets("Simulation"), computes=True, width=1),
+    Part("simulation", QUICK, 110, 1200, tests=targets("Simulation"), skip=PLANTED_BUGS, computes=True, width=1),
+    Part("planted-bugs", CI, 90, 1200, tests=PLANTED_BUGS, computes=True, width=1),
     Part("tidy", QUICK, 30, 600, tests=targets("Tidy"), computes=True, width=1),
     Part("file-system", QUICK, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
     Part("models-long", LONG, 210, 1800, tests=SLOW_MODELS, computes=True, width=1, sources=VOLUME + FILES),
@@ -97,6 +106,7 @@ PARTS = [
     Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
     Part("postgresql-engine", QUICK, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
     Part("postgresql-stops", CI, 50, 1500, tests=PG_STOPS),
+    Part("postgresql-rare-cases", CI, 70, 1500, tests=PG_RARE_CASES),
     Part("postgresql-isolation", CI, 40, 900, 'Tests/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE, sources=POSTGRESQL),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS, sources=POSTGRESQL),
@@ -163,7 +173,7 @@ PARTS = [
 
     # Earlier releases, and the package.
     Part("released-clusters", QUICK, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
-    Part("released-cli", QUICK, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
+    Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
     Part("released-api", QUICK, 20, 600, 'Tests/Released/api.py "$BUILD"', computes=True),
     Part("released-older-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
     Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
