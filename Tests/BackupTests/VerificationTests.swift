@@ -5,14 +5,23 @@ import BorealisTestSupport
 import Synchronization
 import Testing
 
-/// A sink whose objects can be archived, and whose deletions can be denied.
+/// A sink whose objects can be archived, and whose writes and deletions can be delayed or denied.
 private final class ManagedSink: BackupSink {
   let base = InMemoryBackupSink()
   let archived = Mutex<Set<String>>([])
   let deniesDeletes = Atomic(false)
   let listings = Atomic(0)
+  /// While this is set, writes of the log wait.
+  let delaysLog = Atomic(false)
+  let deniesWrites = Atomic(false)
 
-  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) { try await base.write(name, bytes) }
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    while name.contains("/log/"), delaysLog.load(ordering: .relaxed), !Task.isCancelled {
+      try? await Task.sleep(for: .milliseconds(10))
+    }
+    guard !deniesWrites.load(ordering: .relaxed) else { throw BackupSinkError(.denied, name) }
+    try await base.write(name, bytes)
+  }
   func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
     guard !archived.withLock({ $0.contains(name) }) else { throw BackupSinkError(.damaged, name, "it is archived") }
     return try await base.read(name, range)
@@ -169,6 +178,32 @@ private final class ManagedSink: BackupSink {
       await cluster.status().backup.map { $0.trouble == nil && $0.latest != nil && $0.verifiedAt != nil } ?? false
     }
     await cluster.stop()
+  }
+
+  @Test func theCopyOfARestoreWaitsForASlowBackupButNotForAFailingOne() async throws {
+    let (source, own) = (ManagedSink(), ManagedSink())
+    let original = try await shop(source)
+    for _ in 0..<48 { try await original.writer.execute("INSERT INTO t VALUES (randomblob(1 << 20))") }
+    await original.stop()
+    own.delaysLog.store(true, ordering: .relaxed)
+    var backup = Backup(to: BackupDestination("own", sink: own))
+    backup.adjust = { $0.callTimeout = .seconds(3600) }
+    let restored = try await Cluster.restore(
+      ClusterConfiguration("copy") {
+        Storage(.inMemory, replication: .single)
+        backup
+      }, from: BackupDestination("test", sink: source), to: .latest)
+    try await waitUntil("the copy is ahead of the backup, or has ended") {
+      await restored.status().backup?.copiedBytes ?? 0 >= 32 << 20
+        || restored.recentEvents.contains { "\($0)".contains("all pages have been copied") }
+    }
+    try await Task.sleep(for: .seconds(1))
+    #expect(await restored.status().backup?.copiedBytes ?? .max < 40 << 20)
+    own.deniesWrites.store(true, ordering: .relaxed)
+    own.delaysLog.store(false, ordering: .relaxed)
+    try await waitUntil("the copy has ended") { await restored.status().backup?.origin == nil }
+    #expect(try await restored.writer.number("SELECT count(*) FROM t") == 48)
+    await restored.stop()
   }
 
   @Test func dataFromBeforeTheRetentionPeriodIsDeleted() async throws {

@@ -6,6 +6,9 @@ import BorealisVolumeHost
 
 // A restored, backtracked or detached volume copies its inherited pages in the background, and is then independent.
 extension LogArchiverHost {
+  /// The number of portions, of about 4 MiB each, by which the copy may be ahead of the backup.
+  private static let unarchivedPortionsMax = 8
+
   /// The origin and the pages that the volume inherits now, or nil if all pages are its own.
   var inherited: (origin: VolumeOrigin, source: PastVolume)? {
     guard let heir = volume.heir, let source = heir.pages as? PastVolume,
@@ -46,6 +49,7 @@ extension LogArchiverHost {
     var (reading, committed): (Task<Result<Portion, BackupError>, Never>?, LSN?) = (
       Self.read(from: first, spans, source), nil
     )
+    var unarchived: [LSN] = []
     while let portion = try await reading?.value.get() {
       guard !Task.isCancelled else { return }
       shown.withLock {
@@ -63,6 +67,12 @@ extension LogArchiverHost {
       }
       left -= min(left, UInt64(portion.pages.count))
       note(nil, of: "copy")
+      // A copy that outran the backup would exceed the log that the nodes retain for it, and leave a gap. It does not
+      // wait for a backup that is failing, because the source may expire meanwhile.
+      if settings.isOn, let committed { unarchived.append(committed) }
+      if unarchived.count > Self.unarchivedPortionsMax {
+        try? await waitForLog(upTo: unarchived.removeFirst(), givesUpAtOnce: true)
+      }
     }
     try await onVolume { () throws(VolumeError) in try volume.endInheriting(heir) }
     shown.withLock { ($0.origin, $0.copiedBytes, $0.bytesToCopy) = (nil, nil, nil) }

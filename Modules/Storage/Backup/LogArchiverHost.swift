@@ -183,7 +183,7 @@ package actor LogArchiverHost {
   package func stop(isOrderly: Bool) async {
     if isOrderly, settings.isOn {
       let end = volume.vdl
-      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, isStopping: true) }
+      _ = await withTimeLimit(milliseconds: 30_000) { try? await self.waitForLog(upTo: end, givesUpAtOnce: true) }
       // A small volume's first base takes milliseconds.
       for _ in 0..<100 where !isRestorable && baseUnderWay != nil { try? await Task.sleep(for: .milliseconds(5)) }
       if troubles["log"] == nil {
@@ -232,13 +232,14 @@ package actor LogArchiverHost {
       "\(gap) are missing from the backup in \(settings.place.address), and cannot be restored until a new base "
         + "backup is complete; \(error)")
   }
-  func waitForLog(upTo lsn: LSN, isStopping: Bool = false) async throws(BackupError) {
+  /// Waits until the log is archived up to `lsn`; with `givesUpAtOnce`, it returns as soon as archiving has a problem.
+  func waitForLog(upTo lsn: LSN, givesUpAtOnce: Bool = false) async throws(BackupError) {
     let begin = SystemClock.now
     // A run begins with a commit of its own.
     while run.map({ $0.archived.lsn < lsn || $0.archived.run != $0.number }) ?? true {
       wanted = max(wanted, lsn, volume.vdl)
       wake("log")
-      if isStopping, troubles["log"] != nil { return }
+      if givesUpAtOnce, troubles["log"] != nil { return }
       try await pause(since: begin, for: ["log"])
     }
   }
