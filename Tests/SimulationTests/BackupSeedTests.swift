@@ -18,6 +18,13 @@ import Testing
     #expect(Simulation.run(options).violations.isEmpty)
   }
 
+  @Test("I20: lost objects return while a collection runs", arguments: [881_240_214, 881_240_302] as [UInt64])
+  func returningObjects(seed: UInt64) {
+    var options = SimulationOptions(seed: seed)
+    options.isBackedUp = true
+    #expect(Simulation.run(options).violations.isEmpty)
+  }
+
   @Test("I12 to I14, I20, I21, I23: commits are restored, held, cloned and returned to, whatever fails")
   func seedsPass() {
     var sum = SimulationCampaign.Summary()

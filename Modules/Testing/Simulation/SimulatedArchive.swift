@@ -18,7 +18,7 @@ final class SimulatedSink {
   /// The sizes of the parts of each base backup, by the name of its list.
   var partSizes: [String: [Int]] = [:]
   /// The time of the last loss, and the number of times that objects have vanished or returned.
-  private(set) var lostAt: Instant?
+  var lostAt: Instant?
   private(set) var changes = 0
   private var returning: [(due: Instant, name: String, size: Int, layer: WholeLayer?)] = []
   private var sizes: [String: Int] = [:] { didSet { maps = nil } }

@@ -196,7 +196,10 @@ extension Simulation {
       case .readPins:
         collection.spare(sink.pins, now: wallClock)
         if collection.freedBytes > 0, sink.announced.isEmpty { beginHold(missingIn: collection.left) }
-      case .announce(let name, let list): sink.store(name, list)
+      case .announce(let name, let list):
+        sink.store(name, list)
+        // Objects that looked useless while others were missing are lost now, even if those have returned meanwhile.
+        if archiver.changesAtCollection != sink.changes { sink.lostAt = now }
       case .delete(let name):
         story.detail(now, "the sink deletes \(name)")
         if collection.doomed.contains(name) { archiver.verifier.willDelete(collection.doomed) }
