@@ -195,27 +195,28 @@ final class EngineDirectories: Sendable {
 
   // MARK: Addresses
 
-  /// Where an instance listened before, where that is free, or another address.
+  /// Returns the address at which an instance listened before if that is free, or else another one.
+  ///
+  /// - Parameter taken: Addresses to which the server has just failed to bind.
   func address(
-    of cluster: String, _ instance: InstanceIdentifier, _ options: PostgreSQLOptions
+    of cluster: String, _ instance: InstanceIdentifier, _ options: PostgreSQLOptions, taken: [EngineAddress] = []
   ) throws(PostgreSQLError) -> EngineAddress {
     // One after the other: several are started side by side, and each sees what was given to those before.
-    try addressing.withLock { _ throws(PostgreSQLError) in try nextAddress(of: cluster, instance, options) }
+    try addressing.withLock { _ throws(PostgreSQLError) in try nextAddress(of: cluster, instance, options, taken) }
   }
   private func nextAddress(
-    of cluster: String, _ instance: InstanceIdentifier, _ options: PostgreSQLOptions
+    of cluster: String, _ instance: InstanceIdentifier, _ options: PostgreSQLOptions, _ taken: [EngineAddress]
   ) throws(PostgreSQLError) -> EngineAddress {
     let path = home(cluster, instance) + "/address"
     let before = Self.address(in: path).flatMap { before in
-      before.host == options.host || options.hasAddressForEach && before.host.hasPrefix("127.") ? before : nil
+      let isAllowed = before.host == options.host && options.ports?.contains(before.port) != false
+      return isAllowed || options.hasAddressForEach && before.host.hasPrefix("127.") ? before : nil
     }
-    if let before, ListeningAddress.isFree(before.host, before.port) { return before }
+    if let before, !taken.contains(before), ListeningAddress.isFree(before.host, before.port) { return before }
     let own = options.hasAddressForEach ? ownAddress(cluster) : nil
-    guard
-      let new = own
-        ?? ListeningAddress.freePort(on: options.host).map({ EngineAddress(host: options.host, port: $0) })
-    else {
-      throw PostgreSQLError(.notStarted, "instance \(instance)", "no free port is available on \(options.host)")
+    guard let new = own ?? freeAddress(cluster, options, taken) else {
+      let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
+      throw PostgreSQLError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
     }
     // Who has the place of before only for now does not keep the instance from it for ever.
     if before == nil {
@@ -223,6 +224,20 @@ final class EngineDirectories: Sendable {
       try SystemFiles.write("\(new)\n", to: path, mode: 0o644)
     }
     return new
+  }
+  /// Returns a free port on `options.host`, preferring one that no other instance of the cluster has had.
+  private func freeAddress(_ cluster: String, _ options: PostgreSQLOptions, _ taken: [EngineAddress]) -> EngineAddress?
+  {
+    guard let ports = options.ports else {
+      return ListeningAddress.freePort(on: options.host).map { EngineAddress(host: options.host, port: $0) }
+    }
+    let others = knownAddresses(cluster)
+    let free = ports.lazy.map { EngineAddress(host: options.host, port: $0) }
+      .filter { !taken.contains($0) && ListeningAddress.isFree($0.host, $0.port) }
+    return free.first { !others.contains($0) } ?? free.first
+  }
+  private func knownAddresses(_ cluster: String) -> [EngineAddress] {
+    SystemFiles.names(in: "\(root)/\(cluster)").compactMap { Self.address(in: "\(root)/\(cluster)/\($0)/address") }
   }
   private static func address(in file: String) -> EngineAddress? {
     guard let line = SystemFiles.text(of: file)?.split(separator: "\n").first, let colon = line.lastIndex(of: ":"),
@@ -236,9 +251,7 @@ final class EngineDirectories: Sendable {
     // Clusters are apart by their directories' names: FNV-1a, the same at each start.
     let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
     let network = "127.\(1 + hash % 254).\(hash >> 8 & 255)"
-    let others = SystemFiles.names(in: "\(root)/\(cluster)").compactMap {
-      Self.address(in: "\(root)/\(cluster)/\($0)/address")
-    }
+    let others = knownAddresses(cluster)
     let free = (1...64).lazy.map { EngineAddress(host: "\(network).\($0)", port: Self.standardPort) }
       .filter { ListeningAddress.isFree($0.host, $0.port) }
     // Those of instances that were removed long ago are taken when there is nothing else.

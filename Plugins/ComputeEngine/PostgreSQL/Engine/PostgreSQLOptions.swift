@@ -25,6 +25,8 @@ public struct PostgreSQLOptions: Sendable {
   ///
   /// Each instance gets a free port and keeps it across restarts.
   public var host = "127.0.0.1"
+  /// The ports from which instances on `host` get theirs, so that a firewall rule can cover them; nil allows any port.
+  public var ports: ClosedRange<UInt16>?
   /// Whether each instance gets its own address in 127.0.0.0/8, with port 5432.
   ///
   /// Clients then need only its DNS name (see `NameServer`). Linux provides these addresses; where they are

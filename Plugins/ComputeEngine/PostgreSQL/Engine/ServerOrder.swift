@@ -133,8 +133,10 @@ struct ServerOrder: Sendable {
     let fixed = options.addresses[instance]
     var last: PostgreSQLError?
     // Between the look for a free port and the server's own use of it somebody else may take it.
-    for _ in 0..<3 {
-      let address = try fixed ?? engine.directories.address(of: cluster, instance, options)
+    var taken: [EngineAddress] = []
+    for _ in 0..<max(3, options.ports?.count ?? 0) {
+      let address = try fixed ?? engine.directories.address(of: cluster, instance, options, taken: taken)
+      taken.append(address)
       if case .ownAuthority = options.encryption {
         certificates = try engine.directories.certificates(
           of: cluster, names: options.serverNames + [address.host] + names,
