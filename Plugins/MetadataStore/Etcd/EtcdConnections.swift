@@ -48,6 +48,9 @@
       }
     }
 
+    /// The body of a member's last response, whatever its outcome was.
+    func lastBody(from member: Int) -> Data { transfers[member].body }
+
     /// Gives up the tries that are under way; libcurl closes their connections.
     func abandon() {
       for transfer in transfers { curl_multi_remove_handle(multi, transfer.easy) }
@@ -65,7 +68,7 @@
     // Without the empty `Expect`, libcurl asks for leave before it sends a large body.
     private let headers = curl_slist_append(curl_slist_append(nil, "Content-Type: application/json"), "Expect:")
     private let message = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
-    private var body = Data()
+    private(set) var body = Data()
 
     init?(to address: String, _ credentials: EtcdAccess.Credentials?) {
       guard let easy = curl_easy_init() else { return nil }

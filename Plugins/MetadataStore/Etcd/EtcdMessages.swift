@@ -54,9 +54,14 @@
       let refusal = try? JSONDecoder().decode(Refusal.self, from: body)
       let said = refusal?.message ?? String(decoding: body.prefix(200), as: UTF8.self)
       let line = String(String.UnicodeScalarView(said.unicodeScalars.prefix(200).filter { $0.value >= 32 }))
-      // The code 3 of gRPC is for an invalid argument.
+      // Every member would reject an invalid argument (3), a missing permission (7) or a missing login (16). The code 8
+      // is also that of a member which is merely overloaded.
+      let isFull = refusal?.code == 8 && said.contains("space exceeded")
+      let advice = isFull ? "; free some space in etcd, and run `etcdctl alarm disarm`" : ""
       return .failure(
-        EtcdFailure(reason: "unexpected response with HTTP status \(status): '\(line)'", isFinal: refusal?.code == 3))
+        EtcdFailure(
+          reason: "unexpected response with HTTP status \(status): '\(line)'\(advice)",
+          isFinal: isFull || [3, 7, 16].contains(refusal?.code ?? 0)))
     }
   }
 

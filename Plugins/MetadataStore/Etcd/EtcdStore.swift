@@ -15,7 +15,7 @@
     private static let rest = Duration.milliseconds(50)
     private static let idleMax = 8
 
-    private let access: EtcdAccess
+    let access: EtcdAccess
     private let lastMember = Atomic(0)
     /// The index of the endpoint that the next call tries first.
     package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
