@@ -42,6 +42,8 @@
     private var isWatched = false
     private var received = 0
     private var written = 0
+    /// Answers a client that gets no server.
+    private var refusal: (any RefusalDialogue)?
     /// Called once, when the channel has become active.
     var onActive: ((RelayHandler) -> Void)?
 
@@ -64,6 +66,26 @@
       other.handOnEarly()
       readIfWanted()
       other.readIfWanted()
+    }
+    /// Lets a dialogue answer the client in place of a server, for ten seconds at most.
+    func refuse(with dialogue: any RefusalDialogue) {
+      guard let context, !isOver else { return }
+      refusal = dialogue
+      let timeout = context.eventLoop.scheduleTask(in: .seconds(10)) { [channel = context.channel] in
+        channel.close(promise: nil)
+      }
+      context.channel.closeFuture.whenComplete { _ in timeout.cancel() }
+      let bytes = early.flatMap { Array(unwrapInboundIn($0).readableBytesView) }
+      early = []
+      answer(bytes, with: dialogue)
+      readIfWanted()
+    }
+    private func answer(_ bytes: [UInt8], with dialogue: any RefusalDialogue) {
+      guard let context, !isOutputEnding else { return }
+      let (reply, isLast) = dialogue.answer(bytes)
+      isOutputEnding = isLast || hasInputEnded
+      let sent = context.writeAndFlush(wrapOutboundOut(ByteBuffer(bytes: reply)))
+      if isOutputEnding { sent.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) } }
     }
     private func handOnEarly() {
       for data in early { partner?.write(data) }
@@ -88,11 +110,12 @@
       let bytes = unwrapInboundIn(data).readableBytes
       received += bytes
       counter.add(bytes)
+      if let refusal { return answer(Array(unwrapInboundIn(data).readableBytesView), with: refusal) }
       if let partner { partner.write(data) } else { early.append(data) }
     }
     func channelReadComplete(context: ChannelHandlerContext) { partner?.context?.flush() }
     func read(context: ChannelHandlerContext) {
-      if let other = partner?.context, other.channel.isWritable { context.read() } else { isReadWanted = true }
+      if refusal != nil || partner?.context?.channel.isWritable == true { context.read() } else { isReadWanted = true }
     }
     func channelWritabilityChanged(context: ChannelHandlerContext) {
       if context.channel.isWritable { partner?.readIfWanted() }

@@ -14,6 +14,8 @@
     ///
     /// The time that a paused cluster takes to resume does not count.
     public let waitMilliseconds: UInt64
+    /// How a client is refused; if it is nil, the connection is closed.
+    package var refusal: Refusal?
 
     /// Creates a route, which by default listens on a free port of the loopback address.
     public init(
@@ -26,11 +28,12 @@
     }
     /// The address that clients connect to.
     public var address: EngineAddress { EngineAddress(host: host, port: port) }
-    func opened(at port: Int) -> Route {
-      Route(endpoint, host: host, port: UInt16(clamping: port), waitMilliseconds: waitMilliseconds)
-    }
-    func leading(to endpoint: ClusterEndpoint) -> Route {
-      Route(endpoint, host: host, port: port, waitMilliseconds: waitMilliseconds)
+    func opened(at port: Int) -> Route { copy(endpoint, port: UInt16(clamping: port)) }
+    func leading(to endpoint: ClusterEndpoint) -> Route { copy(endpoint, port: port) }
+    private func copy(_ endpoint: ClusterEndpoint, port: UInt16) -> Route {
+      var route = Route(endpoint, host: host, port: port, waitMilliseconds: waitMilliseconds)
+      route.refusal = refusal
+      return route
     }
   }
 

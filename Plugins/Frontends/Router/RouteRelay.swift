@@ -19,6 +19,7 @@
       let client: any Channel
       let relay: NIOLoopBound<RelayHandler>
       var deadline: NIODeadline
+      let arrivedAt = NIODeadline.now()
       var waitMilliseconds = RouteRelay.retry.first
       var id: ObjectIdentifier { ObjectIdentifier(client) }
     }
@@ -34,6 +35,8 @@
       var links: [ObjectIdentifier: Link] = [:]
       /// Those who wait for an instance, by client channel.
       var waiting: [ObjectIdentifier: EventLoopPromise<Void>] = [:]
+      /// Since when the endpoint has had no instance; nil while it has one, or is resuming.
+      var emptySince: NIODeadline?
       var nextReport = NIODeadline.uptimeNanoseconds(0)
       /// Nobody is brought anywhere any more.
       var isOver = false
@@ -142,10 +145,7 @@
       if route.endpoint.isWaking {
         next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
       }
-      guard NIODeadline.now() < next.deadline else {
-        state.withLock { $0.statistics.refused += 1 }
-        return arrival.client.close(promise: nil)
-      }
+      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else { return refuse(arrival) }
       next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
       let later = next
       let ready = arrival.client.eventLoop.makePromise(of: Void.self)
@@ -164,6 +164,32 @@
         self.find(later)
       }
       if isOver { ready.succeed(()) }
+    }
+    /// Whether a client is better off with another host than with the rest of its waiting time.
+    private func isPointlessToWait(_ arrival: Arrival) -> Bool {
+      let (route, now) = (route, NIODeadline.now())
+      guard let since = noteEmptiness() else { return false }
+      return now > since + .milliseconds(Int64(clamping: route.waitMilliseconds))
+        && now > arrival.arrivedAt + .seconds(1)
+    }
+    /// Updates and returns the time since which the endpoint has had no instance, if clients can try other hosts.
+    @discardableResult
+    private func noteEmptiness() -> NIODeadline? {
+      let route = route
+      guard route.refusal?.hasOtherHosts == true else { return nil }
+      let isEmpty = route.endpoint.targets.isEmpty && !route.endpoint.isWaking
+      return state.withLock { state in
+        state.emptySince = isEmpty ? state.emptySince ?? .now() : nil
+        return state.emptySince
+      }
+    }
+    private func refuse(_ arrival: Arrival) {
+      state.withLock { $0.statistics.refused += 1 }
+      guard let refusal = route.refusal else { return arrival.client.close(promise: nil) }
+      Task {
+        guard let dialogue = await refusal.dialogue() else { return arrival.client.close(promise: nil) }
+        arrival.client.eventLoop.execute { arrival.relay.value.refuse(with: dialogue) }
+      }
     }
     /// Those who wait look again: something has changed.
     private func wake() {
@@ -188,6 +214,7 @@
     func follow() {
       let endpoint = route.endpoint
       cut { !endpoint.isCurrent($0) }
+      noteEmptiness()
       wake()
     }
     /// Cuts all, and turns away whoever comes.

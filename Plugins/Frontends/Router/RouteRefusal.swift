@@ -1,0 +1,24 @@
+#if Router
+  /// Tells one client, in the protocol of the database, why it gets no connection.
+  ///
+  /// The router calls it on one event loop, so it must not block.
+  package protocol RefusalDialogue: AnyObject, Sendable {
+    /// Consumes bytes from the client, and returns the reply and whether the connection is to be closed after it.
+    func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool)
+  }
+
+  extension Route {
+    /// How a route refuses a client for which it has found no instance.
+    package struct Refusal: Sendable {
+      /// Prepares the dialogue with one client; if it returns nil, the connection is closed without a reason.
+      package var dialogue: @Sendable () async -> (any RefusalDialogue)?
+      /// Whether clients can try other hosts.
+      ///
+      /// Once the endpoint has had no instance for the route's whole waiting time, new clients then wait for only a
+      /// second. They would otherwise reach their own timeout on every host, and never see the reason.
+      package var hasOtherHosts = false
+
+      package init(dialogue: @escaping @Sendable () async -> (any RefusalDialogue)?) { self.dialogue = dialogue }
+    }
+  }
+#endif
