@@ -72,7 +72,6 @@ import Testing
       ("host-unreachable", { $0.status.hostTroubles = ["host b has been unreachable for 4 s"] }),
       ("host-problem", { $0.status.hostTroubles = ["a problem of a later release"] }),
       ("too-few-hosts", { $0.status.processes = [host] }),
-      ("etcd-member-unreachable", { $0.failedEtcdMembers = [("b:7402", "refused")] }),
       ("region-unreachable", { $0.global?.regions[1].state = .silent }),
       ("region-behind", { $0.global?.regions[1].state = .copying }),
       ("region-behind", { $0.global?.regions[1].lagMilliseconds = 31_000 }),

@@ -10,9 +10,13 @@ import BorealisWire
 struct NodeMonitor: Sendable {
   /// The age in milliseconds at which a measurement of the disks is no longer reported.
   private static let diskValidity: UInt64 = 60_000
+  /// The lag in records that a node makes up for without a noticeable delay of commits.
+  static let negligibleLag: UInt64 = 1000
 
   /// The SCLs that a node lacked when it was found behind, and the time of that observation.
   private var lags: [NodeID: (targets: [ProtectionGroupID: LSN], since: Instant)] = [:]
+  /// The nodes that have caught up with the other copies since they last became reachable.
+  private var caughtUp: Set<NodeID> = []
   fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
   fileprivate var isMeasuringDisks = false
 
@@ -22,7 +26,7 @@ struct NodeMonitor: Sendable {
   /// records that it lacked when the lag began.
   mutating func observe(_ reports: [NodeReport], of groups: [GroupConfiguration], now: Instant) {
     var missing: [NodeID: [ProtectionGroupID: LSN]] = [:]
-    var stillBehind: Set<NodeID> = []
+    var (stillBehind, farBehind) = (Set<NodeID>(), Set<NodeID>())
     for group in groups {
       let copies = reports.filter { group.index(of: $0.place.node) != nil }.compactMap { report in
         report.segments[group.group].map { (node: report.place.node, scl: $0.scl) }
@@ -30,13 +34,23 @@ struct NodeMonitor: Sendable {
       guard let best = copies.map(\.scl).max() else { continue }
       for copy in copies where copy.scl < best {
         missing[copy.node, default: [:]][group.group] = best
+        if best.value - copy.scl.value > Self.negligibleLag { farBehind.insert(copy.node) }
         if let target = lags[copy.node]?.targets[group.group], copy.scl < target { stillBehind.insert(copy.node) }
       }
     }
+    let running = groups.isEmpty ? [] : reports.filter { $0.statistics != nil }.map(\.place.node)
+    caughtUp = Set(
+      running.filter {
+        caughtUp.contains($0) || !farBehind.contains($0) || lags[$0] != nil && !stillBehind.contains($0)
+      })
     lags = lags.filter { stillBehind.contains($0.key) }
     for (node, targets) in missing where lags[node] == nil { lags[node] = (targets, now) }
   }
 
+  /// Whether a node could acknowledge a new commit promptly, which it does only after all earlier records.
+  func isCurrent(_ node: NodeID, now: Instant) -> Bool {
+    caughtUp.contains(node) && (lagMilliseconds(of: node, now: now) ?? 0) <= 3000
+  }
   func lagMilliseconds(of node: NodeID, now: Instant) -> UInt64? {
     lags[node].map { now.nanoseconds(since: $0.since) / 1_000_000 }
   }
@@ -72,6 +86,7 @@ extension Cluster {
       result.availableCopies = min(result.availableCopies, available.intersection(group.rule.members).count)
       if !group.isWriteQuorum(available) { result.hasWriteQuorum = false }
     }
+    result.criticalMachines = criticalMachines(reports, volume.groups, now: SystemClock.now)
     return result
   }
 }

@@ -1,3 +1,4 @@
+import BorealisClusterModel
 import BorealisCore
 import BorealisReplicationPolicy
 import BorealisStorageBackend
@@ -8,11 +9,23 @@ import Synchronization
 
 // What is wrong with the storage, for those who operate the cluster.
 extension Cluster {
-  /// Tells of each node that was left out when the storage was opened: redundancy hides it.
+  /// Posts an event for each node that was left out when the storage was opened, because redundancy hides it.
+  ///
+  /// A node on another machine joins as soon as it starts, so there is one event for each such machine instead.
   func reportUnopenedNodes() {
+    let reports = fleet.remote == nil ? [] : fleet.reports(on: [])
+    var awaited: Set<String> = []
     for place in fleet.topology {
       guard let reason = whyUnopened(place.node) else { continue }
-      log.add(.storageNodeNotOpened(place.node.description, reason: reason))
+      guard let address = reports.first(where: { $0.place.node == place.node })?.machine?.address else {
+        log.add(.storageNodeNotOpened(place.node.description, reason: reason))
+        continue
+      }
+      guard awaited.insert(address).inserted else { continue }
+      let cause = reason.hasPrefix(address + ": ") ? String(reason.dropFirst(address.count + 2)) : reason
+      post(
+        "waitingForStorageNodes", "waiting for the storage nodes at \(address): \(cause)", level: .warning,
+        fields: ["address": address, "reason": cause])
     }
   }
   /// What is wrong with a node, from its statistics, which one that is down does not have; nil where nothing is known

@@ -120,6 +120,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var availableCopies: Int
     /// Whether the available copies of every protection group form a write quorum.
     public var hasWriteQuorum: Bool
+    /// The addresses of the machines without which too few complete, current copies would remain for a quorum.
+    ///
+    /// It is nil if the storage nodes run in this process.
+    public var criticalMachines: [String]?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -139,6 +143,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var staticMembers: [String]?
     /// The exclusion list of a custom endpoint; nil if it has none.
     public var excludedMembers: [String]?
+    /// The `host:port` addresses of the endpoint on all hosts; nil unless it listens in a multi-host cluster.
+    public var addresses: [String]?
+    /// A libpq connection string for the endpoint; nil unless the `borealis` command runs a PostgreSQL cluster.
+    public var connectionString: String?
   }
   /// The cluster's name.
   public var identifier: String
@@ -196,6 +204,12 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var definitionRevision: Int?
   /// Settings that were refused, could not be stored or wait for a restart of a process; nil if there are none.
   public var definitionProblems: [String]?
+  /// The machines, and whether the loss of each would be survived; nil if the storage nodes run in this process.
+  public var fleet: FleetStatus?
+  /// The Regions, the primary first; nil unless the `borealis` command runs the cluster as a Region.
+  public var regions: [Region]?
+  /// The availability of the writer endpoint; nil unless the `borealis` command runs the cluster.
+  public var availability: Availability?
 }
 
 extension Cluster {
@@ -217,7 +231,7 @@ extension Cluster {
     let remote = (fleet.remote as? any ProcessReporting)?.processSummary
     let reports = fleet.reports(on: groups)
     nodeMonitor.observe(reports, of: groups, now: SystemClock.now)
-    return ClusterStatus(
+    var status = ClusterStatus(
       identifier: identifier, engine: engine.name, replication: configuration.storage.replication.name,
       epoch: lastEpoch, vdl: vdl.value, groups: groups.count,
       instances: ordered.map { describe($0, vdl) }, nodes: describeNodes(reports, groups),
@@ -229,6 +243,9 @@ extension Cluster {
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
       formatLevel: host.openedVolume?.metadata.formatLevel ?? remote?.formatLevel ?? FormatLevel.first,
       processes: remote?.processes)
+    // A host describes the fleet itself, because the verdicts also depend on the other hosts.
+    if remote != nil, configuration.hostName == nil { status.describeFleet(FleetStatus()) }
+    return status
   }
   private func describeReaderScaling() -> String? {
     guard let scaler = readerScaling.scaler else { return nil }

@@ -12,7 +12,8 @@ extension HealthCheck {
 
   /// All rules.
   package static let rules: [Rule] =
-    [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + regionRules
+    [notRunning, notResponding, checkFailed] + instanceRules + storageRules + backupRules + hostRules + fleetRules
+    + regionRules
 
   /// The free space at which a storage node is about to reject writes, which is four chunks of its log.
   private static let fullDiskBytes: UInt64 = 64 << 20
@@ -137,7 +138,30 @@ extension HealthCheck {
       return problem(
         if: count > 0 && count < check.minHosts, "only \(count) of at least \(check.minHosts) hosts can be reached")
     },
-    Rule("etcd-member-unreachable", .warning) { _, seen in seen.failedEtcdMembers.map { ($0.address, $0.problem) } },
+  ]
+
+  private static let fleetRules: [Rule] = [
+    Rule("etcd-member-unreachable", .warning) { _, seen in
+      (seen.status.fleet?.etcdMembers ?? []).filter { $0.isHealthy == false }.map {
+        ($0.address, "etcd member \($0.address) is not healthy: \($0.problem ?? "")")
+      }
+    },
+    Rule("etcd-alarm", .warning) { _, seen in
+      Set((seen.status.fleet?.etcdMembers ?? []).flatMap(\.alarms)).sorted().map {
+        (nil, "etcd has the alarm \($0) and rejects writes, so failover is unavailable")
+      }
+    },
+    Rule("writer-port-unreachable", .warning) { _, seen in
+      (seen.status.fleet?.hosts ?? []).compactMap { host -> Problem? in
+        host.writerPortProblem.map { (host.name, "host \(host.name) cannot connect to the writer's port, \($0)") }
+      }
+    },
+    Rule("next-failure-not-survived", .warning) { _, seen in
+      (seen.status.fleet?.nextFailure.reasons ?? []).filter(\.isCertain).map { (nil, $0.message) }
+    },
+    Rule("next-failure-unknown", .unknown) { _, seen in
+      (seen.status.fleet?.nextFailure.reasons ?? []).filter { !$0.isCertain }.map { (nil, $0.message) }
+    },
   ]
 
   private static let regionRules: [Rule] = [

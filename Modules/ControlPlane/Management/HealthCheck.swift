@@ -26,7 +26,7 @@ package struct HealthCheck: Sendable {
     /// The stable name of the rule.
     package let reason: String
     package let severity: Severity
-    /// The node, instance, Region or etcd member that is affected, or nil for the whole cluster.
+    /// The node, instance, host, Region or etcd member that is affected, or nil for the whole cluster.
     package let subject: String?
     package let message: String
   }
@@ -55,8 +55,6 @@ package struct HealthCheck: Sendable {
     package var status: ClusterStatus
     /// The status of the global database, or nil if the cluster is not a Region.
     package var global: GlobalStatus?
-    /// The etcd members that did not serve a read.
-    package var failedEtcdMembers: [(address: String, problem: String)] = []
     /// The reason why `cluster.json` cannot be read, or nil if it can.
     package var clusterFileProblem: String?
     /// The current time in nanoseconds since 1970.

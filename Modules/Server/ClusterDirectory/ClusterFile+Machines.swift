@@ -52,12 +52,10 @@ extension ClusterFile {
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
     return options
   }
-  /// Reads a key through one etcd member, and returns why that failed, or nil if it succeeded; blocks for seconds.
-  package func problem(ofEtcdMember endpoint: String, in directory: String) -> String? {
-    do {
-      _ = try etcdStore([endpoint], bundle: bundlePath(in: directory)).value(of: "/borealis/\(identifier)/writer")
-      return nil
-    } catch { return (error as? MetadataStoreError)?.detail ?? "\(error)" }
+  /// Probes each member of a host's etcd, and returns nil if that is not possible; blocks for two seconds at most.
+  package func probeEtcd(in directory: String) -> [StoreMemberHealth]? {
+    let store = try? etcdStore(host?.etcd ?? [], bundle: bundlePath(in: directory))
+    return (store as? any ReplicatedClusterStore)?.probeMembers()
   }
   /// What the Region in `directory` is started with; nil where the cluster is none.
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {

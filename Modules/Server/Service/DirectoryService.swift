@@ -129,7 +129,7 @@ package struct DirectoryService: Sendable {
     let (host, engine) = (launcher.host, settings.engine)
     #if Router
       let listening = try await ListeningEndpoints.start(
-        cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, in: directory)
+        cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, of: host, in: directory)
     #else
       let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
     #endif
@@ -163,13 +163,17 @@ package struct DirectoryService: Sendable {
     if let region = launcher.region {
       surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
     }
+    let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
+    await addReports(to: &surroundings, launcher, engine, availability)
     await settings.start(with: &surroundings)
     let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
     let events = cluster.events
-    let status = if let host { await host.status() } else { await cluster.status() }
-    await report.begun(status.picture + "\n" + advice(file) + greeting(listening, isRegion: file.region != nil))
+    let current = if let host { await host.status() } else { await cluster.status() }
+    let status = await surroundings.onStatus(current)
+    let help = engine.flatMap { connectionHelp(status, $0) } ?? listening?.help
+    await report.begun(status.picture + "\n" + advice(file) + greeting(help, isRegion: file.region != nil))
     let saving = Task {
       for await event in events {
         switch event.kind {
@@ -182,6 +186,7 @@ package struct DirectoryService: Sendable {
     await stopping.wait()
     server.beginStop()
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
+    await availability.stop()
     await settings.stop()
     await listening?.stop()
     await cluster.stop()
@@ -190,6 +195,28 @@ package struct DirectoryService: Sendable {
     await saving.value
     await keeper.shared?.storeOrWarn()
     await report.finish()
+  }
+  /// Adds the Regions, the connection strings and the availability to each status, and serves the events of all hosts.
+  private func addReports(
+    to hooks: inout ManagementService.Hooks, _ launcher: ClusterLauncher, _ engine: ServerEngine?,
+    _ availability: AvailabilityKeeper
+  ) async {
+    let onStatus = hooks.onStatus
+    hooks.onStatus = { status in
+      var status = await onStatus(status)
+      if let global = launcher.region?.status { status.describeRegions(global) }
+      if let engine { status.describeConnections(engine) }
+      return status
+    }
+    if let host = launcher.host { MergedEvents.serve(host, with: &hooks) }
+    await availability.start(with: &hooks)
+  }
+  /// The psql commands for endpoints that clients reach through several hosts; nil if there are none.
+  private func connectionHelp(_ status: ClusterStatus, _ engine: ServerEngine) -> String? {
+    let lines = status.endpoints.filter { $0.addresses != nil }.compactMap { endpoint in
+      endpoint.connectionString.map { "endpoint \(endpoint.name):\n  \(engine.psql(target: $0))\n" }
+    }
+    return lines.isEmpty ? nil : "Connect with any PostgreSQL client:\n" + lines.joined()
   }
   private func advice(_ file: ClusterFile) -> String {
     let backup =
@@ -223,7 +250,7 @@ package struct DirectoryService: Sendable {
     return "  All \(copies) copies are on one disk, which receives each write \(copies) times; "
       + "consider `--replication single` for a single disk.\n"
   }
-  private func greeting(_ listening: ListeningEndpoints?, isRegion: Bool) -> String {
+  private func greeting(_ help: String?, isRegion: Bool) -> String {
     let word = ShellWord.quoted(directory)
     let lines = [
       ("sql --cluster \(word)", "run SQL on the writer"),
@@ -237,7 +264,7 @@ package struct DirectoryService: Sendable {
     let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }
     return """
 
-      The cluster runs. \(listening?.help ?? "")In another terminal:
+      The cluster runs. \(help ?? "")In another terminal:
       \(shown.joined(separator: "\n"))
       Ctrl-C stops it.
 

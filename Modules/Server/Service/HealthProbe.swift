@@ -40,18 +40,12 @@ package struct HealthProbe: Sendable {
       // A mistake in the file must not hide the other findings.
       var (file, fileProblem) = (ClusterFile?.none, "\(ClusterFile.path(in: directory)) is missing")
       do throws(ControlError) { file = try ClusterFile.load(from: directory) } catch { fileProblem = error.description }
-      let etcd = probeEtcd(file)
       var seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
       while Self.isInTransition(seen.status), .now < start + timeout / 2 {
         Thread.sleep(forTimeInterval: 0.25)
         seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
       }
-      while etcd.withLock({ $0.contains { $0.problem == Self.pending } }), .now < start + timeout {
-        Thread.sleep(forTimeInterval: 0.01)
-      }
-      seen.failedEtcdMembers = etcd.withLock { $0 }.compactMap { member in
-        member.problem.map { (member.address, "etcd member \(member.address) did not serve a read: \($0)") }
-      }
+      if let file { seen.status.describeEarlierFleet(file, in: directory) }
       if file == nil { seen.clusterFileProblem = fileProblem }
       return .observed(seen)
     } catch {
@@ -88,20 +82,5 @@ package struct HealthProbe: Sendable {
     var seen = HealthCheck.Observation(status, now: SystemClock.wallClock)
     seen.global = global
     return seen
-  }
-
-  private static let pending = "there was no response within the timeout"
-
-  /// Starts one read through each etcd member, because the hosts notice only the loss of a majority.
-  private func probeEtcd(_ file: ClusterFile?) -> Guarded<[(address: String, problem: String?)]> {
-    let addresses = file?.host?.etcd ?? []
-    let members = Guarded<[(address: String, problem: String?)]>(addresses.map { ($0, Self.pending) })
-    for (index, address) in addresses.enumerated() {
-      _ = WorkerThread("etcd probe") {
-        let problem = file?.problem(ofEtcdMember: address, in: directory)
-        members.withLock { $0[index].problem = problem }
-      }
-    }
-    return members
   }
 }

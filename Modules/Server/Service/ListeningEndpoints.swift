@@ -1,6 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisMachines
 import BorealisPostgreSQL
 import BorealisRouter
 import Foundation
@@ -13,19 +14,24 @@ import Foundation
     /// What people are told.
     let help: String
     private let cluster: Cluster
-    /// The address of this machine on which the endpoints listen.
-    private let host: String
+    /// Describes the route of an endpoint on this machine's address.
+    private let makeRoute: @Sendable (ClusterEndpoint, _ port: UInt16) -> Route
 
     /// Listens where the cluster's file says, or where there is room, and notes that in the file; nil for SQLite.
     ///
     /// - Throws: `ControlError` that names the port which is taken; nothing listens then.
     static func start(
       _ cluster: Cluster, _ file: inout ClusterFile, _ engine: ServerEngine?, _ forwarding: Forwarding,
-      in directory: String
+      of clusterHost: ClusterHost?, in directory: String
     ) async throws -> ListeningEndpoints? {
       guard let engine else { return nil }
       var ports = file.ports ?? [:]
       let host = engine.engine.options.host
+      let makeRoute: @Sendable (ClusterEndpoint, UInt16) -> Route = { endpoint, port in
+        var route = Route(endpoint, host: host, port: port)
+        route.refusal = PostgreSQLRefusal.refusal(for: endpoint, engine, host: clusterHost)
+        return route
+      }
       let router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
         LineWriter.errors.add("warning: \(error)")
       }
@@ -35,7 +41,7 @@ import Foundation
         for custom in cluster.customEndpoints { endpoints.append(try cluster.endpoint(custom.name)) }
         for endpoint in endpoints {
           let name = "\(endpoint.endpoint)"
-          let route = try await open(Route(endpoint, host: host, port: ports[name] ?? 0), router, directory)
+          let route = try await open(makeRoute(endpoint, ports[name] ?? 0), router, directory)
           ports[name] = route.port
           cluster.setAddress(route.address, ofEndpoint: name)
           lines.append("endpoint \(name):\n  \(engine.psql(route.address))")
@@ -50,7 +56,7 @@ import Foundation
           "DNS names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
           router: router, names: names, help: "Connect with any PostgreSQL client:\n\(lines.joined(separator: "\n"))\n",
-          cluster: cluster, host: host)
+          cluster: cluster, makeRoute: makeRoute)
       } catch {
         await router.stop()
         throw error
@@ -74,7 +80,7 @@ import Foundation
           let port = ports[custom.name] ?? 0
           let route = try await Self.explained(
             "endpoint '\(custom.name)'", "specify another port, or omit the port to use any free one"
-          ) { () async throws(RouterError) in try await router.open(Route(endpoint, host: host, port: port)) }
+          ) { () async throws(RouterError) in try await router.open(makeRoute(endpoint, port)) }
           cluster.setAddress(route.address, ofEndpoint: custom.name)
         }
       }

@@ -8,6 +8,9 @@ import Foundation
 
 /// The engine of a cluster whose instances are servers.
 package struct ServerEngine: Sendable {
+  /// The ports of the database servers of a host or a Region, which firewall rules rely on.
+  private static let serverPorts: ClosedRange<UInt16> = 7410...7441
+
   package let engine: PostgreSQLEngine
   /// The cluster's name.
   package let cluster: String
@@ -29,6 +32,8 @@ package struct ServerEngine: Sendable {
       var options = PostgreSQLOptions()
       options.hasAddressForEach = file.listeningHost == nil
       if let host = file.serverHost(in: directory) { (options.host, options.encryptsLocally) = (host, true) }
+      // No firewall stands between processes on the default loopback address, where many clusters may run.
+      if options.host != "127.0.0.1" { options.ports = Self.serverPorts }
       options.parameters = file.engineParameters
       let lastTries = Guarded<[String: Substring]>([:])
       options.onLog = { instance, line in
@@ -56,9 +61,11 @@ package struct ServerEngine: Sendable {
     }
   }
   /// What psql is told of an address.
-  package func target(_ address: EngineAddress) -> String {
+  package func target(_ address: EngineAddress) -> String { target(hosts: address.host, ports: "\(address.port)") }
+  /// Returns the connection string for comma-separated lists of hosts and ports.
+  func target(hosts: String, ports: String) -> String {
     // The certificate of another machine's server has the cluster's authority, and not this machine's address.
-    "host=\(address.host) port=\(address.port) user=\(engine.options.superuser) dbname=postgres "
+    "host=\(hosts) port=\(ports) user=\(engine.options.superuser) dbname=postgres "
       + "sslmode=\(isOfHost ? "verify-ca" : "verify-full") "
       + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
   }
@@ -76,9 +83,9 @@ package struct ServerEngine: Sendable {
     return String(line)
   }
   /// How to connect with psql to an address, for a shell.
-  package func psql(_ address: EngineAddress) -> String {
-    let target = target(address)
-    return
-      "PGPASSWORD=$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster)))) psql \(ShellWord.quoted(target, in: "\""))"
+  package func psql(_ address: EngineAddress) -> String { psql(target: target(address)) }
+  /// Returns the shell command that runs psql with a connection string.
+  func psql(target: String) -> String {
+    "PGPASSWORD=$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster)))) psql \(ShellWord.quoted(target, in: "\""))"
   }
 }

@@ -60,10 +60,10 @@ final class StartReport: Sendable {
 package func line(_ event: ClusterEvent) -> String {
   line(time: event.time, level: event.level.rawValue, text: event.description)
 }
-package func line(time: UInt64, level: String, text: String) -> String {
+package func line(time: UInt64, level: String, text: String, host: String? = nil) -> String {
   // The time is local, because that is how commands read a time without an offset.
   let seconds = Int(time / 1_000_000_000)
   let local = TimestampFormatter.dateAndTime(seconds, offset: TimeZoneRules.local.offset(seconds).seconds)
   let clock = String(local.suffix(8)) + String(format: ".%03d", Int(time / 1_000_000 % 1000))
-  return "\(clock)  \(level == "info" ? "" : level + ": ")\(printable(text))"
+  return "\(clock)  \(host.map { "[\(printable($0))] " } ?? "")\(level == "info" ? "" : level + ": ")\(printable(text))"
 }

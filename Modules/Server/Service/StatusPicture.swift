@@ -12,7 +12,7 @@ extension ClusterStatus {
       "release \(release ?? FormatLevel.firstRelease)   format level \(formatLevel ?? FormatLevel.first)",
     ]
     if let certificateAuthority { lines.append("certificate authority \(certificateAuthority)") }
-    lines.append("")
+    lines += summaryLines + [""]
     let hasHosts = instances.contains { $0.host != nil }
     lines += table(
       [
@@ -55,13 +55,14 @@ extension ClusterStatus {
       guard let count = node.messagesMalformed, count > 0 else { continue }
       lines.append("  \(node.identifier): malformed messages rejected: \(count); compare the releases of all processes")
     }
-    lines += processLines + [""]
+    lines += fleetLines + regionLines + processLines + [""]
     lines += table(
       ["endpoint", "leads to"] + (isServed ? ["address"] : []),
       endpoints.map {
         [$0.name, $0.members.isEmpty ? "no instances" : $0.members.joined(separator: " ")]
           + (isServed ? [$0.address ?? ""] : [])
       })
+    lines += connectionLines
     if let backup { lines += [""] + backup.lines }
     if let underWay { lines += ["", "in progress:"] + underWay.map { "  \($0)" } }
     if let last = failovers.last {

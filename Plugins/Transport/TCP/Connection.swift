@@ -146,6 +146,7 @@ struct Connection {
       let name = Self.printable(Array(hello.cluster.utf8))
       throw FrameError(reason: "the peer belongs to cluster '\(name)', not to '\(exchange.cluster)'")
     }
+    exchange.note(certificateName: certificate?.text, at: outlet)
     (isGreeted, reader.bodyMax) = (true, Frame.bodyMax)
   }
 

@@ -24,6 +24,8 @@ final class Exchange: Sendable {
     var peers: Set<PeerID> = []
     /// The name in the other end's certificate, if that is an application's.
     var application: String?
+    /// The common name of the other end's certificate.
+    var certificateName: String?
   }
   private struct State: Sendable {
     /// The oldest first.
@@ -125,6 +127,9 @@ final class Exchange: Sendable {
       for line in state.lines where line.hello.map({ $0.versions.upperBound < new }) == true { line.outlet.cut() }
     }
   }
+  func note(certificateName: String?, at outlet: Outlet) {
+    change(outlet) { line, _ in line.certificateName = certificateName }
+  }
   func countUnknownMessage(at outlet: Outlet) { change(outlet) { line, _ in line.unknownMessages += 1 } }
   var remoteProcesses: [PeerID: RemoteProcess] {
     var found: [PeerID: RemoteProcess] = [:]
@@ -132,10 +137,8 @@ final class Exchange: Sendable {
       let release = line.hello?.release ?? FormatLevel.firstRelease
       let level = Int(line.hello?.versions.upperBound ?? 0)
       let application = line.application.map { RemoteProcess.Application(name: $0, highestFormatLevel: level) }
-      for peer in line.peers {
-        found[peer, default: RemoteProcess(release: release, application: application)].unknownMessages +=
-          line.unknownMessages
-      }
+      let process = RemoteProcess(release: release, application: application, certificateName: line.certificateName)
+      for peer in line.peers { found[peer, default: process].unknownMessages += line.unknownMessages }
     }
     return found
   }

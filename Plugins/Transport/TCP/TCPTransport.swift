@@ -19,6 +19,8 @@ package struct RemoteProcess: Hashable, Sendable {
   package var unknownMessages: UInt64 = 0
   /// Nil for a process with full access.
   package var application: Application?
+  /// The common name of its certificate; nil without TLS.
+  package var certificateName: String?
 }
 
 /// Decides, on the connection's thread, whether an application's message is delivered to its peer.
@@ -109,6 +111,8 @@ public final class TCPTransport: Transport {
   package func acceptApplications(through filter: @escaping ApplicationFilter) {
     exchange.acceptApplications(through: filter)
   }
+  /// The common name of this process's certificate; nil without TLS.
+  package var certificateName: String? { exchange.tls?.name.text }
   /// Whether this process has an application's bundle.
   package var isApplication: Bool { exchange.tls?.name.application != nil }
   /// The time at which this process's bundle expires, in seconds since 1970; nil without TLS.

@@ -13,6 +13,7 @@ struct CertificateName: Sendable {
     let count = borealis_tls_name(certificate, &name, Int32(name.count))
     bytes = Array(name.prefix(max(0, Int(count))))
   }
+  var text: String { Connection.printable(bytes) }
   var isNode: Bool { bytes.starts(with: (ClusterAuthority.Role.node.rawValue + " ").utf8) }
   /// The name of the application, or nil for any other role.
   ///

@@ -10,9 +10,12 @@ extension ClusterHost {
   /// Returns the status of the whole cluster.
   ///
   /// It contains the instances of every host that responds within one second, and the volume as the writer's host sees
-  /// it. Unreachable hosts and other problems are listed in `hostTroubles`.
+  /// it. Unreachable hosts and other problems are listed in `hostTroubles`. `fleet` describes the machines, after a
+  /// probe of etcd that can take two seconds.
   public func status() async -> ClusterStatus {
+    let etcd = await monitor.etcdMembers()
     var status = await cluster.status()
+    var replies = [name: status]
     let (now, others) = (SystemClock.now, watch.hosts.filter { $0.report.state.name != name })
     let (appointment, controlHeardAt, storeTrouble) = state.withLock {
       ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble)
@@ -33,6 +36,7 @@ extension ClusterHost {
         }
         continue
       }
+      replies[host] = theirs
       status.instances += theirs.instances
       status.failovers += theirs.failovers
       troubles += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
@@ -64,6 +68,8 @@ extension ClusterHost {
     status.processes = processes.map(\.status)
     troubles += processes.flatMap { $0.problems(among: processes) }
     status.hostTroubles = troubles.isEmpty ? nil : troubles
+    status.describeFleet(fleet(replies, etcd: etcd), localHost: name)
+    status.listEndpointAddresses(replies)
     return status
   }
   private static func writerFailurePrefix(of host: String) -> String { "host \(host) could not start the writer: " }
@@ -186,6 +192,7 @@ extension ClusterHost {
     let reply = try await (desk.withLock { $0 } ?? ManagementService(cluster)).handleHere(request)
     guard case .status(var status) = reply else { return reply }
     status.hostTroubles = (status.hostTroubles ?? []) + writerFailures
+    status.fleet = ownProbes
     return .status(status)
   }
 

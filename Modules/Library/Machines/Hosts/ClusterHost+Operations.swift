@@ -11,22 +11,57 @@ extension ClusterHost {
     guard let writerHost, let other = watch.hosts.first(where: { $0.report.state.name == writerHost }) else {
       throw ManagementError(.refused, "no reachable host runs the writer; `borealis status` shows why")
     }
-    let bytes = try? await link.desk.call(other.peer, .host, bytes: HostRequest.perform(operation).json)
+    return try await send(operation, to: other)
+  }
+
+  /// Performs an operation on each other host that can run the writer, concurrently and with a timeout of 3 seconds.
+  ///
+  /// - Parameter operation: Returns the operation for the host of that name.
+  package func performOnOtherHosts(_ operation: (String) -> ManagementOperation) async -> [(
+    host: String, result: Result<[String: String], ManagementError>
+  )] {
+    let deadline = SystemClock.now.advanced(byMilliseconds: 3000)
+    let calls = watch.hosts.filter { $0.report.state.name != name && $0.report.state.isCandidate }.map { other in
+      let (host, operation) = (other.report.state.name, operation(other.report.state.name))
+      let call = Task { () -> Result<[String: String], ManagementError> in
+        guard SystemClock.now.nanoseconds(since: other.at) < FailureDetector.silence else {
+          return .failure(ManagementError(.failed, "host \(host) is unreachable"))
+        }
+        // Release 0.2.0 sends no process report, and has no operations.
+        guard other.report.process != nil else { return .failure(.unsupported(operation, by: "host \(host)")) }
+        do throws(ManagementError) {
+          return .success(try await self.send(operation, to: other, while: { SystemClock.now < deadline }))
+        } catch { return .failure(error) }
+      }
+      return (host, call)
+    }
+    var results: [(host: String, result: Result<[String: String], ManagementError>)] = []
+    for (host, call) in calls { results.append((host, await call.value)) }
+    return results
+  }
+
+  private func send(
+    _ operation: ManagementOperation, to other: HostWatch.Heard,
+    while isWanted: @escaping @Sendable () -> Bool = { true }
+  ) async throws(ManagementError) -> [String: String] {
+    let host = other.report.state.name
+    let bytes = try? await link.desk.call(
+      other.peer, .host, bytes: HostRequest.perform(operation).json, while: isWanted)
     // A host replies to a request that it cannot decode with an empty body.
-    if bytes?.isEmpty == true { throw .unsupported(operation, by: "host \(writerHost)") }
+    if bytes?.isEmpty == true { throw .unsupported(operation, by: "host \(host)") }
     switch bytes.flatMap({ HostReply(json: $0) }) {
     case .performed(let results): return results
     case .failed(let error): throw error
     default:
       throw ManagementError(
-        .failed, "host \(writerHost) did not reply to '\(operation.name)'; check its effect before you repeat it",
+        .failed, "host \(host) did not reply to '\(operation.name)'; check its effect before you repeat it",
         reason: .outcomeUnknown)
     }
   }
 
   /// Performs an operation that another host has forwarded.
   func answer(operation: ManagementOperation) async -> HostReply {
-    guard state.withLock({ $0.roll.appointment?.host }) == name else {
+    guard !operation.runsOnWriterHost || state.withLock({ $0.roll.appointment?.host }) == name else {
       return .failed(ManagementError(.refused, "host \(name) no longer runs the writer; try again"))
     }
     let service = desk.withLock { $0 } ?? ManagementService(cluster)

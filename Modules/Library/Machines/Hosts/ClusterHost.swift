@@ -81,6 +81,7 @@ public final class ClusterHost: Sendable {
   let watch: HostWatch
   let keys: ClusterKeys?
   let secrets: SecretReplica?
+  let monitor: FleetMonitor
   /// Answers the peers that send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
   let state: Guarded<State>
@@ -93,6 +94,7 @@ public final class ClusterHost: Sendable {
   private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?) {
     (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
     secrets = SecretReplica(of: cluster)
+    monitor = FleetMonitor(options.failover?.store) { cluster.post($0, $1, level: $2) }
     var own = HostState(name: name)
     own.isCandidate = keys != nil
     let address = link.desk.transport.address?.description
@@ -189,6 +191,7 @@ public final class ClusterHost: Sendable {
     if let keys {
       _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } }
     }
+    startMonitoring()
     let duty = Task { await HostRoleController(self).run() }
     await cluster.setAtEnd { [self] in
       duty.cancel()

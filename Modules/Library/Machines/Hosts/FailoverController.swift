@@ -16,6 +16,7 @@ public final class FailoverController: Sendable {
     var proposal: FailoverPolicy.Proposal?
     /// The last appointment that this control has made.
     var made: FailoverPolicy.Proposal?
+    var reachesStore = false
   }
   /// Time between two decisions, two reports, and two reads of the store, in milliseconds.
   private static let (deciding, reporting, reading): (UInt64, UInt64, UInt64) = (25, 500, 1000)
@@ -79,11 +80,13 @@ public final class FailoverController: Sendable {
     }
   }
   private func report() {
-    let (appointment, made) = state.withLock { ($0.arbiter.roll.appointment, $0.made) }
+    let (appointment, made, reachesStore) = state.withLock { ($0.arbiter.roll.appointment, $0.made, $0.reachesStore) }
     let reason = made?.appointment == appointment ? made?.reason.message : nil
     link.desk.tell(
       .controlReport,
-      ControlReport(appointment: appointment, reason: reason, machine: Self.machine, process: link.desk.processReport))
+      ControlReport(
+        appointment: appointment, reason: reason, machine: Self.machine, reachesStore: reachesStore,
+        process: link.desk.processReport))
   }
   private static let machine: String = {
     var name = [CChar](repeating: 0, count: 256)
@@ -110,6 +113,7 @@ public final class FailoverController: Sendable {
         if !isAway { onEvent(.warning, "\(error.detail); the cluster keeps running, but failover is unavailable") }
         isAway = true
       }
+      state.withLock { [isAway] in $0.reachesStore = !isAway }
       proposed.wait(milliseconds: isAway ? 100 : Self.reading)
     }
   }

@@ -58,6 +58,8 @@ struct ControlReport: Sendable, Codable {
   var reason: String?
   /// The name of the machine that the failover controller runs on.
   var machine: String?
+  /// Whether its last request to the cluster store succeeded.
+  var reachesStore: Bool?
   var process: ProcessReport?
 }
 

@@ -9,8 +9,11 @@ import Foundation
 /// `borealis status`.
 struct StatusCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "status", abstract: "Show the instances, storage nodes and endpoints of a running cluster.",
+    commandName: "status", abstract: "Show the instances, storage nodes, machines and endpoints of a running cluster.",
     discussion: """
+      The status also shows for how long the writer was unavailable in the last 30 days. For a cluster on several \
+      machines, it shows each etcd member and whether the loss of each machine would be survived.
+
       Examples:
         borealis status /srv/orders --watch
         borealis status /srv/orders --json
@@ -23,7 +26,10 @@ struct StatusCommand: ParsableCommand {
     let client = try ControlClient(directory: directory)
     repeat {
       try client.ask(ControlRequest(.status), within: 2 * ControlClient.patience) { reply in
-        guard case .status(let status) = reply else { return }
+        guard case .status(var status) = reply else { return }
+        if status.release == nil, let file = try? ClusterFile.load(from: directory) {
+          status.describeEarlierFleet(file, in: directory)
+        }
         if json {
           let encoder = JSONEncoder()
           encoder.outputFormatting = [.sortedKeys]
@@ -36,23 +42,6 @@ struct StatusCommand: ParsableCommand {
       fflush(nil)
       if watch { Thread.sleep(forTimeInterval: 1) }
     } while watch
-  }
-}
-
-/// `borealis events`.
-struct EventsCommand: ParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "events", abstract: "Show the event log of a running cluster.")
-  @Argument(help: "The cluster directory.") var directory: String
-  @Flag(help: "Keep printing new events until you press Ctrl-C.") var follow = false
-
-  func run() throws {
-    let client = try ControlClient(directory: directory, duringStart: true)
-    try client.ask(ControlRequest("events", ["follow": follow ? "yes" : "no"])) { reply in
-      guard case .event(let time, let level, let text) = reply else { return }
-      print(line(time: time, level: level, text: text))
-      fflush(nil)
-    }
   }
 }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import BorealisService
 import Foundation
@@ -17,7 +18,9 @@ struct EndpointCommand: ParsableCommand {
         borealis endpoint add /srv/orders analytics --static-members demo-2
         borealis endpoint list /srv/orders
       """,
-    subcommands: [Add.self, Modify.self, Remove.self, List.self, NoCommand<EndpointCommand>.self],
+    subcommands: [
+      Add.self, Modify.self, Remove.self, List.self, ConnectionString.self, NoCommand<EndpointCommand>.self,
+    ],
     defaultSubcommand: NoCommand<EndpointCommand>.self)
 
   /// What an endpoint leads to.
@@ -117,6 +120,32 @@ struct EndpointCommand: ParsableCommand {
           ]
         })
       print(lines.joined(separator: "\n"))
+    }
+  }
+  /// `borealis endpoint connection-string`.
+  struct ConnectionString: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "connection-string", abstract: "Print the libpq connection string of a PostgreSQL endpoint.",
+      discussion: """
+        In a multi-host cluster, the string lists all hosts, and has timeouts with which a client moves on from a \
+        machine that does not respond. It contains no password.
+        """)
+    @Argument(help: "The cluster directory.") var directory: String
+    @Argument(help: "The endpoint: cluster (the writer), reader, or a custom endpoint.") var name = "cluster"
+
+    func run() throws {
+      let all = try EndpointCommand.endpoints(ControlClient(directory: directory))
+      guard let endpoint = all.first(where: { $0.name == (name == "writer" ? "cluster" : name) }) else {
+        throw ControlError(
+          "there is no endpoint named '\(name)'; use one of \(all.map(\.name).joined(separator: ", "))")
+      }
+      guard let text = endpoint.connectionString else {
+        throw ControlError(
+          endpoint.address == nil
+            ? "endpoint '\(name)' does not listen on a port, as in every SQLite cluster; use `borealis sql --cluster`"
+            : "the cluster runs an earlier release, which reports no connection string; restart it with this one")
+      }
+      print(text)
     }
   }
 

@@ -1,0 +1,60 @@
+import BorealisCore
+import BorealisInstanceHost
+import BorealisReplicationPolicy
+import BorealisStorageFleet
+import BorealisStorageNode
+import BorealisVolume
+import BorealisWire
+
+/// The state of this process's writer at one moment.
+package struct WriterProgress: Hashable, Sendable {
+  package var epoch: UInt64
+  package var vdl: UInt64
+  /// Whether the writer accepts connections and a write quorum of storage nodes runs, or the cluster is paused.
+  package var isReady: Bool
+  /// Whether any commit waits for the storage nodes.
+  package var hasWaitingCommits: Bool
+
+  package init(epoch: UInt64, vdl: UInt64, isReady: Bool, hasWaitingCommits: Bool) {
+    (self.epoch, self.vdl, self.isReady, self.hasWaitingCommits) = (epoch, vdl, isReady, hasWaitingCommits)
+  }
+}
+
+// Whether the cluster can commit now, and whether it could after the loss of a machine.
+extension Cluster {
+  /// The state of the writer; nil unless this process runs one that is available or paused.
+  package var writerProgress: WriterProgress? {
+    guard hasWriter || isDormant, let volume, !volume.isFenced, !volume.hasEnded else { return nil }
+    return WriterProgress(
+      epoch: UInt64(volume.epoch.value), vdl: volume.vdl.value, isReady: volume.hasWriteQuorum,
+      hasWaitingCommits: volume.statistics.waiters > 0)
+  }
+
+  /// Returns the machines without which some protection group would lack a quorum; nil if all nodes are local.
+  func criticalMachines(_ reports: [NodeReport], _ groups: [GroupConfiguration], now: Instant) -> [String]? {
+    var usable: [NodeID: (machine: String, report: NodeReport)] = [:]
+    var all: Set<String> = []
+    for report in reports {
+      guard let machine = report.machine.map({ FleetStatus.machine(at: $0.address) }) else { continue }
+      all.insert(machine)
+      guard let statistics = report.statistics, !statistics.isFull, !statistics.isFailed,
+        nodeMonitor.isCurrent(report.place.node, now: now)
+      else { continue }
+      usable[report.place.node] = (machine, report)
+    }
+    guard !all.isEmpty else { return nil }
+    var critical: Set<String> = []
+    for group in groups {
+      var copies: [String: MemberSet] = [:]
+      for (index, member) in group.members.enumerated() {
+        guard let (machine, report) = usable[member.node], report.segments[group.group] != nil else { continue }
+        copies[machine, default: []].formUnion(MemberSet(member: index))
+      }
+      func suffices(_ set: MemberSet) -> Bool { group.isWriteQuorum(set) && group.isReadQuorum(set) }
+      let available = copies.values.reduce(MemberSet(rawValue: 0)) { $0.union($1) }
+      guard suffices(available) else { return all.sorted() }
+      for (machine, own) in copies where !suffices(available.subtracting(own)) { critical.insert(machine) }
+    }
+    return critical.sorted()
+  }
+}

@@ -1,0 +1,140 @@
+import Borealis
+import BorealisLeadership
+import BorealisSystem
+import BorealisTCP
+
+// What a host knows about the machines of its cluster, for the status.
+extension ClusterHost {
+  /// Probes etcd and the writer's port until the host stops.
+  func startMonitoring() {
+    guard keys != nil else { return }
+    Task { [self] in
+      while !link.desk.isClosed {
+        let address = writerReport?.writer?.address
+        await monitor.tick(writer: address.map { TCPAddress(host: $0.host, port: $0.port) })
+        try? await Task.sleep(for: .seconds(1))
+      }
+    }
+  }
+  /// The recent report of the host that is assigned the writer, which may be this one.
+  private var writerReport: HostReport? {
+    let (own, assigned) = state.withLock { ($0.report, $0.roll.appointment?.host) }
+    if assigned == name { return own }
+    let now = SystemClock.now
+    return watch.hosts.first {
+      $0.report.state.name == assigned && now.nanoseconds(since: $0.at) < FailureDetector.silence
+        && link.desk.transport.isListening($0.peer)
+    }?.report
+  }
+  /// The epoch of the writer, if its host reports that it accepts connections and reaches a write quorum.
+  package var reportedWriterEpoch: UInt64? {
+    guard let report = writerReport, report.state.reachesQuorum else { return nil }
+    return report.writer.map { UInt64($0.epoch) }
+  }
+  /// Why this host's endpoints may have no writer, in words that a client without a password may see.
+  package var reasonForNoWriter: String {
+    let (reachesQuorum, assigned, lacksStore) = state.withLock {
+      ($0.report.state.reachesQuorum, $0.roll.appointment?.host, $0.storeTrouble != nil)
+    }
+    guard reachesQuorum else { return "host \(name) cannot reach a write quorum of storage nodes" }
+    let failover = lacksStore ? ", and etcd is unavailable" : ""
+    guard let assigned else { return "no host has been assigned the writer" + failover }
+    guard let report = writerReport else { return "the writer's host \(assigned) is unreachable" + failover }
+    guard report.writer != nil else { return "host \(assigned) has not started the writer" + failover }
+    return "host \(name) cannot connect to the database server on host \(assigned)"
+  }
+
+  /// This host's probe of the writer's port, which its reply to another host's request for the status contains.
+  var ownProbes: FleetStatus {
+    var host = FleetStatus.Host(name: name, machine: "")
+    (host.reachesWriterPort, host.writerPortProblem) = monitor.writerPort
+    return FleetStatus(hosts: [host])
+  }
+
+  /// Describes the hosts, the failover controllers and etcd.
+  ///
+  /// - Parameters:
+  ///   - replies: The status of each host that has answered, including this one.
+  ///   - etcd: The result of a recent probe.
+  func fleet(_ replies: [String: ClusterStatus], etcd: [StoreMemberHealth]?) -> FleetStatus {
+    let (own, assigned, controllers) = state.withLock { ($0.report, $0.roll.appointment?.host, $0.controllers) }
+    let others = watch.hosts.filter { $0.report.state.name != name }.map { (peer: $0.peer, report: $0.report) }
+    let reports = (others + [(peer: link.desk.peer, report: own)]).filter { $0.report.state.isCandidate }
+    let nodes = replies[name]?.nodes ?? []
+    let remote = link.desk.transport.remoteProcesses
+    // The services of a machine share one certificate, which identifies the machine of a process without an address.
+    var owners: [String: Set<String>] = [:]
+    for machine in link.heard().values {
+      guard let certificate = remote[machine.peer]?.certificateName else { continue }
+      let names = machine.state.nodes.map { "\(NodeID($0.number))" }
+      owners[certificate, default: []].formUnion(nodes.filter { names.contains($0.identifier) }.compactMap(\.machine))
+    }
+    func certificate(_ peer: PeerID) -> String? {
+      peer == link.desk.peer ? (link.desk.transport as? TCPTransport)?.certificateName : remote[peer]?.certificateName
+    }
+    func owner(_ peer: PeerID) -> String? {
+      certificate(peer).flatMap { owners[$0]?.count == 1 ? owners[$0]?.first : nil }
+    }
+    let hosts = reports.map { peer, report in
+      let listening = FleetStatus.machine(at: report.address ?? report.state.name)
+      let machine = nodes.contains { $0.machine == listening } ? listening : owner(peer) ?? listening
+      var host = FleetStatus.Host(name: report.state.name, machine: machine)
+      guard let reply = replies[host.name] else { return host }
+      (host.isReachable, host.isWriter) = (true, host.name == assigned && report.writer != nil)
+      host.canRunWriter = report.state.reachesQuorum && report.state.duty != .failed
+      host.release = reply.release ?? FormatLevel.firstRelease
+      host.unreachableNodes = reply.nodes.filter { !$0.isRunning }.map(\.identifier)
+      let probes = (host.name == name ? ownProbes : reply.fleet)?.hosts.first
+      (host.reachesWriterPort, host.writerPortProblem) = (probes?.reachesWriterPort, probes?.writerPortProblem)
+      return host
+    }
+    for (host, entry) in zip(hosts, reports) {
+      if let certificate = certificate(entry.peer) { owners[certificate, default: []].insert(host.machine) }
+    }
+    let connected = controllers.filter { link.desk.transport.isListening($0.key) }.map { peer, report in
+      FleetStatus.Controller(
+        machine: owner(peer), hostName: report.machine, release: report.process?.release ?? FormatLevel.firstRelease,
+        reachesEtcd: report.reachesStore)
+    }
+    // Controllers connect only to hosts that can run the writer.
+    return FleetStatus(
+      hosts: hosts.sorted { $0.name < $1.name },
+      controllers: keys == nil
+        ? nil : connected.sorted { ($0.machine ?? "", $0.hostName ?? "") < ($1.machine ?? "", $1.hostName ?? "") },
+      etcdMembers: etcd?.map(FleetStatus.EtcdMember.init))
+  }
+
+  /// The machines with storage nodes on which no host is known.
+  package var machinesWithoutHost: [String] {
+    let addresses = watch.hosts.compactMap(\.report.address) + [state.withLock { $0.report.address }].compactMap(\.self)
+    let known = Set(addresses.map(FleetStatus.machine(at:)))
+    return Set(link.addresses.map(\.host)).subtracting(known).sorted()
+  }
+}
+
+extension ClusterStatus {
+  /// Adds to each endpoint the addresses at which clients reach it through any host.
+  ///
+  /// A connection string outlives an outage, so the list includes hosts that are unreachable now. If fewer than three
+  /// hosts are known, as at the first start, the machines of the storage nodes are assumed to run the others.
+  mutating func listEndpointAddresses(_ replies: [String: ClusterStatus]) {
+    guard let fleet else { return }
+    var places: [(machine: String, reply: ClusterStatus?)] = fleet.hosts.map { ($0.machine, replies[$0.name]) }
+    if fleet.machines.contains(where: { $0.isLocal && !$0.storageNodes.isEmpty }) {
+      let rest = fleet.machines.filter { one in
+        !one.storageNodes.isEmpty && !places.contains { $0.machine == one.address }
+      }
+      places += rest.prefix(max(0, 3 - places.count)).map { ($0.address, nil) }
+    }
+    func port(_ endpoint: Endpoint?) -> UInt16? { endpoint?.address?.split(separator: ":").last.flatMap { UInt16($0) } }
+    for (index, endpoint) in endpoints.enumerated() {
+      guard let own = port(endpoint) else { continue }
+      let addresses = places.compactMap { machine, reply -> String? in
+        // A custom endpoint exists only on the hosts on which it was added.
+        let found = port(reply?.endpoints.first { $0.name == endpoint.name }) ?? (endpoint.kind == nil ? own : nil)
+        return found.map { TCPAddress(host: machine, port: $0).description }
+      }
+      endpoints[index].addresses = addresses.sorted()
+    }
+  }
+}

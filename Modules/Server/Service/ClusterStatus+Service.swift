@@ -1,0 +1,56 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+
+// The parts of a status that the cluster itself does not know.
+extension ClusterStatus {
+  /// Adds the Regions of the global database.
+  mutating func describeRegions(_ global: GlobalStatus) {
+    regions = global.regions.map { one in
+      var region = Region(
+        name: one.name, isPrimary: one.name == global.primary, isLocal: one.name == global.region,
+        state: one.state.rawValue)
+      (region.lagMilliseconds, region.release, region.problem) = (one.lagMilliseconds, one.release, one.trouble)
+      return region
+    }
+  }
+
+  /// Adds a libpq connection string to each endpoint that listens.
+  mutating func describeConnections(_ engine: ServerEngine) {
+    for (index, endpoint) in endpoints.enumerated() {
+      guard let own = endpoint.address else { continue }
+      let addresses = (endpoint.addresses ?? [own]).compactMap { address -> (host: String, port: Substring)? in
+        address.split(separator: ":").last.map { (FleetStatus.machine(at: address), $0) }
+      }
+      let ports = Set(addresses.map(\.port)).count == 1 ? addresses.prefix(1).map(\.port) : addresses.map(\.port)
+      // A client that waits for a machine without power gives up after 5 s when it connects, and after 15 s otherwise.
+      let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
+      endpoints[index].connectionString =
+        engine.target(hosts: addresses.map(\.host).joined(separator: ","), ports: ports.joined(separator: ","))
+        + (engine.isOfHost ? timeouts : "")
+    }
+  }
+
+  /// Describes the fleet for a process of release 0.2.0, from its status and a probe of etcd; blocks for seconds.
+  ///
+  /// That release does not report the machines of its hosts and failover controllers. `borealis join` names a host
+  /// after its zone, which identifies the machine. Any other host may be an application, which cannot run the writer.
+  package mutating func describeEarlierFleet(_ file: ClusterFile, in directory: String) {
+    guard fleet == nil, nodes.contains(where: { $0.address != nil }) else { return }
+    guard let own = file.host else { return describeFleet(FleetStatus()) }
+    let hosts = Set(instances.compactMap(\.host) + [own.name]).sorted().map { name in
+      let machines = Set(nodes.filter { $0.zone == name }.compactMap(\.machine))
+      let machine = name == own.name ? FleetStatus.machine(at: own.listen) : machines.count == 1 ? machines.first : nil
+      var host = FleetStatus.Host(name: name, machine: machine ?? name)
+      (host.isReachable, host.canRunWriter) = (true, machine == nil ? nil : true)
+      host.isWriter = instances.contains { $0.host == name && $0.role == "writer" }
+      if name == own.name { host.release = release ?? FormatLevel.firstRelease }
+      return host
+    }
+    let hasNoController = hostTroubles?.contains { $0.hasPrefix("no control is ") } == true
+    let probed = FleetStatus(
+      hosts: hosts, controllers: hasNoController ? [] : nil,
+      etcdMembers: file.probeEtcd(in: directory)?.map(FleetStatus.EtcdMember.init))
+    describeFleet(probed, localHost: own.name)
+  }
+}

@@ -1,0 +1,82 @@
+#if Router
+  import Borealis
+  import BorealisMachines
+  import BorealisPostgreSQL
+  import BorealisRouter
+  import BorealisSystem
+
+  /// Answers a PostgreSQL client's startup packet with the error `cannot_connect_now` (57P03) and a reason.
+  ///
+  /// libpq tries the next host of its list after this error, but not after a closed connection, a refusal of TLS, or an
+  /// error in place of the TLS handshake. The dialogue therefore completes the handshake with the certificate of one of
+  /// this host's servers. It never asks for a password.
+  final class PostgreSQLRefusal: RefusalDialogue, @unchecked Sendable {
+    // @unchecked: after its creation, only the client's event loop uses it.
+    private static let (cancelRequest, sslRequest, gssRequest): (UInt32, UInt32, UInt32) = (
+      80_877_102, 80_877_103, 80_877_104
+    )
+    /// PostgreSQL's own limit on a startup packet, and a limit on everything that a client may send.
+    private static let (packetBytesMax, inputBytesMax) = (10_000, 64 << 10)
+
+    private let message: String
+    private let tls: ServerTLSSession?
+    private var isEncrypted = false
+    private var input: [UInt8] = []
+    private var received = 0
+
+    private init(message: String, tls: ServerTLSSession?) { (self.message, self.tls) = (message, tls) }
+
+    /// Describes how the route of an endpoint refuses clients.
+    static func refusal(for endpoint: ClusterEndpoint, _ engine: ServerEngine, host: ClusterHost?) -> Route.Refusal {
+      let name = "\(endpoint.endpoint)"
+      var refusal = Route.Refusal {
+        var message = "no instance of endpoint '\(name)' of cluster '\(engine.cluster)' is available"
+        if name == "cluster" || name == "reader" {
+          message = "cluster '\(engine.cluster)' has no available \(name == "reader" ? "instance" : "writer")"
+          if let host { message += ": \(host.reasonForNoWriter)" }
+        }
+        return await onThread { [message] in
+          let files = engine.engine.newestCertificate(of: engine.cluster)
+          let tls = files.flatMap { ServerTLSSession(certificate: $0.certificate, key: $0.key) }
+          return PostgreSQLRefusal(message: message, tls: tls)
+        }
+      }
+      refusal.hasOtherHosts = host != nil
+      return refusal
+    }
+
+    func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
+      received += bytes.count
+      guard received <= Self.inputBytesMax else { return ([], true) }
+      guard isEncrypted, let tls else { return answer(plain: bytes) }
+      guard let plain = tls.decrypt(bytes) else { return (tls.encrypt([]), true) }
+      let (reply, isOver) = answer(plain: plain)
+      return (tls.encrypt(reply), isOver)
+    }
+
+    private func answer(plain bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
+      input += bytes
+      guard input.count >= 8 else { return ([], false) }
+      let (length, code) = (Int(number(at: 0)), number(at: 4))
+      guard (8...Self.packetBytesMax).contains(length), input.count <= length else { return ([], true) }
+      guard input.count == length else { return ([], false) }
+      input = []
+      switch code {
+      case Self.gssRequest where !isEncrypted: return (Array("N".utf8), false)
+      case Self.sslRequest where !isEncrypted && tls != nil:
+        isEncrypted = true
+        return (Array("S".utf8), false)
+      case Self.cancelRequest, Self.sslRequest, Self.gssRequest: return ([], true)
+      default: return (errorResponse, true)
+      }
+    }
+    private func number(at offset: Int) -> UInt32 { input[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) } }
+
+    private var errorResponse: [UInt8] {
+      let hint = "Try again, and run `borealis status` on a machine of the cluster if the error persists."
+      let fields = Array("SFATAL\0VFATAL\0C57P03\0M\(message)\0H\(hint)\0\0".utf8)
+      let length: [UInt8] = withUnsafeBytes(of: UInt32(fields.count + 4).bigEndian) { Array($0) }
+      return [UInt8(ascii: "E")] + length + fields
+    }
+  }
+#endif
