@@ -1,5 +1,5 @@
 """Scenarios for three machines with all four services. Each gets a cluster that is whole and under load, and leaves it so."""
-import concurrent.futures, datetime, os, random, re, signal, time
+import concurrent.futures, datetime, os, random, re, signal, subprocess, time
 from clients import Refusal, session, sql
 from fleet import SERVICES, expect, family, send
 
@@ -84,15 +84,79 @@ def machine_lost(fleet, ledger):
     old.start()
 
 
+def read_on(line, number: int) -> bool | None:
+    """Whether a session sees a number; None if the statement fails."""
+    try:
+        return line.run(f"SELECT count(*) FROM ledger WHERE n = {number}") == [["1"]]
+    except Refusal:
+        return None
+
+
+def commit_through(ledger, place) -> int:
+    number = next(ledger.numbers)
+    sql(place, f"INSERT INTO ledger VALUES ({number}, '') ON CONFLICT DO NOTHING")
+    return number
+
+
 def frozen(fleet, ledger):
-    """The writer's machine falls silent with a transaction open, is replaced, and wakes up: it commits nothing, and reads."""
+    """The writer's machine is suspended and replaced. When it resumes, it commits nothing and answers no read with old data."""
     old = fleet.writer()
+    readers = [session(old) for _ in range(3)]
     line, number = open_transaction(ledger, old)
     old.freeze()
     ledger.goes_on(fleet.others(old))
-    old.thaw()
+    latest = commit_through(ledger, fleet.others(old)[0])
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        reads = [threads.submit(read_on, reader, latest) for reader in readers]
+        time.sleep(0.3)  # The reads are most likely to be stale if they are already waiting.
+        old.thaw()
+        expect(False not in [read.result() for read in reads], "the old writer has answered a read with old data")
+    for reader in readers:
+        reader.close()
     commit_fails_or_stays(ledger, line, old, number)
     expect(number not in ledger.acknowledged, "a writer that was fenced has acknowledged a commit")
+
+
+def stopped(fleet, ledger):
+    """SIGTERM to the writer's host hands the writer over, even without a failover controller."""
+    old = fleet.writer()
+    for machine in fleet.machines:
+        machine.stop("control")
+    old.stop("host")
+    ledger.check(fleet.others(old))
+    cause = fleet.writer(fleet.others(old)).status()["failovers"][-1]["cause"]
+    expect(cause == "planned", f"the failover was not planned: {cause}")
+    for machine in fleet.machines:
+        machine.start("control")
+    old.start("host")
+
+
+def alone(fleet, ledger):
+    """The other machines fall silent, which the writer's host cannot tell from a partition: it stops serving until they return."""
+    old = fleet.writer()
+    line = session(old)
+    for machine in fleet.others(old):
+        machine.freeze()
+    begin = time.monotonic()
+    fleet.until("the open connection is closed", lambda: read_on(line, 0) is None)
+    took = time.monotonic() - begin
+    line.close()
+    fleet.until("the status says why", lambda: "is cut off" in old.ask("status"))
+    if fleet.engine == "postgresql":
+        fleet.until("the port is closed", lambda: "Connection refused" in through_any([old], "SELECT 1"))
+    for machine in fleet.others(old):
+        machine.thaw()
+    return f"fenced after {took:.1f} s"
+
+
+def through_any(machines, statement: str) -> str:
+    """The output of psql with a list of hosts, on the first of them."""
+    secrets = f"{machines[0].directory}/postgresql/orders/secrets"
+    hosts = ",".join(machine.address for machine in machines)
+    target = f"host={hosts} port=5432 user=postgres sslmode=verify-ca sslrootcert={secrets}/ca.crt target_session_attrs=read-write"
+    environment = {**os.environ, "PGPASSWORD": open(secrets + "/superuser-password").read().strip(), "LC_ALL": "C"}
+    done = subprocess.run([*machines[0].prefix, "psql", "-XqAtw", target, "-c", statement], env=environment, capture_output=True, text=True, timeout=120)
+    return (done.stdout + done.stderr).strip()
 
 
 def without_etcd(fleet, ledger):
@@ -347,30 +411,41 @@ def cut_off(fleet, ledger, ways):
     """Cuts the writer's machine off while its own clients go on talking to it."""
     old = fleet.writer()
     rest = fleet.others(old)
-    cut(fleet, [pair for other in rest for pair in ways(old, other)])
+    line = session(old)
+    # Connections to the other machines' endpoints stand for those of a client that reaches all machines.
+    cut(fleet, [pair for other in rest for pair in ways(old, other)], "tcp sport != 5432 tcp dport != 5432")
+    begin = time.monotonic()
     fleet.writer(rest)
     fenced = time.monotonic()
+    latest = commit_through(ledger, rest[0])
+    fleet.until("the old writer answers no more reads", lambda: read_on(line, latest) is not False)
+    took = time.monotonic() - begin
+    line.close()
+    if fleet.engine == "postgresql":
+        query = f"SELECT count(*) FROM ledger WHERE n = {latest}"
+        fleet.until("libpq moves on to the next host", lambda: through_any([old, *rest], query) == "1")
     ledger.check(rest)
     time.sleep(5)
     late = [number for number, (place, begin, _) in list(ledger.acknowledged.items()) if place is old and begin > fenced]
     expect(not late, f"the writer that is cut off has acknowledged {late[:20]}")
     fleet.network.heal()
     expect(fleet.whole() is not old, "the old writer has not come back as a reader")
+    return f"no stale read after {took:.1f} s"
 
 
 def isolated(fleet, ledger):
     """The writer's machine neither hears nor is heard."""
-    cut_off(fleet, ledger, lambda old, other: [(old, other), (other, old)])
+    return cut_off(fleet, ledger, lambda old, other: [(old, other), (other, old)])
 
 
 def mute(fleet, ledger):
     """The writer's machine hears, and is not heard."""
-    cut_off(fleet, ledger, lambda old, other: [(old, other)])
+    return cut_off(fleet, ledger, lambda old, other: [(old, other)])
 
 
 def deaf(fleet, ledger):
     """The writer's machine is heard, and hears nothing."""
-    cut_off(fleet, ledger, lambda old, other: [(other, old)])
+    return cut_off(fleet, ledger, lambda old, other: [(other, old)])
 
 
 def one_link(fleet, ledger):

@@ -14,14 +14,14 @@ from proxy import Proxy
 
 # Kinds of clusters, and their scenarios.
 KINDS = {
-    "hosts": "planned kills servers machine_lost frozen without_etcd etcd_forgets disk_lost machine_replaced "
+    "hosts": "planned kills servers machine_lost frozen stopped alone without_etcd etcd_forgets disk_lost machine_replaced "
     "directory_lost restart power_cut instances shared_backup",
     "own backups": "own_backups large",
     "nodes": "proxies operations old_metadata second_up node_replaced time_travel restore_to_nodes",
     "partitions": "isolated mute deaf one_link reader_isolated all_apart lossy",
 }
 SETS = {
-    "ci": "planned kills machine_lost frozen without_etcd etcd_forgets disk_lost proxies",
+    "ci": "planned kills machine_lost frozen stopped alone without_etcd etcd_forgets disk_lost proxies",
     "all": " ".join(names for kind, names in KINDS.items() if kind != "partitions"),
     "partitions": KINDS["partitions"],
 }

@@ -1,5 +1,6 @@
 import BorealisTestSupport
 import BorealisLeadership
+import BorealisSystem
 import Testing
 
 @testable import BorealisMachines
@@ -29,6 +30,34 @@ import Testing
       try await first.cluster.insert(3)
       #expect(machines.appointment == WriterAssignment(term: 3, host: first.name))
       #expect(try await first.cluster.ids() == [1, 2, 3])
+    }
+  }
+
+  @Test func aHostThatStopsHandsTheWriterOver() async throws {
+    try await TestMachines.with { machines in
+      let (first, second) = (try await machines.writingHost(), try await machines.host("two"))
+      try await second.cluster.insert(1)
+      try await eventually("the second host can take over") {
+        first.state.withLock { $0.roll.heard(now: SystemClock.now) }.count(where: \.reachesQuorum) == 2
+      }
+      await first.stop()
+      #expect(machines.appointment == WriterAssignment(term: 2, host: "two", predecessor: "one"))
+      #expect(try await second.cluster.ids() == [1])
+    }
+  }
+
+  @Test func anApplicationThatLosesTheWritersHostClosesItsConnections() async throws {
+    try await TestMachines.with { machines in
+      let host = try await machines.writingHost()
+      let application = try await Cluster.join("orders", nodes: machines.addresses)
+      machines.atEnd { await application.stop() }
+      let connection = try await application.patientWriter.connect()
+      // Reports with old numbers are ignored, so the host seems silent but stays connected, as behind a partition.
+      try await eventually("the application is cut off") {
+        host.state.withLock { $0.report.number = 0 }
+        return application.isCutOff
+      }
+      #expect(!connection.isUsable && application.writer.members.isEmpty)
     }
   }
 

@@ -250,6 +250,31 @@ import Testing
     }
   }
 
+  @Test func aPrimaryThatStartsAloneWarnsOrWaits() async throws {
+    try await withRegions { database, configuration in
+      try await follows("us", database)
+      await database.stop()
+      let clusters = configuration.regionalClusters.map(\.cluster)
+      var options = RegionHost.Options("eu", listening: "127.0.0.1:0")
+      let warning = try await RegionHost.start(clusters[0], options)
+      try await warning.cluster.insert(1)
+      try await eventually("the status warns") { warning.status.regions[0].trouble?.contains("no secondary") == true }
+      #expect(warning.cluster.recentEvents.contains { $0.name == "primaryUnconfirmed" })
+      #expect(!warning.cluster.recentEvents.contains { "\($0)".contains("another writer has opened") })
+      await warning.stop()
+
+      options.waitsForSecondary = true
+      let waiting = try await RegionHost.start(clusters[0], options)
+      #expect(waiting.cluster.writer.members.isEmpty)
+      var following = RegionHost.Options("us", listening: "127.0.0.1:0")
+      following.following = [waiting.report.address]
+      let secondary = try await RegionHost.start(clusters[1], following)
+      try await waiting.cluster.insert(2)
+      try await eventually("the warning ends") { waiting.status.regions[0].trouble == nil }
+      for region in [waiting, secondary] { await region.stop() }
+    }
+  }
+
   @Test func aDetachedRegionIsADatabaseOfItsOwn() async throws {
     try await withRegions { database, _ in
       try await database.region("eu").insert(1)

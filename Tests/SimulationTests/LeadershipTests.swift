@@ -113,6 +113,22 @@ private struct Control {
     #expect(control.hear(failed, for: 100)?.appointment == WriterAssignment(term: 2, host: "a"))
   }
 
+  @Test("when the engine fails on every host, the writer moves less and less often")
+  func engineFailures() throws {
+    var (control, current, delays) = (Control(), first, [UInt64]())
+    for _ in 0..<7 {
+      let start = control.time
+      let states = ["a", "b", "c"].map { name in
+        state(name, current) { if name == current.host { ($0.duty, $0.engineFailed) = (.failed, true) } }
+      }
+      let proposal = control.hear(states, for: 60_000)
+      current = try #require(proposal).appointment
+      control.arbiter.read(current, now: at(control.time))
+      delays.append((control.time - start) / 1000)
+    }
+    #expect(delays == [3, 3, 12, 12, 12, 48, 48])
+  }
+
   @Test("a store that has forgotten gets the same appointment back")
   func forgotten() {
     var control = Control()
@@ -154,5 +170,65 @@ private struct Control {
     #expect(!roll.isToWrite("b", now: at(9900)) && roll.isToWrite("b", now: at(10_000)))
     roll.hear(state("a", next), now: at(9950))
     #expect(roll.isToWrite("b", now: at(9950)))
+  }
+}
+
+/// The lease of one of the hosts a, b and c, of which a is assigned the writer.
+private struct Holder {
+  var (detector, lease): (FailureDetector, WriterLease)
+  var time: UInt64 = 0
+
+  init(_ name: String = "a") {
+    (detector, lease) = (FailureDetector(now: .zero), WriterLease(host: name, now: .zero))
+    run(for: 2000, hearing: ["a", "b", "c"], store: true, nodes: true)
+  }
+  var serves: Bool { at(time) < lease.servesUntil }
+  mutating func run(for milliseconds: UInt64, hearing hosts: [String] = [], store: Bool = false, nodes: Bool = false) {
+    for _ in 0..<milliseconds / 100 {
+      time += 100
+      for host in hosts { detector.hear(state(host, first), now: at(time)) }
+      if store { lease.read(first, startedAt: at(time), detector) }
+      lease.tick(detector, nodesAgree: nodes, now: at(time))
+    }
+  }
+}
+
+@Suite struct WriterLeaseTests {
+  @Test("the store, the nodes or all other hosts are each enough to keep the writer", arguments: 0..<3)
+  func evidence(kind: Int) {
+    var holder = Holder()
+    holder.run(for: 60_000, hearing: kind == 0 ? ["b", "c"] : [], store: kind == 1, nodes: kind == 2)
+    #expect(holder.serves && !holder.lease.isExpired)
+  }
+
+  @Test("a writer in a minority is cut off after 4 s, until it reaches the nodes again")
+  func partition() {
+    var holder = Holder()
+    holder.run(for: 3900, hearing: ["b"])
+    #expect(holder.serves)
+    holder.run(for: 100, hearing: ["b"])
+    #expect(!holder.serves && holder.lease.isExpired)
+    holder.run(for: 100, nodes: true)
+    #expect(holder.serves)
+  }
+
+  @Test("a suspended host delays statements until it has new evidence, and is not cut off", arguments: [false, true])
+  func suspension(hasStore: Bool) {
+    var holder = Holder()
+    holder.time += 60_000
+    #expect(!holder.serves)
+    holder.run(for: 100, hearing: ["b", "c"], nodes: true)
+    #expect(!holder.serves && !holder.lease.isExpired)
+    holder.run(for: hasStore ? 100 : 1500, store: hasStore, nodes: true)
+    #expect(holder.serves)
+  }
+
+  @Test("another host is cut off when it cannot reach the writer's host, whatever else it reaches")
+  func otherHost() {
+    var holder = Holder("b")
+    holder.run(for: 10_000, hearing: ["a"])
+    #expect(!holder.lease.isExpired && !holder.serves)
+    holder.run(for: 4000, hearing: ["c"], store: true, nodes: true)
+    #expect(holder.lease.isExpired)
   }
 }

@@ -30,6 +30,7 @@ import Testing
         case .waitForDeafHost, .ignoreFailure, .waitSilently: "no failover"
         case .leaveForgotten: "no convergence"
         case .skipDrain: "no drain"
+        case .neverFence, .serveAfterPause: "stale read"
         case .closeWithoutStore: "unnecessary shutdown"
         }
       var campaign = MachineCampaign(bug: bug)

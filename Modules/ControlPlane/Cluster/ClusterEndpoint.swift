@@ -209,7 +209,7 @@ public final class ClusterEndpoint: Sendable {
     var last: SQLError?
     while true {
       if directory.isOver { throw SQLError(.unavailable, "the cluster was stopped", isFinal: true) }
-      if let entry = directory.choose(endpoint, from: zone) {
+      if let entry = directory.choose(endpoint, from: zone), !directory.isHeld(entry.instance) {
         if await isFresh(entry, reuse) {
           if reuse, let lent = takeIdle(to: entry.engine) { return lent }
           do throws(SQLError) {
@@ -234,7 +234,8 @@ public final class ClusterEndpoint: Sendable {
         throw SQLError(
           .unavailable,
           "no instance of endpoint '\(endpoint)' accepted a connection within \(connectTimeoutMilliseconds) ms"
-            + (last.map { "; the last attempt failed: \($0.message)" } ?? ""))
+            + (last.map { "; the last attempt failed: \($0.message)" } ?? "")
+            + (directory.isCutOff.load(ordering: .acquiring) ? "; this host is cut off from the writer" : ""))
       }
       do { try await Task.sleep(for: .milliseconds(isFull ? 10 : 2)) } catch {
         throw SQLError(

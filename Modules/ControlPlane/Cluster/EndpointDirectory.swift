@@ -61,6 +61,9 @@ final class EndpointDirectory: Sendable {
   private static let readersDueMilliseconds: UInt64 = 5000
   /// Callers of this process that may have chosen an instance, and have no connection to it yet.
   let connecting = Atomic(0)
+  /// The monotonic time until which this host's writer may start statements; the maximum if there are no other hosts.
+  let servesUntil = Atomic(UInt64.max)
+  let isCutOff = Atomic(false)
   private let state: Mutex<State>
   private let balancing: any EndpointResolver
 

@@ -66,7 +66,13 @@ package final class LocalInstanceHost: InstanceHost {
   package func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking) async throws(InstanceError)
     -> TakenVolume
   {
-    let new = try await storage.openWriter(capacity, taking, succeeding: state.withLock { $0.writer })
+    let previous = state.withLock { $0.writer }
+    // This process fences its own previous opening, which is not worth an event.
+    previous?.onEvent { [tell] event in
+      if case .fenced = event { return }
+      tell(.volume(event))
+    }
+    let new = try await storage.openWriter(capacity, taking, succeeding: previous)
     new.onEvent { [tell] in tell(.volume($0)) }
     let archiver = LogArchiverHost(
       new, archiving, onEvent: { [tell] in tell(.backup($0)) }, onNotice: { [tell] in tell(.backupNotice($0)) })

@@ -56,6 +56,8 @@ public struct FailoverPolicy: Sendable {
   private var isStranger = false
   /// How many such hosts were appointed lately; each makes this control wait four times as long.
   private var strangers = 0
+  /// The number of assignments in a row under which the engine did not start, and the last of them.
+  private var engineFailures: (count: Int, last: WriterAssignment?) = (0, nil)
 
   /// Knows nothing yet.
   public init(now: Instant) { roll = FailureDetector(now: now) }
@@ -95,6 +97,9 @@ public struct FailoverPolicy: Sendable {
       trouble = nil
       return reasonToMove(fromSilent: current, hosts, now)
     }
+    if writer.appointment == current, writer.duty == .writes { engineFailures = (0, nil) }
+    let engineFailed = writer.appointment == current && writer.duty == .failed && writer.engineFailed == true
+    if engineFailed, engineFailures.last != current { engineFailures = (engineFailures.count + 1, current) }
     // A host that speaks and hears nothing never learns that it is appointed.
     let isDeaf = writer.appointment != current
     let hasFailed = writer.duty == .failed && roll.plantedBug != .ignoreFailure
@@ -108,9 +113,11 @@ public struct FailoverPolicy: Sendable {
     // No host can open the volume without the store, so the appointed one gets its time once the store is back.
     let lacksStore = writer.reachesQuorum && stored == nil
     if trouble?.appointment != current || isAlone || lacksStore { trouble = (current, now) }
-    guard let trouble, now.nanoseconds(since: max(trouble.since, roll.listeningSince)) >= Self.troubleMax else {
-      return nil
-    }
+    // Once the engine has failed on every host, each further round takes four times as long, up to 48 s for a host.
+    let rounds =
+      engineFailed && writer.reachesQuorum ? engineFailures.count / max(1, hosts.count(where: \.isCandidate)) : 0
+    let patience = Self.troubleMax << (2 * min(rounds, 2))
+    guard let trouble, now.nanoseconds(since: max(trouble.since, roll.listeningSince)) >= patience else { return nil }
     return writer.reachesQuorum ? .failed : .cutOff
   }
 

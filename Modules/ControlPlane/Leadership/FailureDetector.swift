@@ -60,6 +60,8 @@ public struct FailureDetector: Sendable {
 
   /// How many hosts it knows, silent ones too.
   var count: Int { entries.count }
+  /// The names of the known hosts that can run the writer, including unreachable ones.
+  var candidates: [String] { entries.filter(\.state.isCandidate).map(\.state.name) }
   /// What the hosts that are not silent have said last, by name.
   public func heard(now: Instant) -> [HostState] {
     entries.filter { Self.isHeard($0, now) }.map(\.state)

@@ -18,4 +18,8 @@ package enum LeadershipBug: CaseIterable, Sendable {
   case closeWithoutStore
   /// A host that cannot read the store waits for it, and does not say that it has failed.
   case waitSilently
+  /// A host that is cut off keeps its writer.
+  case neverFence
+  /// A host that was suspended answers reads before it has checked that it is still the writer.
+  case serveAfterPause
 }

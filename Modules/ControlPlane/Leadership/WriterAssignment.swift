@@ -50,6 +50,8 @@ public struct HostState: Hashable, Sendable, Codable {
   public var hearsWriter = false
   /// The best promotion tier of its instances: lower ones are appointed first.
   public var tier = 1
+  /// True if it has opened the volume but its engine did not start, which is likely to happen on other hosts too.
+  package var engineFailed: Bool?
 
   /// A host that has just started.
   public init(name: String) { self.name = name }
@@ -66,6 +68,7 @@ public struct HostState: Hashable, Sendable, Codable {
     reachesQuorum = try fields.decodeIfPresent(Bool.self, forKey: .reachesQuorum) ?? true
     hearsWriter = try fields.decodeIfPresent(Bool.self, forKey: .hearsWriter) ?? false
     tier = try fields.decodeIfPresent(Int.self, forKey: .tier) ?? 1
+    engineFailed = try fields.decodeIfPresent(Bool.self, forKey: .engineFailed)
   }
 }
 

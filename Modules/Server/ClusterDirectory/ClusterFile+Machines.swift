@@ -69,6 +69,7 @@ extension ClusterFile {
     }
     var options = RegionHost.Options(region.name, listening: region.listen, security: security(in: directory))
     (options.following, options.directory) = (region.follow.map { [$0] } ?? [], directory)
+    options.waitsForSecondary = region.waitsForSecondary == true
     return options
   }
   /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process

@@ -52,6 +52,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var listen: String
     /// The Region that it has joined by; nil where it has begun the database.
     public var follow: String?
+    /// Whether it waits for another Region when it starts as the primary; nil for no.
+    public var waitsForSecondary: Bool?
 
     /// Describes a Region.
     public init(name: String, listen: String, follow: String?) {

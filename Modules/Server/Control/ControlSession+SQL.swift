@@ -41,13 +41,19 @@ extension ControlSession {
 
   /// The connection for a statement; nil where the statement has only ended a transaction that was lost.
   private func connection(for text: String) throws -> (any SQLConnection)? {
-    if let open = connection, open.isUsable { return open }
+    if let open = connection, open.isUsable, mayUse(open) { return open }
     connection?.close()
     connection = nil
     if transaction != .none, try endLost(text) { return nil }
     let new = try connect(endpoint)
     connection = new
     return new
+  }
+  /// Waits while this host checks that the connection's writer has not been replaced; false if it may have been.
+  private func mayUse(_ open: any SQLConnection) -> Bool {
+    let (cluster, instance) = (cluster, open.instance)
+    guard cluster.isHeld(instance) else { return true }
+    return (try? wait { try await cluster.awaitLease(for: instance) }) != nil
   }
   /// Runs statements whose rows nobody wants until one fails; tells how many have succeeded before it tells the error.
   func runBatch(_ statements: [String]) throws {

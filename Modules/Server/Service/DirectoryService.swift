@@ -185,6 +185,7 @@ package struct DirectoryService: Sendable {
     }
     await stopping.wait()
     server.beginStop()
+    await host?.handOverBeforeStopping()
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await availability.stop()
     await settings.stop()

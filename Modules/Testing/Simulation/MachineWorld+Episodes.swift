@@ -31,6 +31,9 @@ extension MachineWorld {
   /// So many milliseconds after the last fault the cluster has to rest, and for so many before the next episode.
   private static let (settling, resting): (UInt64, UInt64) = (10_000, 3500)
 
+  /// The time within which a host that is cut off has to stop answering reads as the writer, in milliseconds.
+  private static let fencing: UInt64 = 5000
+
   private func beginEpisode(_ writer: SimulatedMachine) {
     let drawn = Episode.Kind.allCases.dropFirst(2) + [.writerMachineLost, .storeTrouble]
     let kind = chance.chance(1, in: 3) ? .storm : Array(drawn)[chance.index(drawn.count)]
@@ -48,7 +51,7 @@ extension MachineWorld {
     case .writerKilled: killHost(on: writer, for: expectReplacement(within: 3000))
     case .writerPaused: pause(writer.host, "the writer's host", for: expectReplacement(within: 3000))
     case .writerCutOff:
-      let time = expectReplacement(within: 3000)
+      let time = expectReplacement(within: 3000) + chance.below(2) * 3000
       cut(peers(of: writer), oneWay: chance.chance(1, in: 2), "\(writer.name) is cut off", for: time)
     case .writerWithoutNodes:
       let time = expectReplacement(within: 6500)
@@ -122,6 +125,7 @@ extension MachineWorld {
   func watch() {
     after(20) { self.watch() }
     checkEpisode()
+    for host in hosts { checkReads(on: host, tolerating: Self.fencing) }
     guard openFaults == 0 else { return }
     let healedAt = episode.healedAt ?? now
     episode.healedAt = healedAt
@@ -166,6 +170,20 @@ extension MachineWorld {
     } else if now >= episode.began.advanced(byMilliseconds: bound) {
       report("no failover: no other host writes after \(bound) ms")
     }
+  }
+
+  /// When the first writer after this one opened the volume; nil if none has.
+  func successor(of writer: SimulatedWriter) -> Instant? { openings.first { $0.epoch > writer.epoch }?.at }
+  /// Checks that a host does not answer reads as the writer for longer than `milliseconds` after it was replaced.
+  func checkReads(on host: SimulatedHost, tolerating milliseconds: UInt64) {
+    guard let writer = host.writer, host.hasOpened, !writer.isDead, now >= host.stoppedUntil,
+      now < host.lease.servesUntil, let replacedAt = successor(of: writer)
+    else { return }
+    let since = episode.kind == .writerCutOff ? min(episode.began, replacedAt) : replacedAt
+    guard now >= since.advanced(byMilliseconds: milliseconds) else { return }
+    report(
+      "stale read: \(host.state.name) answers as the writer \(now.nanoseconds(since: replacedAt) / 1_000_000) ms after it was replaced"
+    )
   }
 
   private func report(_ text: String) { simulation.verdicts.report(.liveness, "\(text) (\(episode.kind))") }

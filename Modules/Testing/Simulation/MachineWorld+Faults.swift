@@ -60,7 +60,10 @@ extension MachineWorld {
 
   func pause(_ process: SimulatedProcess?, _ name: String, for time: UInt64) {
     guard let process else { return }
-    fault("\(name) is paused", for: time)
+    // Requests that have queued up can be answered before the host has processed any report.
+    fault("\(name) is paused", for: time) { [self] in
+      if let host = process as? SimulatedHost, host.isAlive, time > 1000 { checkReads(on: host, tolerating: 0) }
+    }
     process.stoppedUntil = max(process.stoppedUntil, now.advanced(byMilliseconds: time))
     (process as? SimulatedHost)?.writer?.stoppedUntil = process.stoppedUntil
   }

@@ -37,9 +37,12 @@ extension MachineWorld {
     step(host, isDue: true)
     guard !host.isAsking, now >= host.readsAt else { return }
     (host.isAsking, host.readsAt) = (true, now.advanced(byMilliseconds: 1000))
-    askStore(from: host, { self.stored }) { [self] found in
+    askStore(from: host, { self.stored }) { [self, start = now] found in
       host.isAsking = false
-      if let found { host.roll.learn(found, now: now) }
+      if let found {
+        host.roll.learn(found, now: now)
+        host.lease.read(found, startedAt: start, host.roll)
+      }
       if found == nil, bug == .closeWithoutStore, let writer = host.writer { simulation.end(writer) }
       step(host)
     }
@@ -50,8 +53,10 @@ extension MachineWorld {
     lookAtWriter(of: host)
     var state = host.state
     state.appointment = host.roll.appointment
-    state.duty = state.appointment?.host == state.name ? lead(host) : follow(host)
     if isDue { state.reachesQuorum = reachesQuorum(host) }
+    let isLatest = !host.hasOpened || host.writer.map { successor(of: $0) == nil } ?? true
+    host.lease.tick(host.roll, nodesAgree: reachesQuorum(host) && isLatest, now: now)
+    state.duty = state.appointment?.host == state.name ? lead(host) : follow(host)
     state.hearsWriter = host.roll.hearsWriter(now: now)
     guard isDue || state != host.state else { return }
     if state.duty != host.state.duty { note("\(state.name) \(state.duty)") }
@@ -87,6 +92,7 @@ extension MachineWorld {
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
       (host.hasOpened, host.failure) = (true, nil)
+      openings.append((writer.epoch, now))
       if writer.speaksFirstVersion { versions.first = true } else { versions.second = true }
     }
     if !host.hasOpened, now > host.attempt.at.advanced(byMilliseconds: 30_000) { simulation.end(writer) }
@@ -100,7 +106,14 @@ extension MachineWorld {
     if host.failure?.appointment != host.roll.appointment { host.failure = nil }
     // It stays failed while it tries again, or no control would see the failure last.
     let waiting: HostState.Duty = host.failure == nil ? .changes : .failed
+    let hasMissedTerm = host.roll.appointment?.term ?? 0 > (host.attempt.appointment?.term ?? 0) + 1
+    if let writer = host.writer, host.hasOpened, host.lease.isExpired || hasMissedTerm {
+      simulation.end(writer)
+      host.writer = nil
+    }
+    if host.lease.isExpired { return .failed }
     if let writer = host.writer {
+      if !hasMissedTerm { host.attempt.appointment = host.roll.appointment }
       (writer.isDraining, host.drainedAt) = (false, nil)
       return host.hasOpened ? .writes : waiting
     }

@@ -34,6 +34,8 @@ final class MachineWorld {
   var moves = 0
   /// Nanoseconds from each silent loss of the writer's machine until another host wrote.
   var failovers: [UInt64] = []
+  /// The epoch with which the volume was opened each time, and when.
+  var openings: [(epoch: VolumeEpoch, at: Instant)] = []
   /// Which wire versions writers have opened the volume with.
   var versions = (first: false, second: false)
 

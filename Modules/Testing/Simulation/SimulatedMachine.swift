@@ -42,6 +42,7 @@ class SimulatedProcess {
 /// A process that runs instances, and the writer while it is appointed.
 final class SimulatedHost: SimulatedProcess {
   var roll: FailureDetector
+  var lease: WriterLease
   /// What it has told the others last.
   var state: HostState
   /// Whether it is of a release whose envelopes name no opening.
@@ -64,6 +65,7 @@ final class SimulatedHost: SimulatedProcess {
 
   init(on machine: SimulatedMachine, nodes: Int, speaksFirstVersion: Bool, now: Instant) {
     roll = FailureDetector(now: now)
+    lease = WriterLease(host: machine.name, now: now)
     state = HostState(name: machine.name)
     state.tier = machine.tier
     answers = Array(repeating: nil, count: nodes)

@@ -17,7 +17,8 @@
   /// Each connection is routed independently and stays with its instance. While no instance is eligible, as during a
   /// failover, a new connection waits. When an instance fails or changes its role, its connections are closed even if
   /// it is still running, so that no client keeps using a replaced writer or writes to a reader. As with any lost
-  /// connection, the client does not learn the outcome of work in progress.
+  /// connection, the client does not learn the outcome of work in progress. On a host that is cut off from its cluster,
+  /// a route without an instance closes its port until the host is connected again.
   public final class EndpointRouter: Sendable {
     private let table: RouteTable
     private let group: MultiThreadedEventLoopGroup
@@ -25,6 +26,7 @@
     private let limits: RouterLimits
     private let onTrouble: @Sendable (RouterError) -> Void
     private let kernel: KernelForwarding?
+    private let routesChanged: AsyncStream<Void>.Continuation
 
     private init(
       _ cluster: Cluster, threads: Int, limits: RouterLimits, _ kernel: KernelForwarding?,
@@ -35,22 +37,34 @@
       self.table = table
       self.limits = limits
       self.onTrouble = onTrouble
-      group = MultiThreadedEventLoopGroup(numberOfThreads: max(1, threads))
+      let loops = MultiThreadedEventLoopGroup(numberOfThreads: max(1, threads))
+      group = loops
+      let (changes, changed) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+      routesChanged = changed
       // Before anybody can connect: no event is missed then.
       let events = cluster.events
       cluster.whenEndpointsNarrow { [weak table, weak kernel] in
         for relay in table?.relays ?? [] { relay.follow() }
+        changed.yield()
         await table?.lead(with: kernel, onTrouble)
       }
       watch = Task {
         await withDiscardingTaskGroup { group in
           group.addTask { await Self.attend(kernel, table, cluster, onTrouble) }
+          group.addTask {
+            for await _ in changes {
+              while await !Self.followRefusals(table, on: loops, limits, onTrouble) {
+                guard (try? await Task.sleep(for: .seconds(1))) != nil else { return }
+              }
+            }
+          }
           for await event in events {
             // The volume's own affairs, and sizes, change nothing of where clients go.
             if case .volume = event.kind { continue }
             if case .capacityChanged = event.kind { continue }
             // The directory is changed before an event tells of it.
             for relay in table.relays { relay.follow() }
+            changed.yield()
             table.forgetClosed()
             await table.lead(with: kernel, onTrouble)
           }
@@ -157,34 +171,65 @@
       // It is known before it listens: whoever connects at once is cut like everybody.
       guard table.add(relay) else { throw RouterError(.stopped, "\(route.host):\(route.port)", "") }
       do {
-        var bootstrap = ServerBootstrap(group: group)
-          .serverChannelOption(.backlog, value: 4096)
-          .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-          .serverChannelInitializer { listener in
-            listener.eventLoop.makeCompletedFuture {
-              try listener.pipeline.syncOperations.addHandler(AcceptTrouble(relay))
-            }
-          }
-          .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
-          // A client whose machine is gone says nothing of it: the kernel finds out.
-          .childChannelOption(.socketOption(.so_keepalive), value: 1)
-          .childChannelOption(.allowRemoteHalfClosure, value: true)
-          .childChannelInitializer { client in relay.accept(client) }
-        if let bytes = limits.sendBufferBytes {
-          bootstrap = bootstrap.childChannelOption(.socketOption(.so_sndbuf), value: bytes)
-        }
-        let listener = try await bootstrap.bind(host: route.host, port: Int(route.port)).get()
+        let listener = try await Self.listen(for: relay, on: group, limits)
         let opened = route.opened(at: listener.localAddress?.port ?? Int(route.port))
         guard table.listens(relay, listener, opened) else {
           try? await listener.close()
           throw RouterError(.stopped, "\(route.host):\(route.port)", "")
         }
         await table.lead(with: kernel, onTrouble)
+        if route.endpoint.refusesClients { routesChanged.yield() }
         return opened
       } catch {
         table.remove(relay)
         throw error as? RouterError ?? RouterError(.cannotListen, "\(route.host):\(route.port)", "\(error)")
       }
+    }
+    private static func listen(for relay: RouteRelay, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits)
+      async throws -> any Channel
+    {
+      var bootstrap = ServerBootstrap(group: group)
+        .serverChannelOption(.backlog, value: 4096)
+        .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+        .serverChannelInitializer { listener in
+          listener.eventLoop.makeCompletedFuture {
+            try listener.pipeline.syncOperations.addHandler(AcceptTrouble(relay))
+          }
+        }
+        .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+        // A client whose machine is gone says nothing of it: the kernel finds out.
+        .childChannelOption(.socketOption(.so_keepalive), value: 1)
+        .childChannelOption(.allowRemoteHalfClosure, value: true)
+        .childChannelInitializer { client in relay.accept(client) }
+      if let bytes = limits.sendBufferBytes {
+        bootstrap = bootstrap.childChannelOption(.socketOption(.so_sndbuf), value: bytes)
+      }
+      return try await bootstrap.bind(host: relay.route.host, port: Int(relay.route.port)).get()
+    }
+    /// Closes the ports of endpoints that refuse clients, and opens the others again; false if one cannot be opened.
+    ///
+    /// Every driver and load balancer tries its next host after a refused connection, but libpq does not after a
+    /// connection that was accepted and then closed.
+    private static func followRefusals(
+      _ table: RouteTable, on group: MultiThreadedEventLoopGroup, _ limits: RouterLimits,
+      _ onTrouble: @Sendable (RouterError) -> Void
+    ) async -> Bool {
+      var isComplete = true
+      for entry in table.open {
+        let route = entry.relay.route
+        if route.endpoint.refusesClients {
+          try? await entry.listener?.close()
+        } else if entry.listener?.isActive == false {
+          do {
+            let listener = try await listen(for: entry.relay, on: group, limits)
+            if !table.listens(entry.relay, listener, entry.relay.route) { try? await listener.close() }
+          } catch {
+            onTrouble(RouterError(.cannotListen, "\(route.address)", "\(error)"))
+            isComplete = false
+          }
+        }
+      }
+      return isComplete
     }
     /// Updates the route that has the name of `endpoint` to its new definition.
     ///
@@ -210,6 +255,8 @@
     public func stop() async {
       watch.cancel()
       let (listeners, relays) = table.end()
+      // It may be opening a port, which needs the event loops.
+      await watch.value
       for listener in listeners { try? await listener.close() }
       for relay in relays { relay.end() }
       await onThread { [kernel] in kernel?.end() }
@@ -264,7 +311,9 @@
     func listens(_ relay: RouteRelay, _ listener: any Channel, _ route: Route) -> Bool {
       relay.isOpened(as: route)
       return state.withLock { state in
-        guard !state.isOver, let i = state.entries.firstIndex(where: { $0.relay === relay }) else { return false }
+        guard !state.isOver, let i = state.entries.firstIndex(where: { $0.relay === relay && !$0.isClosed }) else {
+          return false
+        }
         state.entries[i].listener = listener
         return true
       }

@@ -46,6 +46,8 @@
     private var refusal: (any RefusalDialogue)?
     /// Called once, when the channel has become active.
     var onActive: ((RelayHandler) -> Void)?
+    /// Whether incoming bytes must wait in `early`, because the server may no longer be the writer.
+    var isHeld: () -> Bool = { false }
 
     init(_ side: Side, _ counter: ByteCounter, linger: TimeAmount) {
       self.side = side
@@ -88,6 +90,14 @@
       if isOutputEnding { sent.whenComplete { [channel = context.channel] _ in channel.close(promise: nil) } }
     }
     private func handOnEarly() {
+      guard early.isEmpty || !isHeld() else {
+        context?.eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(5)) { [weak self] in
+          guard let self, !isOver else { return }
+          handOnEarly()
+          if early.isEmpty { readIfWanted() }
+        }
+        return
+      }
       for data in early { partner?.write(data) }
       early = []
       partner?.context?.flush()
@@ -111,11 +121,14 @@
       received += bytes
       counter.add(bytes)
       if let refusal { return answer(Array(unwrapInboundIn(data).readableBytesView), with: refusal) }
-      if let partner { partner.write(data) } else { early.append(data) }
+      if let partner, early.isEmpty, !isHeld() { return partner.write(data) }
+      early.append(data)
+      if partner != nil, early.count == 1 { handOnEarly() }
     }
     func channelReadComplete(context: ChannelHandlerContext) { partner?.context?.flush() }
     func read(context: ChannelHandlerContext) {
-      if refusal != nil || partner?.context?.channel.isWritable == true { context.read() } else { isReadWanted = true }
+      let isWanted = refusal != nil || early.isEmpty && partner?.context?.channel.isWritable == true
+      if isWanted { context.read() } else { isReadWanted = true }
     }
     func channelWritabilityChanged(context: ChannelHandlerContext) {
       if context.channel.isWritable { partner?.readIfWanted() }
@@ -125,7 +138,7 @@
       if let event = event as? ChannelEvent, event == .inputClosed {
         hasInputEnded = true
         if let partner {
-          partner.endOutput()
+          if early.isEmpty { partner.endOutput() }
         } else if early.isEmpty {
           // It has said nothing, and will not.
           context.close(promise: nil)

@@ -117,6 +117,7 @@
           return client.isActive ? self.again(arrival) : ()
         }
         client.closeFuture.whenComplete { _ in self.leave(client) }
+        arrival.relay.value.isHeld = { [endpoint = self.route.endpoint] in endpoint.isHeld(target) }
         arrival.relay.value.join(other.value)
       }
     }

@@ -75,7 +75,8 @@ extension ClusterHost {
   private static func writerFailurePrefix(of host: String) -> String { "host \(host) could not start the writer: " }
   /// The reason why this host could not start the writer, for as long as no host has.
   private var writerFailures: [String] {
-    state.withLock { $0.writerFailure }.map { [Self.writerFailurePrefix(of: name) + $0] } ?? []
+    (cluster.isCutOff ? [cutOffMessage] : [])
+      + (state.withLock { $0.writerFailure }.map { [Self.writerFailurePrefix(of: name) + $0] } ?? [])
   }
   /// The connected processes of the cluster, including this one: nodes, hosts and applications, and controllers.
   private var processes: [KnownProcess] {
@@ -130,7 +131,7 @@ extension ClusterHost {
     default: return nil
     }
   }
-  private func host(of instance: String) -> HostWatch.Heard? {
+  func host(of instance: String) -> HostWatch.Heard? {
     watch.hosts.first { $0.report.state.name != name && $0.report.instances.contains { $0.name == instance } }
   }
   private func onWritersHost(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
@@ -146,7 +147,7 @@ extension ClusterHost {
   {
     try await reply(of: peer, to: .manage(request), patience: patience)
   }
-  private func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError)
+  func reply(of peer: PeerID, to request: HostRequest, patience: UInt64) async throws(ManagementError)
     -> ManagementReply
   {
     switch await link.desk.call(peer, .host, request, patience: patience) as HostReply? {
@@ -194,68 +195,5 @@ extension ClusterHost {
     status.hostTroubles = (status.hostTroubles ?? []) + writerFailures
     status.fleet = ownProbes
     return .status(status)
-  }
-
-  /// Appoints another host, and waits until that writes; nil where the successor is an instance of this one.
-  private func handOver(to target: String?) async throws(ManagementError) -> FailoverReport? {
-    guard let keys, let next = try successor(target) else { return nil }
-    guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }),
-      current.host == name
-    else {
-      throw ManagementError(
-        .refused, "a failover is already in progress; try again when `borealis status` shows a writer")
-    }
-    let askedAt = SystemClock.wallClock
-    await cluster.prepareHandover()
-    let new = WriterAssignment(
-      term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
-    try await onThread(throwing: { () throws(ManagementError) in
-      do throws(MetadataStoreError) {
-        let stored = try keys.appointment()
-        if stored.value.map({ $0 <= current }) ?? true, try keys.appoint(new, after: stored.text) { return }
-        // A swap whose answer was lost may have happened.
-        if try keys.appointment().value == new { return }
-      } catch { throw ManagementError(.refused, "\(error.detail); a failover needs the cluster store") }
-      throw ManagementError(.refused, "the writer was assigned to another host in the meantime")
-    })
-    state.withLock { $0.roll.learn(new, now: SystemClock.now) }
-    changed.raise()
-    let preparedAt = SystemClock.wallClock
-    while !watch.hosts.contains(where: {
-      $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
-    }) {
-      guard state.withLock({ $0.roll.appointment }) == new, link.desk.transport.isListening(next.peer),
-        !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
-        (try? await Task.sleep(for: .milliseconds(10))) != nil
-      else {
-        throw ManagementError(
-          .failed, "host \(new.host) could not start the writer; a failover controller will choose another host")
-      }
-    }
-    guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else {
-      return nil
-    }
-    (report.failedAt, report.detectedAt) = (askedAt, preparedAt)
-    return report
-  }
-  private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Heard? {
-    let able = Set(
-      state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
-    guard let target else {
-      return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
-        .min {
-          ($0.report.state.tier, $0.report.state.name > name ? 0 : 1) < (
-            $1.report.state.tier, $1.report.state.name > name ? 0 : 1
-          )
-        }
-    }
-    guard let other = host(of: target) else { return nil }
-    guard able.contains(other.report.state.name) else {
-      throw ManagementError(
-        .refused,
-        "the host of '\(target)' cannot run the writer: it is unreachable, is read-only, or reaches too few storage nodes"
-      )
-    }
-    return other
   }
 }

@@ -59,6 +59,7 @@ public final class ClusterHost: Sendable {
   struct State: Sendable {
     var roll = FailureDetector(now: SystemClock.now)
     var report: HostReport
+    var lease: WriterLease
     var remotes: [RemoteInstance] = []
     /// The writer of another host as it was heard last, for the report of a failover.
     var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
@@ -87,6 +88,8 @@ public final class ClusterHost: Sendable {
   let state: Guarded<State>
   /// Has the next report go out at once.
   let changed = ThreadSignal()
+  /// Has the cluster store read at once.
+  private let storeWanted = ThreadSignal()
   /// Carries out what other hosts ask of this one; nil: a desk without surroundings.
   let desk = Guarded<ManagementService?>(nil)
   private let sql: SQLService
@@ -98,7 +101,8 @@ public final class ClusterHost: Sendable {
     var own = HostState(name: name)
     own.isCandidate = keys != nil
     let address = link.desk.transport.address?.description
-    state = Guarded(State(report: HostReport(state: own, startedAt: SystemClock.wallClock, address: address)))
+    let report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
+    state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
     sql = SQLService(cluster)
     watch = HostWatch(link) { [sql] sender, report in sql.claim(report.sessions, of: sender) }
   }
@@ -202,8 +206,12 @@ public final class ClusterHost: Sendable {
   }
   /// Stops the host's instances gracefully.
   ///
-  /// If it runs the writer, a failover controller chooses another host.
-  public func stop() async { await cluster.stop() }
+  /// If it runs the writer, it first hands the writer over to another host, and waits at most 30 seconds for that. If
+  /// the handover is not possible, a failover controller chooses another host afterwards.
+  public func stop() async {
+    await handOverBeforeStopping()
+    await cluster.stop()
+  }
 
   /// Whether a process of the same name runs that has begun earlier.
   var hasTwin: Bool {
@@ -233,11 +241,13 @@ public final class ClusterHost: Sendable {
 
   /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.
   private func sendReports() {
-    var (next, rounds) = (Instant.zero, 0)
+    var (next, rounds, awaitedEvidence) = (Instant.zero, 0, false)
     while !link.desk.isClosed {
       let now = SystemClock.now
-      let (reachesQuorum, process) = (reachesQuorum, link.desk.processReport)
-      let report = state.withLock { state in
+      let (reachesQuorum, process) = (reachesQuorum(upTo: .max), link.desk.processReport)
+      let epoch = cluster.openedVolume?.epoch.value
+      let nodesAgree = reachesQuorum && epoch.map { self.reachesQuorum(upTo: $0) } ?? true
+      let (report, lease) = state.withLock { state in
         state.roll.tick(now: now)
         watch.feed(&state.roll, except: name, now: now)
         state.report.number += 1
@@ -248,8 +258,12 @@ public final class ClusterHost: Sendable {
         // What it says of the writer's host is of this appointment; its duty follows within a moment.
         state.report.state.appointment = state.roll.appointment
         state.report.sessions = state.remotes.flatMap(\.sessions)
-        return state.report
+        state.lease.tick(state.roll, nodesAgree: nodesAgree, now: now)
+        return (state.report, state.lease)
       }
+      cluster.extendLease(until: lease.servesUntil)
+      if lease.awaitsEvidence, !awaitedEvidence { storeWanted.raise() }
+      awaitedEvidence = lease.awaitsEvidence
       link.desk.tell(.hostReport, report)
       if now >= next {
         (next, rounds) = (now.advanced(byMilliseconds: Self.reporting), rounds + 1)
@@ -259,14 +273,14 @@ public final class ClusterHost: Sendable {
       changed.wait(until: next)
     }
   }
-  /// Whether the nodes that were heard lately could be a write quorum.
-  private var reachesQuorum: Bool {
+  /// Whether the nodes that have reported recently, and have promised no epoch above `epoch`, could be a write quorum.
+  private func reachesQuorum(upTo epoch: UInt32) -> Bool {
     let (nodes, topology) = (link.nodes(within: FailureDetector.silence / 1_000_000), link.topology)
     let policy = cluster.configuration.storage.replication
     guard let group = try? policy.firstConfiguration(group: ProtectionGroupID(0), over: topology, proposedBy: .zero)
     else { return false }
     // A spare may have taken a member's place: what counts is how many of each zone run.
-    var running = topology.filter { nodes[$0.node]?.running != nil }.map(\.zone)
+    var running = topology.filter { nodes[$0.node]?.running.map { $0.promisedEpoch <= epoch } ?? false }.map(\.zone)
     let up = MemberSet.first(group.members.count).filter(group.members) { member in
       running.firstIndex(of: member.zone).map { running.remove(at: $0) } != nil
     }
@@ -278,8 +292,14 @@ public final class ClusterHost: Sendable {
   func readAppointment(_ keys: ClusterKeys, thenWait: Bool = false) -> String? {
     var trouble: String?
     do throws(MetadataStoreError) {
+      let start = SystemClock.now
       let stored = try keys.appointment().value
-      state.withLock { $0.roll.learn(stored, now: SystemClock.now) }
+      let isAwaited = state.withLock { state in
+        defer { state.lease.read(stored, startedAt: start, state.roll) }
+        state.roll.learn(stored, now: SystemClock.now)
+        return state.lease.awaitsEvidence
+      }
+      if isAwaited { changed.raise() }
     } catch { trouble = "\(error.detail); the cluster keeps running, but failover is unavailable" }
     let wasAway = state.withLock { [trouble] state in
       defer { state.storeTrouble = trouble }
@@ -288,7 +308,7 @@ public final class ClusterHost: Sendable {
     if wasAway != (trouble != nil) {
       cluster.tell(trouble ?? "the cluster store is reachable again", wasAway ? .info : .warning)
     }
-    if thenWait { ThreadSignal().wait(milliseconds: Self.reading) }
+    if thenWait { storeWanted.wait(milliseconds: Self.reading) }
     return trouble
   }
 }

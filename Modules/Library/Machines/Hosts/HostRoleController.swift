@@ -21,6 +21,8 @@ actor HostRoleController {
   private var isDismissed = false
   /// The appointment for which its last takeover has failed, why, and when it tries again.
   private var failure: (appointment: WriterAssignment, reason: String, retryAt: Instant)?
+  /// The number of takeovers in a row in which the engine did not start; each one doubles the delay.
+  private var engineFailures = 0
   /// Whether the store did not answer before its last try to open the volume.
   private var lackedStore = false
   /// The epoch of the writer whose secrets were copied last, and when they are copied again.
@@ -38,15 +40,18 @@ actor HostRoleController {
 
   private func reconcile() async {
     let (now, hasTwin) = (SystemClock.now, host.hasTwin)
-    let roll = host.state.withLock { state in
+    let (roll, isCutOff) = host.state.withLock { state in
       host.watch.feed(&state.roll, except: host.name, now: now)
-      return state.roll
+      return (state.roll, state.lease.isExpired)
     }
     let (appointment, hosts) = (roll.appointment, host.watch.hosts.filter { $0.report.state.name != host.name })
-    let isMine = appointment?.host == host.name && !hasTwin
+    let isMine = appointment?.host == host.name && !hasTwin && !isCutOff
     if let served, served != appointment || !isMine || isDismissed {
       let standing = await cluster.standing
-      if isMine, !isDismissed, isChanging || standing.writer != nil && !standing.hasFailed {
+      // Another host may have written in a term that this one has missed.
+      if isMine, !isDismissed, appointment?.term ?? 0 <= served.term + 1,
+        isChanging || standing.writer != nil && !standing.hasFailed
+      {
         self.served = appointment
       } else {
         await giveUp(isOrderly: appointment?.predecessor == host.name && !isMine)
@@ -58,7 +63,15 @@ actor HostRoleController {
       (served, isChanging, isDismissed) = (appointment, true, false)
       Task { await takeOver(appointment) }
     }
-    offer(hosts, appointment, now)
+    offer(hosts, isCutOff ? nil : appointment, now)
+    if isCutOff != cluster.isCutOff {
+      cluster.setCutOff(isCutOff)
+      if isCutOff {
+        cluster.post("hostCutOff", host.cutOffMessage, level: .warning)
+      } else {
+        cluster.post("hostReconnected", "host \(host.name) accepts clients of the writer endpoint again")
+      }
+    }
     await follow(isMine ? nil : hosts.first { $0.report.state.name == appointment?.host }, now)
     await report(appointment)
   }
@@ -80,7 +93,7 @@ actor HostRoleController {
         return host.state.withLock { $0.roll.appointment?.host } == host.name
           ? nil : "the writer is assigned to another host"
       }
-      failure = nil
+      (failure, engineFailures) = (nil, 0)
       host.state.withLock { $0.writerFailure = nil }
       if let last, let epoch = await cluster.standing.writer?.epoch {
         let cause: FailoverReport.Cause =
@@ -95,7 +108,9 @@ actor HostRoleController {
       }
     } catch {
       if failure?.reason != "\(error)" { cluster.tell("this host cannot start the writer yet: \(error)", .error) }
-      failure = (served ?? appointment, "\(error)", SystemClock.now.advanced(byMilliseconds: Self.retrying))
+      if case .engine = error { engineFailures += 1 } else { engineFailures = 0 }
+      let delay = Self.retrying << min(max(engineFailures - 1, 0), 5)
+      failure = (served ?? appointment, "\(error)", SystemClock.now.advanced(byMilliseconds: delay))
       host.state.withLock { ($0.lastWriter, $0.writerFailure) = ($0.lastWriter ?? last, "\(error)") }
       await cluster.standDown(isOrderly: false)
       served = nil
@@ -189,6 +204,7 @@ actor HostRoleController {
     guard let other, let writer = other.report.writer, now.nanoseconds(since: other.at) < FailureDetector.silence,
       host.link.desk.transport.isListening(other.peer)
     else { return await cluster.follow(nil) }
+    engineFailures = 0
     let name = other.report.instances.first { $0.role == .writer }?.name ?? other.report.state.name
     let heardAt = SystemClock.wallClock - now.nanoseconds(since: other.at)
     host.state.withLock { ($0.lastWriter, $0.writerFailure) = ((name, writer.epoch, heardAt, other.peer), nil) }
@@ -217,7 +233,8 @@ actor HostRoleController {
   private func report(_ appointment: WriterAssignment?) async {
     let standing = await cluster.standing
     let isMine = appointment?.host == host.name
-    let hasFailed = isMine && (standing.hasFailed && served == appointment || failure?.appointment == appointment)
+    let hasFailed =
+      isMine && (cluster.isCutOff || standing.hasFailed && served == appointment || failure?.appointment == appointment)
     let duty: HostState.Duty =
       if isMine, standing.writer != nil, !isChanging, !isDismissed { .writes } else if hasFailed {
         .failed
@@ -230,6 +247,7 @@ actor HostRoleController {
       let before = (state.report.state.duty, state.report.writer?.epoch, state.report.instances.map(\.isAvailable))
       (state.report.state.duty, state.report.state.tier) = (duty, standing.tier)
       (state.report.instances, state.report.writer) = (instances, writer)
+      state.report.state.engineFailed = duty == .failed && engineFailures > 0 ? true : nil
       return before != (duty, writer?.epoch, instances.map(\.isAvailable))
     }
     if isNews { host.changed.raise() }

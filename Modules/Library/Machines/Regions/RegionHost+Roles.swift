@@ -134,6 +134,15 @@ extension RegionHost {
     }
   }
 
+  /// The warning of a primary that has reached no other Region since it started.
+  var unconfirmedMessage: String {
+    let problem =
+      "Region \(name) has reached no secondary since it started, so another Region may have become the primary"
+    return options.waitsForSecondary
+      ? problem + "; it accepts no writes until it reaches one, or is restarted with --no-wait-for-secondary"
+      : problem + "; it accepts writes, which are lost in that case (see --wait-for-secondary)"
+  }
+
   // MARK: This Region's part
 
   private func carryOut(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {

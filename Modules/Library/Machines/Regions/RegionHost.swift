@@ -34,6 +34,11 @@ public final class RegionHost: Sendable {
     /// If the backup is disabled, the Region also copies its data there before it becomes a secondary. If the directory
     /// is nil, the note is only an event, and without a backup those commits cannot be recovered.
     public var directory: String?
+    /// Whether a primary that starts accepts no writes until it reaches another Region of its global database.
+    ///
+    /// Only another Region can tell it that it was replaced while it was down. By default, it waits for 3 seconds, and
+    /// then accepts writes with a warning.
+    public var waitsForSecondary = false
     /// Whether it may begin a global database, also where it follows others and none of them has one.
     var mayFound: Bool?
 
@@ -51,6 +56,8 @@ public final class RegionHost: Sendable {
     var forwarded: (term: Term, lsn: LSN, here: LSN?)?
     /// Why this process can never take its part.
     var refusal: String?
+    /// Whether it is a primary that has started and waits for a secondary.
+    var isWaiting = false
   }
   /// Time between two reports, in milliseconds.
   private static let reporting: UInt64 = 100
@@ -160,7 +167,9 @@ public final class RegionHost: Sendable {
     var openedAt: Instant?
     while true {
       let (known, (refusal, trouble)) = (replicator.view.state, state.withLock { ($0.refusal, $0.report.trouble) })
-      if known?.isPrimary == false || gate.isHolding || state.withLock({ $0.report.writer != nil }) { return }
+      if known?.isPrimary == false || gate.isHolding || state.withLock({ $0.report.writer != nil || $0.isWaiting }) {
+        return
+      }
       if replicator.view.epoch != nil { openedAt = openedAt ?? SystemClock.now }
       let isLate = known == nil && openedAt.map { SystemClock.now > $0.advanced(byMilliseconds: 30_000) } == true
       guard refusal == nil, !isLate, !start.isGivenUp, (try? await Task.sleep(for: .milliseconds(5))) != nil else {

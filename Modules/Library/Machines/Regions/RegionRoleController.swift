@@ -18,6 +18,9 @@ actor RegionRoleController {
   private var retryAt = Instant.zero
   /// The term that this process has seen the volume in while it listened, and so need not listen for again.
   private var begun: Term?
+  /// The term in which another Region has been reachable, and whether the lack of one has been reported.
+  private var confirmed: Term?
+  private var hasWarned = false
   /// The opening of the primary that this secondary knows of.
   private var primaryOpening: (term: Term, epoch: UInt32)?
   /// The term whose secrets were copied last, and when they are copied again.
@@ -77,8 +80,23 @@ actor RegionRoleController {
       let isHeard = state.record.members.allSatisfy {
         $0.name == host.name || host.watch.member($0.name, of: state.record) != nil
       }
-      if !isAppointed, isHeard || state.record.term == begun || SystemClock.now >= listensUntil { takeOver(host) }
+      if isHeard
+        || state.record.members.contains(where: {
+          $0.name != host.name && host.watch.member($0.name, of: state.record) != nil
+        }) || state.record.term == begun
+      {
+        confirmed = state.record.term
+      }
+      let isAlone = confirmed != state.record.term && SystemClock.now >= listensUntil
+      let waits = confirmed != state.record.term && host.options.waitsForSecondary
+      if !isAppointed, !waits, isHeard || state.record.term == begun || SystemClock.now >= listensUntil {
+        takeOver(host)
+      }
       admit(host, state.record, others)
+      host.state.withLock { $0.isWaiting = isAlone && waits }
+      if isAlone, !hasWarned { host.cluster.post("primaryUnconfirmed", host.unconfirmedMessage, level: .warning) }
+      hasWarned = isAlone
+      if isAlone { return host.unconfirmedMessage }
     } else if state.record.primary == host.name {
       return "this Region is the primary but has lost its volume; fail over to another Region"
     }

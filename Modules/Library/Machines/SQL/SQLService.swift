@@ -54,6 +54,7 @@ final class SQLService: Sendable {
       guard let session = sessions.withLock({ $0[key]?.session }) else {
         throw SQLError(.connectionLost, "the instance's host closed the connection because this host was unreachable")
       }
+      try await cluster.awaitLease(for: session.instance)
       return await session.answer(call)
     }
   }
@@ -127,6 +128,8 @@ private final class ServedSession: Sendable {
   init(_ connection: any SQLConnection, _ engine: any EngineInstance) {
     (self.connection, self.engine) = (connection, engine)
   }
+
+  var instance: InstanceIdentifier { connection.instance }
 
   func close() {
     let last = state.withLock { state in

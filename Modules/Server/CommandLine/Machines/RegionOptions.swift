@@ -23,6 +23,10 @@ struct RegionOptions: ParsableArguments {
       "Create a secondary Region of the global database at this address. The cluster's name and engine are taken from it.",
       valueName: "address"))
   var follow: String?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "When this Region starts as the primary, accept no writes until a secondary confirms that it still is.")
+  var waitForSecondary: Bool?
 
   /// Gives a cluster that is to be made the name and the engine of the one that it follows; blocks.
   func ask(for first: inout FirstStartOptions, in directory: String) throws {
@@ -39,6 +43,7 @@ struct RegionOptions: ParsableArguments {
     let known = file.isBegun == true && (region != nil || follow != nil) ? nil : file.region
     guard known != nil || region != nil || follow != nil else {
       if listen != nil { throw ValidationError("--listen requires --region or --follow") }
+      if waitForSecondary != nil { throw ValidationError("--wait-for-secondary requires --region or --follow") }
       return
     }
     if follow != nil, known == nil, file.isBegun != true {
@@ -54,6 +59,7 @@ struct RegionOptions: ParsableArguments {
     }
     let address = try listen.map { try TCPAddress($0).description } ?? known?.listen ?? Self.freeAddress()
     file.region = ClusterFile.Region(name: name, listen: address, follow: follow ?? known?.follow)
+    file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }
   /// Others keep the address, so it is not left to chance at each start.
   private static func freeAddress() throws -> String {

@@ -1,0 +1,52 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+import Synchronization
+
+// What keeps a host from serving reads from a writer that may have been replaced. `WriterLease` makes the decisions.
+extension Cluster {
+  /// Lets this host's writer start statements until `instant`; later ones wait for the next extension.
+  package nonisolated func extendLease(until instant: Instant) {
+    directory.servesUntil.store(instant.nanoseconds, ordering: .releasing)
+  }
+  /// Whether this host cannot tell where the writer is, so that clients should connect to another host.
+  package nonisolated var isCutOff: Bool { directory.isCutOff.load(ordering: .acquiring) }
+  /// Sets `isCutOff`; routers follow the change with the next event.
+  package nonisolated func setCutOff(_ isCutOff: Bool) { directory.isCutOff.store(isCutOff, ordering: .releasing) }
+
+  /// Whether a statement on an instance has to call `awaitLease` first.
+  package nonisolated func isHeld(_ instance: InstanceIdentifier) -> Bool { directory.isHeld(instance) }
+  /// Waits until a statement may start on an open connection to an instance.
+  ///
+  /// - Throws: `.connectionLost` if the instance has stopped being the writer, or the lease is not extended in time.
+  package nonisolated func awaitLease(for instance: InstanceIdentifier) async throws(SQLError) {
+    guard isHeld(instance) else { return }
+    let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
+    while directory.entry(of: instance).map({ $0.role == .writer && ($0.isAvailable || $0.isDraining) }) == true {
+      if !directory.hasLapsed, SystemClock.now < deadline { return }
+      guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(5))) != nil else { break }
+    }
+    throw SQLError(
+      .connectionLost, "the writer may have been replaced by another host; connect again", instance: instance.name)
+  }
+}
+
+extension EndpointDirectory {
+  var hasLapsed: Bool {
+    let until = servesUntil.load(ordering: .acquiring)
+    return until != .max && SystemClock.now.nanoseconds >= until
+  }
+  func isHeld(_ instance: InstanceIdentifier) -> Bool {
+    hasLapsed && entries.contains { $0.instance == instance && $0.role == .writer }
+  }
+}
+
+extension ClusterEndpoint {
+  /// Whether new clients should be refused at once, because the host is cut off and has no instance for them.
+  package var refusesClients: Bool { directory.isCutOff.load(ordering: .acquiring) && targets.isEmpty }
+  /// Whether the requests of a connection to `target` must wait, until this is false or the connection is closed.
+  package func isHeld(_ target: EndpointTarget) -> Bool {
+    target.role == .writer && directory.hasLapsed && (directory.isHeld(target.instance) || !isCurrent(target))
+  }
+}

@@ -1,0 +1,73 @@
+import BorealisCore
+
+/// Decides whether a host may still route clients to the writer that it knows.
+///
+/// The volume epoch keeps a replaced writer from committing, but not from answering reads from its cache. So a host
+/// needs recent evidence that its writer has not been replaced. For the assigned host, each of these is sufficient:
+///
+/// - The cluster store still has its assignment. Every successor is recorded there first.
+/// - A write quorum of storage nodes has promised no later epoch. Every successor needs a write quorum.
+/// - All other hosts that could run the writer report the same assignment.
+///
+/// Any other host needs reports from the assigned one. Failover never waits for a lease, and no commit depends on one.
+package struct WriterLease: Sendable {
+  /// The time without evidence after which the host is cut off, in nanoseconds.
+  package static let duration: UInt64 = 4_000_000_000
+  /// The longest gap between two ticks in which the host cannot have been replaced for its silence, in nanoseconds.
+  package static let pauseMax: UInt64 = 1_000_000_000
+  /// The greatest assumed age of a report that still counts, including the time for which it was queued.
+  private static let reportAge = FailureDetector.silence + 300_000_000
+
+  /// Whether the host has run for `duration` without evidence.
+  package private(set) var isExpired = false
+  /// The time until which a writer on this host may start statements.
+  ///
+  /// Callers compare it with the clock for each statement, so that it also holds in a process that was suspended. Such
+  /// a process delays statements until it has new evidence, and the time of the suspension does not expire the lease.
+  package private(set) var servesUntil = Instant.zero
+  private let host: String
+  private var confirmedAt: Instant
+  private var resumedAt: Instant
+  private var tickedAt: Instant
+
+  package init(host: String, now: Instant) { (self.host, confirmedAt, resumedAt, tickedAt) = (host, now, now, now) }
+
+  /// Whether statements wait for evidence from after a suspension, which a read of the store provides soonest.
+  package var awaitsEvidence: Bool { confirmedAt < resumedAt }
+
+  /// Records the result of a read of the cluster store that started at `start`.
+  package mutating func read(_ stored: WriterAssignment?, startedAt start: Instant, _ detector: FailureDetector) {
+    if stored?.host == host, stored == detector.appointment { confirmedAt = max(confirmedAt, start) }
+  }
+  /// Updates the lease; call it at least ten times a second, and after each `read`.
+  ///
+  /// - Parameters:
+  ///   - detector: What this host knows of the others.
+  ///   - nodesAgree: Whether a write quorum has reported recently, without an epoch above that of this host's writer.
+  ///   - now: The current time.
+  package mutating func tick(_ detector: FailureDetector, nodesAgree: Bool, now: Instant) {
+    if now.nanoseconds(since: tickedAt) > Self.pauseMax { resumedAt = now }
+    tickedAt = now
+    guard let assignment = detector.appointment else { return }
+    let others = detector.heard(now: now).filter { $0.name != host }
+    let assigned = others.first { $0.name == assignment.host }
+    let hasEvidence: Bool
+    if assignment.host == host {
+      // A silent host is forgotten after some minutes, so agreement extends a lease but does not renew an expired one.
+      let candidates = detector.candidates.filter { $0 != host }
+      let agreeing = others.filter { $0.isCandidate && $0.appointment == assignment }
+      hasEvidence = nodesAgree || !isExpired && !candidates.isEmpty && agreeing.count == candidates.count
+    } else {
+      hasEvidence = assigned.map { $0.reachesQuorum || $0.duty == .writes } ?? false
+    }
+    if hasEvidence {
+      confirmedAt = max(confirmedAt, Instant(nanoseconds: now.nanoseconds - min(now.nanoseconds, Self.reportAge)))
+    }
+    let since = max(confirmedAt, detector.appointedAt, isExpired ? .zero : resumedAt)
+    isExpired = now.nanoseconds(since: since) >= Self.duration && detector.plantedBug != .neverFence
+    let hasRole = assignment.host == host || assignment.predecessor == host && assigned?.duty != .writes
+    let serves = hasRole && !isExpired && !awaitsEvidence
+    servesUntil = serves ? now.advanced(byNanoseconds: Self.pauseMax) : .zero
+    if serves, detector.plantedBug == .serveAfterPause { servesUntil = now.advanced(byMilliseconds: 60_000) }
+  }
+}

@@ -1,0 +1,101 @@
+import Borealis
+import BorealisLeadership
+import BorealisSystem
+
+// Planned moves of the writer to another host.
+extension ClusterHost {
+  /// How long a stopping host waits for its last checkpoint, and for the whole handover, in milliseconds.
+  private static let (preparing, handingOver): (UInt64, UInt64) = (15_000, 30_000)
+
+  /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
+  package func handOverBeforeStopping() async {
+    let isPossible = state.withLock { $0.report.state.duty == .writes && $0.storeTrouble == nil }
+    guard isPossible, !link.desk.isClosed, (try? successor(nil)) != nil else { return }
+    cluster.post("handoverBeforeStop", "host \(name) hands the writer over to another host before it stops")
+    let failure = await withTimeLimit(milliseconds: Self.handingOver) { [self] () -> String in
+      do { _ = try await handOver(to: nil, isStopping: true) } catch { return "\(error)" }
+      return ""
+    }
+    guard failure != "" else { return }
+    cluster.tell(
+      "host \(name) stops without a complete handover: \(failure ?? "it took more than \(Self.handingOver / 1000) s")",
+      .warning)
+  }
+
+  /// What `status` and the event say while this host is cut off.
+  var cutOffMessage: String {
+    let assigned = state.withLock { $0.roll.appointment?.host } ?? name
+    let reason =
+      assigned == name
+      ? "it reaches neither the cluster store nor a write quorum of storage nodes, and may have been replaced"
+      : "it cannot reach a writer on host \(assigned)"
+    return "host \(name) is cut off, and refuses clients of the writer endpoint: \(reason)"
+  }
+
+  /// Assigns the writer to another host and waits until it runs there; nil if the successor is a local instance.
+  func handOver(to target: String?, isStopping: Bool = false) async throws(ManagementError) -> FailoverReport? {
+    guard let keys, let next = try successor(target) else { return nil }
+    guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }),
+      current.host == name
+    else {
+      throw ManagementError(
+        .refused, "a failover is already in progress; try again when `borealis status` shows a writer")
+    }
+    let askedAt = SystemClock.wallClock
+    if isStopping {
+      _ = await withTimeLimit(milliseconds: Self.preparing) { [cluster] in await cluster.prepareHandover() }
+    } else {
+      await cluster.prepareHandover()
+    }
+    let new = WriterAssignment(
+      term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
+    try await onThread(throwing: { () throws(ManagementError) in
+      do throws(MetadataStoreError) {
+        let stored = try keys.appointment()
+        if stored.value.map({ $0 <= current }) ?? true, try keys.appoint(new, after: stored.text) { return }
+        // A swap whose answer was lost may have happened.
+        if try keys.appointment().value == new { return }
+      } catch { throw ManagementError(.refused, "\(error.detail); a failover needs the cluster store") }
+      throw ManagementError(.refused, "the writer was assigned to another host in the meantime")
+    })
+    state.withLock { $0.roll.learn(new, now: SystemClock.now) }
+    changed.raise()
+    let preparedAt = SystemClock.wallClock
+    while !watch.hosts.contains(where: {
+      $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
+    }) {
+      guard state.withLock({ $0.roll.appointment }) == new, link.desk.transport.isListening(next.peer),
+        !watch.hosts.contains(where: { $0.peer == next.peer && $0.report.state.duty == .failed }),
+        (try? await Task.sleep(for: .milliseconds(10))) != nil
+      else {
+        throw ManagementError(
+          .failed, "host \(new.host) could not start the writer; a failover controller will choose another host")
+      }
+    }
+    guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else {
+      return nil
+    }
+    (report.failedAt, report.detectedAt) = (askedAt, preparedAt)
+    return report
+  }
+  private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Heard? {
+    let able = Set(
+      state.withLock { $0.roll.heard(now: SystemClock.now) }.filter { $0.isCandidate && $0.reachesQuorum }.map(\.name))
+    guard let target else {
+      return watch.hosts.filter { $0.report.state.name != name && able.contains($0.report.state.name) }
+        .min {
+          ($0.report.state.tier, $0.report.state.name > name ? 0 : 1) < (
+            $1.report.state.tier, $1.report.state.name > name ? 0 : 1
+          )
+        }
+    }
+    guard let other = host(of: target) else { return nil }
+    guard able.contains(other.report.state.name) else {
+      throw ManagementError(
+        .refused,
+        "the host of '\(target)' cannot run the writer: it is unreachable, is read-only, or reaches too few storage nodes"
+      )
+    }
+    return other
+  }
+}
