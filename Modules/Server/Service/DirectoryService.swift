@@ -154,15 +154,7 @@ package struct DirectoryService: Sendable {
         surroundings.onEndpoints = { try await listening.follow($0) }
       }
     #endif
-    if let host { surroundings.forward = { request async throws(ManagementError) in try await host.forward(request) } }
-    if let host {
-      surroundings.forwardOperation = { operation async throws(ManagementError) in
-        try await host.forward(operation: operation)
-      }
-    }
-    if let region = launcher.region {
-      surroundings.forward = { request async throws(ManagementError) in try await region.forward(request) }
-    }
+    addForwarding(to: &surroundings, launcher)
     let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
     await addReports(to: &surroundings, launcher, engine, availability)
     await settings.start(with: &surroundings)
@@ -196,6 +188,17 @@ package struct DirectoryService: Sendable {
     await saving.value
     await keeper.shared?.storeOrWarn()
     await report.finish()
+  }
+  /// Sends requests that concern another Region or another host there.
+  private func addForwarding(to hooks: inout ManagementService.Hooks, _ launcher: ClusterLauncher) {
+    let (host, region) = (launcher.host, launcher.region)
+    hooks.forward = { request async throws(ManagementError) in
+      if let reply = try await region?.forward(request) { return reply }
+      return try await host?.forward(request)
+    }
+    hooks.forwardOperation = { operation async throws(ManagementError) in
+      try await host?.forward(operation: operation)
+    }
   }
   /// Adds the Regions, the connection strings and the availability to each status, and serves the events of all hosts.
   private func addReports(
