@@ -92,7 +92,8 @@ extension MachineWorld {
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
       (host.hasOpened, host.failure) = (true, nil)
-      openings.append((writer.epoch, now))
+      // A host that has lost its assignment during the opening closes the volume without a commit.
+      if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
       if writer.speaksFirstVersion { versions.first = true } else { versions.second = true }
     }
     if !host.hasOpened, now > host.attempt.at.advanced(byMilliseconds: 30_000) { simulation.end(writer) }
