@@ -109,11 +109,16 @@ def hosts(fleet: Fleet) -> None:
     reaches(asked, "warning", "etcd-member-unreachable")
     lost.kill()
     reaches(asked, "warning", "host-unreachable storage-node-down copies-missing too-few-hosts", "--min-hosts", "3")
+    # The writer keeps running without a quorum for as long as etcd confirms its assignment.
+    asked.kill("node")
+    reaches(asked, "critical", "write-quorum-lost")
+    asked.start("node")
+    reaches(asked, "warning", "host-unreachable")
     for machine in fleet.others(lost):
         machine.kill("control", "etcd")
     reaches(asked, "warning", "controller-unreachable etcd-unavailable")
     asked.kill("node")
-    reaches(asked, "critical", "write-quorum-lost")
+    reaches(asked, "critical", "no-writer")
 
 
 def regions(fleet: Fleet) -> None:

@@ -41,7 +41,9 @@ def set_alarm(machine: Machine, action: str) -> None:
     context = ssl.create_default_context(cafile=f"{machine.root}/etc/borealis/orders/authority.crt")
     context.load_cert_chain(f"{machine.root}/etc/borealis/orders/bundle.pem")
     connection = http.client.HTTPSConnection(machine.address, 7402, context=context, timeout=PATIENCE)
-    connection.request("POST", "/v3/maintenance/alarm", json.dumps({"action": action, "memberID": 1, "alarm": "NOSPACE"}))
+    connection.request(
+        "POST", "/v3/maintenance/alarm", json.dumps({"action": action, "memberID": 1, "alarm": "NOSPACE"})
+    )
     expect(connection.getresponse().status == 200, "etcd did not change the alarm")
     connection.close()
 
@@ -105,12 +107,8 @@ def hosts(fleet: Fleet) -> None:
     # Without a controller, the outage lasts until one is started.
     before = availability(asked)["unavailableSeconds"]
     writer.kill("control", "host")
-
-    def all_refuse() -> bool:
-        # The client goes on to the second host after the error of the first.
-        return psql(asked, target).count("FATAL:  cluster 'orders' has no available writer: ") == 2
-
-    fleet.until("both remaining hosts give the reason", all_refuse)
+    fleet.until("both remaining hosts close the port", lambda: psql(asked, target).count("Connection refused") == 3)
+    fleet.until("the status gives the reason", lambda: f"a writer on host {writer.name}" in asked.ask("status"))
     expect(f"the events of host {writer.name} are missing" in asked.ask("events"), "the lost host is not named")
     expect(asked.ask("endpoint connection-string").strip() == target, "the connection string has changed")
     fleet.until("the outage is counted", lambda: availability(asked)["unavailableSeconds"] >= before + 5)
