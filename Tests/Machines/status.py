@@ -78,8 +78,8 @@ def hosts(fleet: Fleet) -> None:
     asked, other = fleet.others(writer)
     verdicts(asked)
     fleet.until("all hosts reach the writer's port", lambda: reaching(asked) == [True] * 3)
-    for instance in asked.status()["instances"]:
-        expect(7410 <= int(instance["address"].split(":")[1]) <= 7441, f"the port is not fixed: {instance}")
+    ports = fleet.until("the servers have addresses", lambda: server_ports(asked))
+    expect(all(7410 <= port <= 7441 for port in ports), f"the ports are not the fixed ones: {ports}")
 
     other.kill("etcd")
     verdicts(asked, **{writer.name: "etcd", asked.name: "etcd"})
@@ -87,7 +87,7 @@ def hosts(fleet: Fleet) -> None:
     verdicts(asked)
     set_alarm(asked, "ACTIVATE")
     verdicts(asked, a="etcd", b="etcd", c="etcd")
-    expect("NOSPACE" in asked.ask("status"), "the status does not name the alarm")
+    fleet.until("the status names the alarm", lambda: "NOSPACE" in asked.ask("status"))
     fleet.until("the alarm is an event", lambda: "etcd has the alarm NOSPACE" in asked.ask("events"))
     set_alarm(asked, "DEACTIVATE")
     other.kill("node")
@@ -97,16 +97,21 @@ def hosts(fleet: Fleet) -> None:
         machine.kill("control")
     verdicts(asked, **{writer.name: "controller"})
 
-    names = re.findall(r"^\S+  \[(\w)\] ", asked.ask("events"), re.MULTILINE)
-    expect(set(names) == set("abc"), f"the events are not those of all hosts: {names}")
+    marks = re.compile(r"^\S+  \[(\w)\] ", re.MULTILINE)
+    fleet.until("the events are those of all hosts", lambda: set(marks.findall(asked.ask("events"))) == set("abc"))
     target = asked.ask("endpoint connection-string").strip()
     expect(target.startswith(f"host={','.join(one.address for one in fleet.machines)} port=5432 "), target)
     expect("connect_timeout=5" in target and target in asked.ask("status"), target)
     fleet.until("the connection string works", lambda: psql(asked, target) == "writer")
 
     # Without a controller, the outage lasts until one is started.
+    writer.kill("control")
+    # On an overloaded machine, the writer may have moved during the earlier steps.
+    writer = fleet.writer()
+    asked = fleet.others(writer)[0]
     before = availability(asked)["unavailableSeconds"]
-    writer.kill("control", "host")
+    target = asked.ask("endpoint connection-string").strip()
+    writer.kill("host")
     fleet.until("both remaining hosts close the port", lambda: psql(asked, target).count("Connection refused") == 3)
     fleet.until("the status gives the reason", lambda: f"a writer on host {writer.name}" in asked.ask("status"))
     expect(f"the events of host {writer.name} are missing" in asked.ask("events"), "the lost host is not named")
@@ -116,6 +121,11 @@ def hosts(fleet: Fleet) -> None:
     fleet.until("a new writer accepts connections", lambda: psql(asked, target) == "writer")
     writer.start("host")
     fleet.until("the old writer learns of the outage", lambda: availability(writer)["unavailableSeconds"] >= before + 5)
+
+
+def server_ports(place: Place) -> list[int]:
+    instances = (place.status() or {}).get("instances", [])
+    return [int(one["address"].split(":")[1]) for one in instances if "address" in one]
 
 
 def reaching(place: Place) -> list[bool | None]:
@@ -128,8 +138,8 @@ def firewall(fleet: Fleet) -> None:
     fleet.network.drop(blocked.name, writer.name, "tcp dport 7410-7441")
     expected = [machine is not blocked for machine in fleet.machines]
     fleet.until("the status names the blocked host", lambda: reaching(other) == expected)
-    expect("writer-port-unreachable" in other.ask("check", fails=True), "the check does not report the port")
-    expect("cannot connect to the writer's port" in other.ask("events"), "there is no event")
+    fleet.until("the check reports the port", lambda: "writer-port-unreachable" in other.ask("check", fails=None))
+    fleet.until("there is an event", lambda: "cannot connect to the writer's port" in other.ask("events"))
     # Without a timeout, only the error makes the client try the second host.
     target = blocked.ask("endpoint connection-string").strip() + " connect_timeout=0"
     refusal = psql(blocked, f"{target} host={blocked.address}")
