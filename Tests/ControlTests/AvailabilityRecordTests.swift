@@ -36,6 +36,15 @@ import Testing
     #expect(sums(record("WWq-WW"), after: 5) == [2, 3, 0, 1])
     #expect(sums(record("1122--22"), after: 7) == [3, 4, 0, 2])
   }
+  @Test func aPauseIsNoOutageAlthoughItChangesTheEpoch() {
+    let running = WriterProgress(epoch: 1, vdl: 7, isReady: true, hasWaitingCommits: false)
+    var (paused, record) = (running, AvailabilityRecord())
+    (paused.epoch, paused.isPaused) = (2, true)
+    let observed = record.observe(
+      from: .init(time: Self.start, uptime: 0, own: running),
+      to: .init(time: Self.start + 1000, uptime: 1000, own: paused))
+    #expect(observed == .committing)
+  }
   @Test func timeWithoutSamplesIsNotAvailable() {
     #expect(sums(record("WW         WW"), after: 20) == [2, 0, 18, 0])
     var record = AvailabilityRecord()

@@ -14,6 +14,8 @@ package struct WriterProgress: Hashable, Sendable {
   package var isReady: Bool
   /// Whether any commit waits for the storage nodes.
   package var hasWaitingCommits: Bool
+  /// Whether the cluster is pausing, paused or resuming, during which it opens the volume with a new epoch.
+  package var isPaused = false
 
   package init(epoch: UInt64, vdl: UInt64, isReady: Bool, hasWaitingCommits: Bool) {
     (self.epoch, self.vdl, self.isReady, self.hasWaitingCommits) = (epoch, vdl, isReady, hasWaitingCommits)
@@ -24,7 +26,13 @@ package struct WriterProgress: Hashable, Sendable {
 extension Cluster {
   /// The state of the writer; nil unless this process runs one that is available or paused.
   package var writerProgress: WriterProgress? {
-    guard hasWriter || isDormant, let volume, !volume.isFenced, !volume.hasEnded else { return nil }
+    if isDormant {
+      var progress = WriterProgress(
+        epoch: lastEpoch, vdl: 0, isReady: volume?.hasWriteQuorum ?? true, hasWaitingCommits: false)
+      progress.isPaused = true
+      return progress
+    }
+    guard hasWriter, let volume, !volume.isFenced, !volume.hasEnded else { return nil }
     return WriterProgress(
       epoch: UInt64(volume.epoch.value), vdl: volume.vdl.value, isReady: volume.hasWriteQuorum,
       hasWaitingCommits: volume.statistics.waiters > 0)

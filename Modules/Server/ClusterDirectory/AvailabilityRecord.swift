@@ -75,7 +75,7 @@ package struct AvailabilityRecord: Codable, Sendable, Hashable {
       return nil
     }
     let observed: Observation
-    if let before = old.own, let after = new.own, before.epoch == after.epoch {
+    if let before = old.own, let after = new.own, before.epoch == after.epoch || before.isPaused || after.isPaused {
       let isStuck = before.hasWaitingCommits && after.hasWaitingCommits && before.vdl == after.vdl
       observed = before.isReady && after.isReady && !isStuck ? .committing : .stalled
     } else {
