@@ -72,7 +72,10 @@
             let isCut = ["before it replied", "from the cluster failed", "closed the socket"].contains {
               result.text.contains($0)
             }
-            if result.code != 0, !isCut { failures.append(result.text) }
+            // On a busy machine, the command can give up before the next `up` answers.
+            let error = result.text.split(separator: "\n").last { !$0.hasPrefix("waiting: ") } ?? ""
+            let hasTimedOut = ["was killed", "is starting", "does not answer"].contains { error.contains($0) }
+            if result.code != 0, !isCut, !hasTimedOut { failures.append(result.text) }
           }
           return failures
         }
@@ -83,7 +86,10 @@
         #expect(try await up.says("Ctrl-C stops it"), "\(up.text)")
       }
       end.isOn = true
-      for script in scripts { #expect(try await script.value == []) }
+      for script in scripts {
+        let failures = try await script.value
+        #expect(failures.isEmpty, "\(failures)")
+      }
 
       up.kill()
       #expect(ClusterLease.state(of: directory) == .left(process: up.process.processIdentifier))

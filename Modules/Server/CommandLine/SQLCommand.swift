@@ -67,6 +67,7 @@ struct SQLCommand: ParsableCommand {
   private func onCluster(_ directory: String) throws -> Bool {
     let begin = ContinuousClock.now
     var isTold = false
+    var killedSince: ContinuousClock.Instant?
     while true {
       let obstacle: any Error
       do {
@@ -79,7 +80,10 @@ struct SQLCommand: ParsableCommand {
       } catch let error as ControlError where error.reason == .changing || error.reason == .killed { obstacle = error }
       let waited = ContinuousClock.now - begin
       let isKilled = (obstacle as? ControlError)?.reason == .killed
-      guard waited < .seconds(isKilled ? Self.restartPatience : Self.startPatience) else { throw obstacle }
+      killedSince = isKilled ? killedSince ?? .now : nil
+      guard waited < .seconds(Self.startPatience),
+        killedSince.map({ ContinuousClock.now - $0 < .seconds(Self.restartPatience) }) ?? true
+      else { throw obstacle }
       if !isTold, waited > .seconds(2) {
         isTold = true
         tell("waiting: \(obstacle)")
