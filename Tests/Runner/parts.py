@@ -32,7 +32,7 @@ SLOW_MODELS = (
     r"^WireTests\.FuzzTests/(?!payloads)|^FileSystemTests\.TreeModelTests"
     r"|^VolumeTests\.(RecoveryModelTests|\w+/modelReadingAhead)"
 )
-PLANTED_BUGS = r"^SimulationTests\.PlantedBugTests/isFound"
+PLANTED_BUGS = r"^SimulationTests\.(PlantedBugTests/isFound|MachineTests/plantedBugsAreFound)"
 SLOW_MOUNT = r"^MountTests\.ScratchTests/contentsAreWhatWasWritten"
 PG = r"^PostgreSQLTests\."
 SLOW_PG_ENGINE = PG + r"PostgreSQLTests/(EngineTests/conforms|ScratchTests|HealthTests/whatUsersDrop|QuorumTests)"
@@ -84,7 +84,7 @@ PARTS = [
     Part("state-machines", QUICK, 110, 900, computes=True, width=1, skip=SLOW_MODELS,
          tests=targets("Core", "Wire", "ReplicationPolicy", "StorageNode", "Volume", "Archive")),
     Part("simulation", QUICK, 110, 1200, tests=targets("Simulation"), skip=PLANTED_BUGS, computes=True, width=1),
-    Part("planted-bugs", CI, 90, 1200, tests=PLANTED_BUGS, computes=True, width=1),
+    Part("planted-bugs", CI, 150, 1200, tests=PLANTED_BUGS, computes=True, width=1),
     Part("tidy", QUICK, 30, 600, tests=targets("Tidy"), computes=True, width=1),
     Part("file-system", QUICK, 50, 900, tests=targets("FileSystem", "Allocation"), skip=SLOW_MODELS, width=1),
     Part("models-long", LONG, 210, 1800, tests=SLOW_MODELS, computes=True, width=1, sources=VOLUME + FILES),
