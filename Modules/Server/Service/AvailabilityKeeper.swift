@@ -104,7 +104,7 @@ final class AvailabilityKeeper: Sendable {
   private func save() {
     isFailing.withLock { isFailing in
       do throws(SystemError) {
-        try Files.write(state.withLock { $0.record }.text, to: path, mode: 0o666)
+        try Files.write(state.withLock { $0.record }.text, to: path, mode: 0o600)
         isFailing = false
       } catch {
         if !isFailing { LineWriter.errors.add("warning: cannot write \(path): \(error.detail)") }
