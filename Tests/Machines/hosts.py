@@ -413,7 +413,8 @@ def cut_off(fleet, ledger, ways):
     rest = fleet.others(old)
     line = session(old)
     # Connections to the other machines' endpoints stand for those of a client that reaches all machines.
-    cut(fleet, [pair for other in rest for pair in ways(old, other)], "tcp sport != 5432 tcp dport != 5432")
+    # The ports are sets because nftables 1.0.6 merges two plain inequalities into one, which drops these connections too.
+    cut(fleet, [pair for other in rest for pair in ways(old, other)], "tcp sport != { 5432, 5433 } tcp dport != { 5432, 5433 }")
     begin = time.monotonic()
     fleet.writer(rest)
     fenced = time.monotonic()
