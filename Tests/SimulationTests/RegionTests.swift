@@ -58,6 +58,13 @@ import Testing
     }
   }
 
+  @Test("a local commit that the next opening makes durable is not compared with the primary's log")
+  func localCommitSurvivesFailedCall() {
+    var campaign = RegionCampaign()
+    let report = campaign.run(seed: 229_139_915_436_280)
+    #expect(report.violation == nil, "\(report.explanation)")
+  }
+
   @Test("the same seed gives the same run")
   func digestIsDeterministic() {
     var (first, second) = (RegionCampaign(), RegionCampaign())

@@ -52,7 +52,7 @@ extension RegionWorld {
     }
     if state.isWhole {
       checkPages(of: region, at: position, "not a prefix")
-      guard region.volume.isMirroring, let last = before?.position, last.term == position.term,
+      guard region.volume.durable.isMirrored, let last = before?.position, last.term == position.term,
         let i = truth(of: position.term)
       else { return }
       return checkLog(of: region, against: terms[i].volume, after: LSN(last.lsn))

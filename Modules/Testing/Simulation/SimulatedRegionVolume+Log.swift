@@ -26,6 +26,7 @@ extension SimulatedRegionVolume {
     }
     records += new
     (point.lsn, point.records, nextLSN) = (previous, records.count, previous.advanced(by: 1))
+    point.isMirrored = isMirroring
     points.append(point)
     return previous
   }
