@@ -14,6 +14,7 @@ private final class ManagedSink: BackupSink {
   /// While this is set, writes of the log wait.
   let delaysLog = Atomic(false)
   let deniesWrites = Atomic(false)
+  let delaysListings = Atomic(false)
 
   func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
     while name.contains("/log/"), delaysLog.load(ordering: .relaxed), !Task.isCancelled {
@@ -28,6 +29,7 @@ private final class ManagedSink: BackupSink {
   }
   func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
     listings.add(1, ordering: .relaxed)
+    if delaysListings.load(ordering: .relaxed) { try? await Task.sleep(for: .milliseconds(300)) }
     return try await base.list(prefix, after: after, limit: limit).map { object in
       var object = object
       object.isArchived = archived.withLock { $0.contains(object.name) }
@@ -80,6 +82,13 @@ private final class ManagedSink: BackupSink {
   }
   private func waitForEvent(_ name: ClusterEvent.Name, of cluster: Cluster) async throws {
     try await waitUntil("the event \(name) is raised") { cluster.recentEvents.contains { $0.name == name } }
+  }
+
+  @Test func aClusterThatStopsAtOnceArchivesItsLog() async throws {
+    let sink = ManagedSink()
+    sink.delaysListings.store(true, ordering: .relaxed)
+    try await shop(sink).stop()
+    #expect(try await !sink.names("/log/").isEmpty)
   }
 
   @Test(arguments: ["", "/base/", "/pages/", "/log/", "archived"])

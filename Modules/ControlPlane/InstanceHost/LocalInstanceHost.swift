@@ -245,6 +245,8 @@ package final class LocalInstanceHost: InstanceHost {
       defer { state = State() }
       return state
     }
+    // The writer's engine closes the volume when it stops.
+    await last.archiver?.prepareToStop()
     await withTaskGroup(of: Void.self) { group in
       for running in last.running { group.addTask { await running.engine.stop() } }
     }

@@ -179,6 +179,14 @@ package actor LogArchiverHost {
     tasks.append(Task { await maintainSource() })
     tasks.append(Task { await persist("copy") { () async throws(BackupError) in try await copyInheritedPages() } })
   }
+  /// Waits a few seconds at most for the commit with which archiving begins, which a closed volume would refuse.
+  package func prepareToStop() async {
+    let begin = SystemClock.now
+    while run == nil, !tasks.isEmpty, troubles["log"] == nil, !volume.isMirroring {
+      guard SystemClock.now.nanoseconds(since: begin) < Self.patience else { return }
+      guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { return }
+    }
+  }
   /// Ends all work; `isOrderly` archives what is durable first, as long as the sink takes it.
   package func stop(isOrderly: Bool) async {
     if isOrderly, settings.isOn {

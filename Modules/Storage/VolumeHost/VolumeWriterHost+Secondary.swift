@@ -39,12 +39,15 @@ extension VolumeWriterHost {
     gate.voidsAll = true
   }
 
+  /// Whether the volume takes its records from the log of a primary Region.
+  package var isMirroring: Bool { writer.withLock { $0.isMirroring } }
+
   /// Writes the beginning of a page that is each volume's own matter; it is durable on return.
   ///
   /// - Throws: as `commit`; `.unavailable` where the volume mirrors a log, and no gap of that has come in time.
   package func writeOwn(_ bytes: [UInt8], to page: PageID) throws(VolumeError) {
     do throws(VolumeError) { return try waitUntilStored(try write { $0.write(page, at: 0, bytes) }) } catch {
-      guard writer.withLock({ $0.isMirroring }) else { throw error }
+      guard isMirroring else { throw error }
     }
     // A call that has given up has left its write for the next gap.
     guard !(try ownPage(page).starts(with: bytes)) else {
