@@ -1,5 +1,6 @@
 import BorealisGlobal
 import BorealisSystem
+import BorealisTestSupport
 import Foundation
 import Testing
 
@@ -123,5 +124,47 @@ import Testing
       try CheckedRecord(Array(metadata.record.text.utf8), at: "volume.meta")
     }
     #expect(error?.unsupportedFormatLevel == level && error?.description.contains("format level \(level)") == true)
+  }
+
+  @Test("A new cluster has the highest level, and an older one reaches it only with all of its machines")
+  func raising() async throws {
+    try await TestMachines.with { machines in
+      let files = (0..<3).map { "\(machines.directory)/\($0)-first/node.json" }
+      func levels() -> [Int?] { files.map { Membership(json: Files.bytes(of: $0))?.format } }
+      func stopAndLower(_ machine: Int) async throws {
+        await machines.stopNode(machine)
+        var membership = try #require(Membership(json: Files.bytes(of: files[machine])))
+        membership.format = FormatLevel.first
+        try Files.write(String(decoding: membership.json, as: UTF8.self), to: files[machine], mode: 0o644)
+      }
+      func raise() async throws {
+        try await onThread(throwing: { [nodes = machines.addresses] in
+          try FormatLevel.raise(cluster: "orders", nodes: nodes, security: .loopback)
+        })
+      }
+      let (highest, created) = ([Int?](repeating: FormatLevel.supported, count: 3), try await machines.cluster())
+      try await created.makeTable()
+      #expect(levels() == highest)
+      await created.stop()
+
+      for machine in 0..<3 { try await stopAndLower(machine) }
+      for machine in 0..<2 { try await machines.startNode(machine) }
+      #expect(await refusal { try await raise() }.contains("cannot be raised: \(machines.addresses[2])"))
+      try await machines.startNode(2)
+      let cluster = try await machines.cluster()
+      try await cluster.insert(1)
+      #expect(await cluster.status().formatLevel == 1 && levels() == [1, 1, 1])
+
+      try await raise()
+      #expect(levels() == highest)
+      try await eventually("the writer has the level") { await cluster.status().formatLevel == FormatLevel.supported }
+
+      // A machine that has missed the request takes the level from the others.
+      try await stopAndLower(2)
+      try await machines.startNode(2)
+      try await eventually("all machines have the level") { levels() == highest }
+      try await cluster.insert(2)
+      #expect(try await cluster.ids() == [1, 2])
+    }
   }
 }

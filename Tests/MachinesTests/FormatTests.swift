@@ -88,7 +88,7 @@ import Testing
     try directory.save(membership)
     #expect(Files.text(of: path + "/node.json") == text)
     for (old, new, reason) in [
-      (#""format":1"#, #""format":2"#, "has format level 2"), (#""machine":2"#, #""machine":3"#, "damaged"),
+      (#""format":1"#, #""format":99"#, "has format level 99"), (#""machine":2"#, #""machine":3"#, "damaged"),
       (#""zones":3"#, #""zones":0"#, "damaged"), ("[2,5]", "[2,2]", "damaged"), ("{", "", "damaged"),
     ] {
       let error = #expect(throws: MachinesError.self) { try load(text.replacingOccurrences(of: old, with: new)) }

@@ -75,11 +75,12 @@ import Testing
       machines.atEnd { await application.stop() }
       try await eventually("all processes are listed, without a problem") {
         let status = await first.status()
-        return status.hostTroubles == nil && status.formatLevel == 1
+        return status.hostTroubles == nil && status.formatLevel == FormatLevel.supported
           && status.processes?.map(\.kind) == ["node", "node", "node", "application", "host", "host", "controller"]
       }
       let processes = await first.status().processes ?? []
-      #expect(processes.allSatisfy { $0.release == ProcessStatus.currentRelease && $0.highestFormatLevel == 1 })
+      #expect(processes.allSatisfy { $0.release == ProcessStatus.currentRelease })
+      #expect(processes.allSatisfy { $0.highestFormatLevel == FormatLevel.supported })
       #expect(await application.status().processes?.map(\.name) == machines.addresses)
 
       // One message has an unknown topic, and one is a report that does not decode.
@@ -114,7 +115,8 @@ import Testing
       try await eventually("both Regions report their release") {
         eu.status.regions.map(\.release) == [ProcessStatus.currentRelease, ProcessStatus.currentRelease]
       }
-      #expect(eu.status.formatLevel == 1 && eu.status.regions.allSatisfy { $0.highestFormatLevel == 1 })
+      #expect(eu.status.formatLevel == 1)
+      #expect(eu.status.regions.allSatisfy { $0.highestFormatLevel == FormatLevel.supported })
       let unknown = RPCMessage(kind: .notice, topic: .replication, sender: eu.desk.peer, number: 0, body: [1, 200])
       eu.desk.transport.send(unknown.encoded, to: us.desk.peer, isBulk: true, mayReachApplications: false)
       try await eventually("the primary shows the problem") {

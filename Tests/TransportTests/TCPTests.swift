@@ -72,7 +72,7 @@ private final class Tally: MessageReceiver {
 
   @Test(
     "Who does not belong is refused with the reason",
-    arguments: ["TLS failed", "cluster 'orders'", "format levels 1 to 1", "TLS"])
+    arguments: ["TLS failed", "cluster 'orders'", "format levels 1 to \(FormatLevel.supported)", "TLS"])
   func refusals(reason: String) throws {
     try TestNetwork.with(encrypted: true) { network in
       let (far, tally) = (try TCPTransport(network.options()), Tally())
@@ -81,7 +81,7 @@ private final class Tally: MessageReceiver {
       let near = try network.host(dialling: address) { options in
         if reason == "TLS failed" { options.security = try network.options(.host, authority: "other").security }
         if reason.hasPrefix("cluster") { options.cluster = "shop" }
-        if reason.hasPrefix("format levels") { options.versions = 2...3 }
+        if reason.hasPrefix("format levels") { options.versions = 100...101 }
         if reason == "TLS" { options.security = .loopback }
       }
       try blockUntil("it is refused") {

@@ -120,8 +120,12 @@ def three_machines(engine: str, new: Build, old: Build) -> None:
         a, b, c = fleet.machines
         for machine in fleet.machines:
             for service in SERVICES:
-                is_old = service == "control" or (machine, service) == (a, "host")
-                machines.start(machine, service, old if is_old else new)
+                if service != "host" or machine is a:
+                    machines.start(machine, service, old if service in ("control", "host") else new)
+        # The old host creates the volume, because a new one would create it at a level that excludes the old release.
+        fleet.writer([a])
+        for machine in (b, c):
+            machines.start(machine, "host", new)
         fleet.whole()
         ledger = Ledger(fleet, fleet.machines)
         with step(ledger, "old writer on new nodes", fleet.whole):

@@ -39,13 +39,14 @@ package enum Format: CaseIterable, Sendable {
 
 /// The range of format levels of this release.
 ///
-/// The active level is stored as the `version` of the volume metadata and as the `format` of `node.json`, and it is the
-/// lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places.
+/// The active level is the higher of the `format` of `node.json` and the `version` of the volume metadata, and it is
+/// the lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places. Level 2
+/// concerns only clusters with separate storage machines, so it is stored only in `node.json`.
 package enum FormatLevel {
-  /// The level of new clusters, and of processes that report none.
+  /// The level of release 0.2.0, and of processes that report none.
   package static let first = 1
   /// The highest level that this release can read and write.
-  package static let supported = 1
+  package static let supported = 2
   /// The release of processes that report none.
   package static let firstRelease = "0.2.0"
 

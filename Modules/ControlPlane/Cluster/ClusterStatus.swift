@@ -241,7 +241,7 @@ extension Cluster {
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
       storageTier: configuration.storage.tier, readerScaling: describeReaderScaling(), usage: usage,
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
-      formatLevel: host.openedVolume?.metadata.formatLevel ?? remote?.formatLevel ?? FormatLevel.first,
+      formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? FormatLevel.first),
       processes: remote?.processes)
     // A host describes the fleet itself, because the verdicts also depend on the other hosts.
     if remote != nil, configuration.hostName == nil { status.describeFleet(FleetStatus()) }

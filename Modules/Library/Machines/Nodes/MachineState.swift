@@ -63,6 +63,8 @@ enum MachineRequest: Sendable, Codable {
   case grant(volume: String, machine: Int, generation: Int)
   /// It starts a node, or stops it as kill -9 would.
   case run(node: UInt32, isRunning: Bool)
+  /// It raises the active format level of its volume. Release 0.2.0 sends an empty reply.
+  case raiseFormatLevel(Int, volume: String)
 }
 
 /// Its state afterwards, which is durable.

@@ -118,6 +118,7 @@ extension NodeLink {
     let ordered = addresses.sorted { $0.description < $1.description }
     let zones = ordered.map { ($0.description, heard[$0]?.state.zone ?? "") }
     var roster = if let begun { begun } else { try Roster(storage, over: zones) }
+    let proposed = begun == nil ? roster.volume : nil
     for (machine, address) in ordered.enumerated() {
       guard let membership = try ask(address, .assign(roster, machine: machine)).membership,
         membership.machine == machine, machine == 0 || membership.roster.volume == roster.volume
@@ -129,6 +130,8 @@ extension NodeLink {
       roster = membership.roster
       if roster.metadata != nil { break }
     }
+    // A new volume starts at the highest level, unless a process of an older release has a part in its creation.
+    if roster.volume == proposed, obstaclesToFormatLevel.isEmpty { try raiseFormatLevel(of: roster.volume) }
     return roster
   }
 }

@@ -167,6 +167,20 @@ public final class NodeServer: Sendable {
       state.withLock { [new] in $0.membership = new }
     }
   }
+  /// Stores a higher format level, and then disconnects the processes that do not support it.
+  private func raiseFormatLevel(to level: Int, of volume: String) throws(MachinesError) {
+    try turn.withLock { _ throws(MachinesError) in
+      guard var new = membership, new.roster.volume == volume, level <= FormatLevel.supported, !desk.isClosed else {
+        throw MachinesError(.invalidArgument, "\(address) cannot raise volume \(volume) to format level \(level)")
+      }
+      guard level > new.format else { return }
+      new.format = level
+      try directory.save(new)
+      state.withLock { [new] in $0.membership = new }
+      desk.transport.raiseFormatLevel(to: level)
+      options.onEvent(.info, "the cluster runs at format level \(level)")
+    }
+  }
   private func heedOthers() {
     let now = SystemClock.now
     let others = state.withLock { state in
@@ -177,6 +191,9 @@ public final class NodeServer: Sendable {
     do throws(MachinesError) {
       guard membership != nil else { return try replaceLostDisk(knownTo: others) }
       try change { roster in for other in others.values { roster.merge(other.roster) } }
+      for other in others.values where other.roster.volume == membership?.roster.volume {
+        try raiseFormatLevel(to: other.format, of: other.roster.volume)
+      }
       if membership?.isReplaced == true {
         warn(
           "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, restart with --replace on an empty directory"
@@ -202,6 +219,7 @@ public final class NodeServer: Sendable {
       case .grant(let volume, let machine, let generation):
         try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
       case .run(let number, let isRunning): try run(NodeID(number), isRunning)
+      case .raiseFormatLevel(let level, let volume): try raiseFormatLevel(to: level, of: volume)
       }
     } catch { failure = error }
     let state = report

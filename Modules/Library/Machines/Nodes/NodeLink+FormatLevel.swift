@@ -1,0 +1,49 @@
+import Borealis
+import BorealisSystem
+package import BorealisTCP
+
+// Raising the format level, which the storage machines keep in `node.json`. All calls block.
+extension NodeLink {
+  /// The reasons why the storage machines cannot run at the highest level of this release.
+  var obstaclesToFormatLevel: [String] {
+    let heard = heard()
+    return addresses.compactMap { address in
+      guard let state = heard[address]?.state else { return silence(of: address) }
+      guard (state.process?.highestFormatLevel ?? FormatLevel.first) < FormatLevel.supported else { return nil }
+      return "\(address) runs release \(state.process?.release ?? FormatLevel.firstRelease)"
+    }
+  }
+  /// Raises every machine to the highest level of this release.
+  ///
+  /// If the call fails after one machine has stored the level, the others take the level from that machine.
+  func raiseFormatLevel(of volume: String) throws(MachinesError) {
+    for address in addresses { try ask(address, .raiseFormatLevel(FormatLevel.supported, volume: volume)) }
+  }
+}
+
+extension FormatLevel {
+  /// Raises a cluster to `supported`, provided that all of its storage machines respond and support that level.
+  ///
+  /// The caller checks the hosts, failover controllers and applications first. The call blocks.
+  package static func raise(cluster: String, nodes: [String], security: TCPOptions.Security) throws(MachinesError) {
+    let link = try NodeLink(cluster: cluster, nodes, security)
+    defer { link.desk.close() }
+    let deadline = SystemClock.now.advanced(byMilliseconds: 20_000)
+    func isAwaited(_ address: TCPAddress) -> Bool {
+      link.heard()[address] == nil && link.desk.transport.trouble(with: address)?.code != .nobodyListens
+    }
+    while link.addresses.contains(where: isAwaited), SystemClock.now < deadline {
+      ThreadSignal().wait(milliseconds: 20)
+    }
+    let obstacles = link.obstaclesToFormatLevel
+    guard obstacles.isEmpty else {
+      throw MachinesError(
+        .network, "the format level cannot be raised: " + obstacles.joined(separator: "; "),
+        advice: "start and upgrade all machines first")
+    }
+    guard let volume = link.heard().values.compactMap({ $0.state.membership?.roster.volume }).min() else {
+      throw MachinesError(.invalidArgument, "the storage nodes hold no volume")
+    }
+    try link.raiseFormatLevel(of: volume)
+  }
+}
