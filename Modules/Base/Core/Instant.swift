@@ -18,6 +18,12 @@ public struct Instant: Hashable, Comparable, Sendable, CustomStringConvertible {
     let (product, overflow) = count.multipliedReportingOverflow(by: 1_000_000)
     return advanced(byNanoseconds: overflow ? .max : product)
   }
+  /// Returns the next multiple of `interval` nanoseconds.
+  ///
+  /// Timers that use it expire together, so an idle process wakes up once for all of them.
+  package func next(multipleOf interval: UInt64) -> Instant {
+    interval == 0 ? self : advanced(byNanoseconds: interval - nanoseconds % interval)
+  }
   /// Nanoseconds from `earlier` to here; 0 where `earlier` is later.
   @inlinable public func nanoseconds(since earlier: Instant) -> UInt64 {
     nanoseconds > earlier.nanoseconds ? nanoseconds - earlier.nanoseconds : 0

@@ -111,6 +111,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var diskFreeBytes: UInt64?
     /// The size of that disk in bytes; nil if it is unknown.
     public var diskTotalBytes: UInt64?
+    /// The part of the scrubber's current pass that is done, from 0 to 100; nil if the node does not report it.
+    public var scrubPercent: Int?
+    /// The seconds since the scrubber last finished verifying all data of the node; nil if it never has.
+    public var scrubAgeSeconds: UInt64?
   }
   /// The copies of the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -298,7 +302,8 @@ extension Cluster {
         trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address,
         messagesMalformed: statistics?.messagesMalformed,
         lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,
-        diskTotalBytes: disk?.total)
+        diskTotalBytes: disk?.total, scrubPercent: statistics?.scrub?.percent,
+        scrubAgeSeconds: statistics?.scrub?.ageSeconds)
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.

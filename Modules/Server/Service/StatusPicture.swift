@@ -47,6 +47,7 @@ extension ClusterStatus {
       let rest = free > 0 ? ", plus \(ByteCount(free)) of free pages" : ""
       lines.append("  data size \(ByteCount(dataBytes - free))\(rest); each node stores a copy and its log")
     }
+    if let scrubLine { lines.append(scrubLine) }
     if let redundancy, redundancy.availableCopies < redundancy.requiredCopies {
       lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available")
     }
@@ -71,6 +72,18 @@ extension ClusterStatus {
       ]
     }
     return lines.joined(separator: "\n")
+  }
+  /// The scrubber of the node whose last complete pass is the oldest.
+  private var scrubLine: String? {
+    let oldest = nodes.filter { $0.scrubPercent != nil }.max {
+      ($0.scrubAgeSeconds ?? .max, $1.scrubPercent ?? 0) < ($1.scrubAgeSeconds ?? .max, $0.scrubPercent ?? 0)
+    }
+    guard let oldest, let percent = oldest.scrubPercent else { return nil }
+    guard let age = oldest.scrubAgeSeconds else {
+      return "  scrub: the first pass is \(percent) % done on the slowest node"
+    }
+    return
+      "  scrub: the last pass ended \(duration(Double(age))) ago on the slowest node, the next is \(percent) % done"
   }
   private var processLines: [String] {
     guard let processes, !processes.isEmpty else { return [] }

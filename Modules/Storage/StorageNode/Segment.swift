@@ -9,6 +9,8 @@ struct Segment: Sendable {
     var scl: LSN = .zero
     var gcPoint: LSN = .zero
     var truncationEpoch: VolumeEpoch = .zero
+    /// Whether its last gossip since this segment changed showed the same SCL, epochs and configuration.
+    var agrees = false
   }
   /// A request for records that has not been answered in full.
   struct Pull: Sendable, Equatable {
@@ -80,6 +82,7 @@ struct Segment: Sendable {
   var peers: [Peer] = []
   /// Whom to gossip with next.
   var gossipCursor = 0
+  var schedule = GossipSchedule()
 
   init(configuration: GroupConfiguration, node: NodeID, base: LSN, gcPoint: LSN) {
     group = configuration.group
@@ -103,6 +106,7 @@ struct Segment: Sendable {
     }
     if let index = new.index(of: node) { kind = new.members[index].kind }
     if gossipCursor >= peers.count { gossipCursor = 0 }
+    restartGossip()
   }
 
   /// Whether only the rule to come names the node, in a transition that waits for its new members.

@@ -65,6 +65,7 @@ extension StorageNode {
     if isCurrent(header.volumeEpoch, segments[i]) {
       learn(vdl: vdl)
       segments[i].raise(minReadPoint: minReadPoint, of: header.volumeEpoch)
+      if (header.volumeEpoch, minReadPoint) > volumeReadPoint { volumeReadPoint = (header.volumeEpoch, minReadPoint) }
     }
     return i
   }

@@ -27,6 +27,8 @@ extension StorageNode {
       return
     }
     counters.messagesReceived += 1
+    let before = progressMark
+    defer { noteActivity(message, since: before) }
     switch message {
     case .append(let vdl, let minReadPoint, let batch):
       guard admit(header, into: &out) else { return }

@@ -19,6 +19,17 @@ extension StorageNode {
     }
   }
 
+  /// Sends this segment's status to a peer, and asks for the peer's.
+  ///
+  /// The question is a membership epoch of 0 in the envelope. Nodes of release 0.2.0 ignore that field of a gossip
+  /// message, and need no question because they never stop gossiping.
+  mutating func askForGossip(_ i: Int, of peer: NodeID, into out: inout [Outgoing]) {
+    var header = envelope(segments[i].group)
+    header.membershipEpoch = .zero
+    counters.gossipSent += 1
+    out.append(Outgoing(to: .node(peer), bytes: gossipMessage(segments[i]).encoded(header)))
+  }
+
   private func gossipMessage(_ segment: Segment) -> Message {
     .gossip(status(of: segment), truncation, configuration: segment.configuration, retention: retention)
   }
@@ -34,6 +45,7 @@ extension StorageNode {
     adopt(configuration)
     adopt(peerRetention)
     guard let i = index(of: header.group) else { return }
+    let (known, readPoint) = (segments[i].peers, segments[i].minReadPoint)
     segments[i].heard(from: source, peer)
     if peer.truncationEpoch == truncation.epoch {
       learn(vdl: peer.knownVDL)
@@ -45,7 +57,12 @@ extension StorageNode {
       peer.truncationEpoch < truncation.epoch || header.volumeEpoch < volumeEpoch
       || segments[i].configuration.supersedes(configuration) || retention.supersedes(peerRetention)
       || (peer.scl < segments[i].scl && peer.truncationEpoch == truncation.epoch)
-    if isPeerBehind {
+    let agrees =
+      !isPeerBehind && peer.scl == segments[i].scl && peer.truncationEpoch == truncation.epoch
+      && header.opening == opening && !configuration.supersedes(segments[i].configuration)
+    if let k = segments[i].configuration.index(of: source) { segments[i].peers[k].agrees = agrees }
+    if !agrees || segments[i].peers != known || segments[i].minReadPoint != readPoint { activity.hasNews = true }
+    if isPeerBehind || header.membershipEpoch == .zero {
       send(gossipMessage(segments[i]), to: header.sender, group: header.group, into: &out)
     }
     // SCLs can be compared only between segments that agree on what is void.

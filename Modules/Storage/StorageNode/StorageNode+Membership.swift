@@ -144,5 +144,6 @@ extension StorageNode {
     guard new.supersedes(retention) else { return }
     retention = new
     journal(.retention(new))
+    for i in segments.indices { segments[i].restartGossip() }
   }
 }

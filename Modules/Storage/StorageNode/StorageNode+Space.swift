@@ -5,10 +5,10 @@ import BorealisWire
 /// When a node looks after the room on its disk.
 struct SpaceWatch: Sendable {
   private static let interval: UInt64 = 1_000_000_000
-  private var next = Instant.zero
+  private(set) var next = Instant.zero
 
   func isDue(_ now: Instant) -> Bool { now >= next }
-  mutating func looked(_ now: Instant) { next = now.advanced(byNanoseconds: SpaceWatch.interval) }
+  mutating func looked(_ now: Instant) { next = now.next(multipleOf: SpaceWatch.interval) }
   /// The host looks from now on.
   mutating func handOver() { next = Instant(nanoseconds: .max) }
 }

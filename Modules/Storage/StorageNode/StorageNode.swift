@@ -14,6 +14,7 @@ import BorealisWire
 ///     page reads                                  StorageNode+Reads        P18 §3.1, protocol §5
 ///     reading the disk, by jobs                   StorageNode+ReadJobs
 ///     gossip, pull                                StorageNode+Gossip       protocol §9
+///     silence of idle segments and nodes          StorageNode+GossipSchedule, StorageNode+Idle
 ///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §8, §12
 ///     folding, garbage collection                 StorageNode+Coalesce     protocol §11
@@ -50,6 +51,8 @@ public struct StorageNode: ~Copyable, Sendable {
   /// The same without what only the log's blocks tell of: those may be durable before the journal has the volume epoch
   /// of the writer whose VDL it was.
   var settledVDL = LSN.zero
+  /// The highest PGMRPL that the writer of a volume epoch has sent for any group.
+  var volumeReadPoint = (epoch: VolumeEpoch.zero, lsn: LSN.zero)
 
   // MARK: Waiting for the journal
 
@@ -138,13 +141,20 @@ public struct StorageNode: ~Copyable, Sendable {
   // MARK: Damage
 
   var damages = DamageList()
-  var scrubPosition = ScrubPosition()
+  var scrubState = ScrubState()
+  var scrubPace = ScrubPace()
   var pruneCursor = 0
 
   // MARK: Time
 
   var nextGossip: Instant
+  var nextIdleGossip = Instant.zero
+  var idleGossipCursor = 0
   var nextScrub: Instant
+  var nextScrubSave: Instant
+  /// The wall clock in seconds since 1970, as the host told it last.
+  package var wallClockSeconds: UInt32 = 1
+  var activity = NodeActivity()
   var nextRequest: UInt64
 
   // MARK: Kept for their storage
@@ -182,6 +192,7 @@ public struct StorageNode: ~Copyable, Sendable {
     let stagger = configuration.gossipInterval / 8 * UInt64(id.value % 8)
     nextGossip = now.advanced(byNanoseconds: stagger)
     nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
+    nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
     // Apart for each life of the node, so that a late answer to an earlier one is not mistaken.
     nextRequest = (now.nanoseconds << 12) | 1
     reopen(state)
@@ -208,6 +219,7 @@ public struct StorageNode: ~Copyable, Sendable {
     }
     segments.sort { $0.group < $1.group }
     departures = state.departures
+    if let facts = state.segment(ScrubState.group) { scrubState = ScrubState(facts) }
     dropping = store.pages.table.groups.filter { index(of: $0.ofAhead) == nil }
     lowerVoidVDL()
     for i in segments.indices {
@@ -276,9 +288,13 @@ public struct StorageNode: ~Copyable, Sendable {
       logJob = nil
       if let error { diskTrouble = trouble(error, now: now) }
       endFlush(succeeded: error == nil, now: now, into: &out)
+      if error != nil || touched.contains(where: { segments[$0].chain.highest > segments[$0].scl }) {
+        activity.hasNews = true
+      }
     case .background:
       guard backgroundJob == job.id else { return }
       backgroundJob = nil
+      activity.hasNews = true
       if let error {
         let found = trouble(error, now: now)
         backgroundTrouble = found
@@ -297,10 +313,11 @@ public struct StorageNode: ~Copyable, Sendable {
 
   /// The work that comes with time: gossip, repeats of lost requests, scrub, another try on a full disk.
   ///
-  /// Call it about every 10 ms.
+  /// Call it about every 10 ms. The hosts of this package omit the calls while the node rests (`restsUntil`).
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     appendPressure = (appendPressure + appendedBytes) / 2
     appendedBytes = 0
+    if activity.appends > 0 { (activity.appends, activity.hasNews) = (0, true) }
     logExcess = store.log.indexExcess
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: configuration.openingPause) }
     wasOpened = false
@@ -315,16 +332,10 @@ public struct StorageNode: ~Copyable, Sendable {
     }
     heedLosses()
     if !unsettledPages.isEmpty { lookAgainAtPages() }
-    if nextGossip <= now {
-      nextGossip = now.advanced(byNanoseconds: configuration.gossipInterval)
-      for i in segments.indices { gossip(i, into: &out) }
-    }
+    if nextGossip <= now { gossipRound(now: now, into: &out) }
     for i in segments.indices { repeatRequests(i, now: now, into: &out) }
     repairDamage(now: now, into: &out)
-    if configuration.scrubInterval > 0, nextScrub <= now {
-      nextScrub = now.advanced(byNanoseconds: configuration.scrubInterval)
-      scrub()
-    }
+    if configuration.scrubInterval > 0, nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { watchSpace(now: now) }
     canFold = fold == nil && !letsCommitsGoFirst && chunkToFold(now: now) != nil
     if fold == nil, !letsCommitsGoFirst { beginCleaning(isFoldDue: canFold) }
@@ -346,6 +357,7 @@ public struct StorageNode: ~Copyable, Sendable {
     s.isFailed = hasFailedDisk
     s.logBytes = store.log.usedBytes
     s.indexesRead = store.log.indexesRead
+    s.scrub = scrubReport
     for segment in segments { s.pageBytes += store.pages.bytes(of: segment.group) }
     return s
   }

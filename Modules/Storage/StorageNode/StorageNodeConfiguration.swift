@@ -30,7 +30,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var openingPause: UInt64
   /// Pages in one answer to a peer that copies a baseline: bounds the work of one step where pages are nearly empty.
   public var baselinePages: Int
-  /// Between two gossips of a segment.
+  /// The time between two gossip messages of a segment that is changing; idle segments are silent.
   public var gossipInterval: UInt64
   /// How long SCL must have stood still before gossip asks for records: what a peer is ahead by is normally under way
   /// from the writer.
@@ -39,8 +39,12 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var requestTimeout: UInt64
   /// How long the log above a baseline is kept for the peer that copies it, after its last request.
   public var baselineHold: UInt64
-  /// Between two steps of the scrub; 0 switches it off.
+  /// The longest time between two steps of the scrubber; 0 switches it off.
+  ///
+  /// The size of a step grows with the node's data, so that a pass takes at most seven days.
   public var scrubInterval: UInt64
+  /// The time within which the scrubber verifies all data of the node.
+  package var scrubPeriod: UInt64 = 7 * 86_400_000_000_000
   /// After which writes are tried again on a disk that was full or failed.
   public var diskRetryInterval: UInt64
   /// Changes of a page after which a version of it is kept ahead of the oldest read point; at least 16.

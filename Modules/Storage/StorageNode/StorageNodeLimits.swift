@@ -43,11 +43,11 @@ enum StorageNodeLimits {
   static let linksMax = 2_000_000
   /// Entries that the buffer for look-ups may have room for when they are done: 4 MiB.
   static let entriesKept = 65536
-  /// Slots and log records that one tick of scrubbing reads: a few, so that a tick stays short.
+  /// The fewest slots and log records that one step of the scrubber reads; see `ScrubPace`.
   static let scrubsPerTick = 4
   /// Damaged things asked for in one tick.
   static let repairsPerTick = 8
-  /// Slots of older versions looked at in one step of the scrub.
+  /// The fewest slots that one step of the scrubber checks for versions that are no longer needed.
   static let prunesPerTick = 64
   /// Pages in one answer to a read of several: bounds how long the step that makes it may delay a commit.
   static let readRunPages = 64

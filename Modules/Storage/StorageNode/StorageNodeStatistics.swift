@@ -62,7 +62,17 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var logBytes: UInt64 = 0
   /// Bytes of page slots in use.
   public var pageBytes: UInt64 = 0
+  /// The progress of the scrubber; nil if it is switched off.
+  package var scrub: ScrubReport?
 
   /// All zero.
   public init() {}
+}
+
+/// How far the scrubber of a node has come.
+package struct ScrubReport: Sendable, Hashable, Codable {
+  /// The part of the current pass that is done, from 0 to 100.
+  package var percent: Int
+  /// The seconds since the last complete pass ended; nil before the first one has.
+  package var ageSeconds: UInt64?
 }

@@ -20,7 +20,7 @@ struct DiskWatch {
   /// And after so many in any case.
   private static let looksMax = 60
 
-  private var next = Instant.zero
+  private(set) var next = Instant.zero
   /// Looks in a row at which the files were lost.
   private var losses = 0
   private var told: (found: UInt64, repaired: UInt64) = (0, 0)
@@ -34,7 +34,7 @@ struct DiskWatch {
     at backend: any StorageBackend, damage: (found: UInt64, repaired: UInt64), _ now: Instant,
     tell: (DiskFinding) -> Void
   ) {
-    next = now.advanced(byNanoseconds: DiskWatch.second)
+    next = now.next(multipleOf: DiskWatch.second)
     if let loss = backend.findLoss() {
       losses += 1
       // Twice: who replaces a file by another name of the same one takes a moment. And again and again: what is to be

@@ -28,6 +28,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   // thread that came in between.
   private let wantsLog = Atomic<Bool>(false)
   private let wantsBackground = Atomic<Bool>(false)
+  /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
+  private let isResting = Atomic<Bool>(false)
   private let isRunning = Atomic<Bool>(true)
   private let threads = Mutex<[WorkerThread]>([])
   private let tickMilliseconds: UInt64
@@ -102,6 +104,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
     machine.handOutReads()
     machine.handOverSpaceWatch()
+    machine.wallClockSeconds = Self.wallClockSeconds
     node = Guarded(machine)
     threads.withLock {
       $0 = [
@@ -184,9 +187,19 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     if question != nil { answering.store(0, ordering: .relaxed) }
     let job = node.nextRead()
     if node.hasLogWork { wantsLog.store(true, ordering: .relaxed) }
-    if node.hasBackgroundWork || node.hasReads { wantsBackground.store(true, ordering: .relaxed) }
+    if needsBackground(node) { wantsBackground.store(true, ordering: .relaxed) }
     return job
   }
+  /// Whether the background thread must be woken for the locked node.
+  private func needsBackground(_ node: borrowing StorageNode) -> Bool {
+    if isResting.load(ordering: .relaxed), node.restsUntil == nil {
+      isResting.store(false, ordering: .relaxed)
+      return true
+    }
+    if node.hasBackgroundWork { return true }
+    return node.hasReads
+  }
+  private static var wallClockSeconds: UInt32 { UInt32(clamping: SystemClock.wallClock / 1_000_000_000) }
 
   /// Calls `body` with the node; nil where it is stuck, which costs the first one a moment and the others nothing.
   private func ask<T>(_ body: (inout StorageNode) -> T) -> T? {
@@ -331,33 +344,40 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   public func goOn() { endOfBurst() }
 
   private func runBackground() {
-    var nextTick = SystemClock.now
+    // The time of the next regular tick, and the time of the next tick, which is later while the node rests.
+    var (regular, due) = (Instant.zero, Instant.zero)
     var reads = BackgroundReads()
     var watch = DiskWatch()
     while isRunning.load(ordering: .acquiring) {
       let now = SystemClock.now
-      if now >= nextTick {
-        nextTick = now.advanced(byMilliseconds: tickMilliseconds)
+      if now >= due {
+        regular = now.advanced(byMilliseconds: tickMilliseconds)
+        if watch.isDue(now) { look(&watch, now) }
         var out: [Outgoing] = []
         let hasLogWork = node.withLock { node in
+          node.wallClockSeconds = Self.wallClockSeconds
           node.tick(now: now, into: &out)
           takeReads(from: &node, into: &reads)
           return node.hasLogWork
         }
         if hasLogWork { goOnWithLog() }
         send(out)
-        if watch.isDue(now) { look(&watch, now) }
       }
-      let hasMoreToRead = performReads(&reads, until: nextTick)
+      let readingEnd = now < regular ? regular : now.advanced(byMilliseconds: tickMilliseconds)
+      let hasMoreToRead = performReads(&reads, until: readingEnd)
       let known = reads.jobs.count
       let job = node.withLock { node in
-        defer { takeReads(from: &node, into: &reads) }
-        return node.nextJob(.background, now: SystemClock.now)
+        let job = node.nextJob(.background, now: SystemClock.now)
+        takeReads(from: &node, into: &reads)
+        let rest = node.restsUntil
+        isResting.store(rest != nil, ordering: .relaxed)
+        due = max(regular, min(rest ?? regular, watch.next))
+        return job
       }
       if let job {
         perform(job)
       } else if !hasMoreToRead, reads.jobs.count == known {
-        backgroundSignal.wait(until: nextTick)
+        backgroundSignal.wait(until: due)
       }
     }
   }
@@ -422,7 +442,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     var out: [Outgoing] = []
     func tell(_ node: inout StorageNode) -> (log: Bool, background: Bool) {
       node.complete(job, error: error, now: SystemClock.now, into: &out)
-      return (log: node.hasLogWork, background: node.hasBackgroundWork || node.hasReads)
+      return (log: node.hasLogWork, background: needsBackground(node))
     }
     guard let work = mayWait ? node.withLock(tell) : ask(tell) else { return false }
     if work.log {

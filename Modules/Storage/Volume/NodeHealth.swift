@@ -19,7 +19,7 @@ struct NodeHealthTracker: Sendable, Equatable {
   /// Ascending by node.
   private var nodes: [Node]
   private let downAfter: UInt64
-  private var lastTick: Instant
+  private(set) var lastTick: Instant
 
   /// Begins to listen at `now` to the nodes of a topology.
   init(_ topology: [NodePlacement], downAfter: UInt64, now: Instant) {

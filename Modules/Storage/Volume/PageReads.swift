@@ -234,6 +234,8 @@ struct PageReads: ~Copyable, Sendable {
     segments.tick(now: now, groups: groups, into: &e.sends, completions: &completions)
     return completions
   }
+  /// Whether any read is waiting, so that ticks must check its deadlines.
+  var isReading: Bool { segments.count > 0 || !segments.runs.isEmpty || !pending.isEmpty }
   /// Fails the reads for which storage could not even be asked within the time limit; `reason` says why not.
   mutating func failUnasked(_ reason: String, now: Instant, into e: inout VolumeEffects) {
     let patience = min(now.nanoseconds, segments.timeout)

@@ -53,8 +53,9 @@ public struct VolumeWriterConfiguration: Sendable {
   public var readTimeout: UInt64 = 5_000_000_000
   /// A page read that has not been answered for this long is also sent to the next segment.
   public var readHedgeAfter: UInt64 = 20_000_000
-  /// A writer without batches to send tells the nodes VDL and PGMRPL this often while there is news or somebody waits,
-  /// else every eighth time.
+  /// The time between two heartbeats to a group that has news or commits in progress.
+  ///
+  /// Idle groups get none. Each node gets one heartbeat in eight intervals.
   public var heartbeatInterval: UInt64 = 50_000_000
   /// How long a reader's read point holds back PGMRPL without being renewed.
   public var readerDeadline: UInt64 = 10_000_000_000
@@ -96,6 +97,8 @@ public struct VolumeReaderConfiguration: Sendable {
   public var holeTimeout: UInt64 = 500_000_000
   /// How often the lowest read point is reported.
   public var reportInterval: UInt64 = 100_000_000
+  /// How often an unchanged read point is reported once the reader is idle; 0 means at every `reportInterval`.
+  package var idleReportInterval: UInt64 = 0
   /// Whether the writer is also told of read points that it has given up and that are still in use.
   package var reportsLapsedReadPoints = false
   /// An attach that has not been answered is sent again after this.

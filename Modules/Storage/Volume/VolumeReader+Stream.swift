@@ -119,7 +119,8 @@ extension VolumeReader {
     var new: [ReaderGroup] = []
     for c in configurations {
       guard Int(c.group.value) == new.count else { return }
-      let tail = tails.first { $0.group == c.group }?.lsn ?? .zero
+      let isInOrder = new.count < tails.count && tails[new.count].group == c.group
+      let tail = (isInOrder ? tails[new.count] : tails.first { $0.group == c.group })?.lsn ?? .zero
       guard tail <= vdl else { return }
       new.append(ReaderGroup(configuration: c, tail: TailHistory(tail)))
     }
@@ -295,7 +296,24 @@ extension VolumeReader {
     pages.failUnasked("the reader is not attached to a log stream", now: now, into: &e)
   }
 
-  /// Reports, deadlines, attaching again: to be called every 5 ms or so.
+  private var hasNewsToReport: Bool { lowestReadPoint != lastReport.lowest || appliedVDL != lastReport.applied }
+  /// The reader is idle after three equal reports, each of which makes the writer repeat a lost end of the stream.
+  private var nextReport: Instant {
+    let isIdle = lastReport.repeats >= 2 && !hasNewsToReport
+    return reportedAt.advanced(
+      byNanoseconds: max(configuration.reportInterval, isIdle ? configuration.idleReportInterval : 0))
+  }
+  /// The time until which the reader needs no tick, or nil if it needs one about every 5 ms.
+  ///
+  /// Every step of the reader can change the value.
+  package var restsUntil: Instant? {
+    guard phase != .fenced else { return Instant(nanoseconds: .max) }
+    return phase == .attached && holeSince == nil && !pages.isReading && !hasNewsToReport ? nextReport : nil
+  }
+
+  /// Performs the work that depends on time: reports, deadlines and attempts to attach again.
+  ///
+  /// Call it about every 5 ms. The hosts of this package omit the calls while the reader rests (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     switch phase {
     case .idle, .fenced: return
@@ -306,8 +324,9 @@ extension VolumeReader {
       if phase == .loading { endWaitingReads(now: now, into: &e) }
       if let holeSince, now.nanoseconds(since: holeSince) >= configuration.holeTimeout {
         lose("records are missing from the log stream", now: now, into: &e)
-      } else if now.nanoseconds(since: reportedAt) >= configuration.reportInterval {
+      } else if now >= nextReport {
         reportedAt = now
+        lastReport = (lowestReadPoint, appliedVDL, hasNewsToReport ? 0 : lastReport.repeats + 1)
         send(.readPoint(lowest: lowestReadPoint, applied: appliedVDL), into: &e)
         if configuration.reportsLapsedReadPoints, let lapsed = pages.readPoints.lowestLapsed {
           send(.readPoint(lowest: lapsed, applied: .zero), into: &e)

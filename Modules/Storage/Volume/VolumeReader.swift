@@ -38,6 +38,8 @@ public struct VolumeReader: ~Copyable, Sendable {
   var opening = OpeningID.none
   var attachSentAt = Instant.zero
   var reportedAt = Instant.zero
+  /// The read points of the last report, and the number of reports before it that had the same ones.
+  var lastReport = (lowest: LSN.zero, applied: LSN.zero, repeats: 0)
   /// Since when a hole below VDL stands in the way.
   var holeSince: Instant?
 

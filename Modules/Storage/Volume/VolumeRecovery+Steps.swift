@@ -23,7 +23,8 @@ extension VolumeRecovery {
     if id == 0 { geometry = min(Int(configuration.geometry), VolumeRecovery.groupsMax) }
     while groups.count < geometry { groups.append(RecoveryGroup()) }
     if phase == .repairing || phase == .preparing && !isEveryGroupKnown { startOver() }
-    recount()
+    // Only group 0 changes the number of groups. Counting all of them for each one would take quadratic time.
+    if id == 0 { recount() } else { refresh(id) }
     ask(id, into: &out)
   }
 

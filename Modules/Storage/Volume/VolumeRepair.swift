@@ -8,8 +8,13 @@ import BorealisWire
 /// each member node for the status of one of its groups in turn (is it damaged?), and of each group that it said was
 /// damaged; a node in no group for its inventory, so that a spare is known to be up, and so that one that was left out
 /// while it was away hears of it.
+///
+/// The planner reads all groups, so it is not asked while the last review found every group healthy and nothing has
+/// changed since.
 struct VolumeRepair: Sendable {
   typealias Question = (message: Message, group: Int, node: NodeID)
+
+  private enum NodeState { case down, returning, up }
 
   /// How long a group is left alone after it refused a change.
   static let refusalChecks: UInt64 = 10
@@ -19,6 +24,8 @@ struct VolumeRepair: Sendable {
   private let planner: RepairPlanner
   var nodes: NodeHealthTracker
   private var nextCheck: Instant
+  /// The states of the nodes at the last review, if that found every group healthy and is still valid.
+  private var healthyWith: [NodeState]?
   /// The next group to ask each node for, by place of the node.
   private var cursors: [UInt32]
   /// Groups that refused a change, and until when they are left alone.
@@ -40,6 +47,29 @@ struct VolumeRepair: Sendable {
     return true
   }
 
+  /// When the next tick is needed; `NodeHealthTracker` takes a longer gap for a pause of this process.
+  var nextTick: Instant { min(nextCheck, nodes.lastTick.advanced(byNanoseconds: planner.settings.downAfter / 8)) }
+
+  /// Makes the next check review all groups.
+  mutating func reviewAllGroups() { healthyWith = nil }
+  /// Returns whether the planner has to be asked in this check.
+  mutating func needsReview(_ groups: [WriterGroup], active: [Int], now: Instant) -> Bool {
+    let states = nodes.health(now: now).map { node -> NodeState in
+      guard nodes.isUp(node.node, now: now) else { return .down }
+      return now.nanoseconds(since: node.upSince) >= planner.settings.backAfter ? .up : .returning
+    }
+    if states == healthyWith, active.allSatisfy({ isHealthy(groups[$0], now: now) }) { return false }
+    healthyWith = groups.allSatisfy { isHealthy($0, now: now) } ? states : nil
+    return true
+  }
+  private func isHealthy(_ group: WriterGroup, now: Instant) -> Bool {
+    group.membership.phase == .stable && group.members.count == planner.policy.copies
+      && group.members.indices.allSatisfy {
+        !group.members[$0].isDamaged && group.lag(of: $0) <= planner.settings.lagMax
+          && nodes.isUp(group.configuration.members[$0].node, now: now)
+      }
+  }
+
   /// Says what is to be done now, and notes in the groups since when their members are ailing.
   func actions(for groups: inout [WriterGroup], now: Instant) -> [RepairPlanner.Action] {
     var known: [RepairPlanner.GroupHealth] = []
@@ -54,29 +84,23 @@ struct VolumeRepair: Sendable {
   }
   /// Leaves a group alone for a while, because it has refused a change.
   mutating func postpone(_ group: ProtectionGroupID, now: Instant) {
+    reviewAllGroups()
     postponed.append((group, now.advanced(byNanoseconds: VolumeRepair.refusalChecks * planner.settings.checkEvery)))
   }
 
   /// Returns one question for each node, and more only for what is known to be damaged.
-  mutating func questions(about groups: [WriterGroup]) -> [Question] {
-    // The next group to ask for, and the first one where the round is over; by place of the node.
-    var next = [Int?](repeating: nil, count: nodes.count)
-    var first = [Int?](repeating: nil, count: nodes.count)
+  mutating func questions(about groups: [WriterGroup], _ memberNodes: MemberNodes) -> [Question] {
     var damaged: [(group: Int, node: NodeID)] = []
-    for i in groups.indices {
-      for (k, member) in groups[i].configuration.members.enumerated() {
-        guard let at = nodes.index(of: member.node) else { continue }
-        if first[at] == nil { first[at] = i }
-        if next[at] == nil, i >= Int(cursors[at]) { next[at] = i }
-        if groups[i].members[k].isDamaged, damaged.count < VolumeRepair.damagedAsked {
-          damaged.append((i, member.node))
-        }
+    for i in healthyWith == nil ? groups.indices : 0..<0 {
+      for k in groups[i].members.indices where groups[i].members[k].isDamaged {
+        let node = groups[i].configuration.members[k].node
+        if nodes.index(of: node) != nil, damaged.count < VolumeRepair.damagedAsked { damaged.append((i, node)) }
       }
     }
     var questions: [Question] = []
     for at in 0..<nodes.count {
       let node = nodes.node(at: at)
-      guard let group = next[at] ?? first[at] else {
+      guard let group = memberNodes.group(of: node, from: Int(cursors[at])) else {
         questions.append((.inventoryRequest, 0, node))
         continue
       }
@@ -115,7 +139,7 @@ extension WriterGroup {
           ailingFor: members[i].ailingSince.map { now.nanoseconds(since: $0) } ?? 0)
       })
   }
-  private func lag(of member: Int) -> UInt64 {
+  fileprivate func lag(of member: Int) -> UInt64 {
     scls[member] < pgcl ? pgcl.value - scls[member].value : 0
   }
 }

@@ -41,7 +41,7 @@ extension VolumeWriter {
   /// The durable batches that it has forgotten since the last call; the first call begins to keep them.
   package mutating func takeDurableBatches() -> [RecordBatch] {
     tap.archive.isOpen = true
-    for group in groups.indices { groups[group].purge(vdl: vdl, into: &tap) }
+    for group in activeGroups { groups[group].purge(vdl: vdl, into: &tap) }
     return tap.archive.take().map(Message.records(ofAppend:))
   }
   /// Has the nodes keep the records above `lsn`, which are not archived yet; nil lets them go.
@@ -55,7 +55,7 @@ extension VolumeWriter {
   /// The same batches for other Regions; they are kept from a call that wants more to one that does not.
   package mutating func takeBatchesForRegions(wantingMore: Bool) -> [RecordBatch] {
     tap.regions.isOpen = wantingMore
-    for group in groups.indices { groups[group].purge(vdl: vdl, into: &tap) }
+    for group in activeGroups { groups[group].purge(vdl: vdl, into: &tap) }
     return tap.regions.take().map(Message.records(ofAppend:))
   }
   /// Has the nodes keep the records that other Regions lack, on the same terms: above the lowest LSN that they still

@@ -70,7 +70,7 @@ extension VolumeWriter {
   ) throws(ReplicationPolicyError) -> GroupConfiguration {
     let (topology, policy) = (configuration.topology, configuration.policy)
     if let nodes = repair?.nodes {
-      func isMember(_ node: NodeID) -> Bool { groups.contains { $0.configuration.index(of: node) != nil } }
+      func isMember(_ node: NodeID) -> Bool { memberNodes.group(of: node, from: 0) != nil }
       let known = topology.filter { isMember($0.node) || nodes.wasHeard($0.node) && nodes.isUp($0.node, now: now) }
       for some in [known.filter { nodes.isUp($0.node, now: now) }, known] {
         if let found = try? policy.firstConfiguration(group: group, over: some, proposedBy: epoch) { return found }
@@ -150,6 +150,9 @@ extension VolumeWriter {
       WriterGroup(
         OpenedGroup(configuration: proposal, tail: .zero, scls: []), epoch: epoch, truncationEpoch: .zero,
         now: now, plantedBug: configuration.plantedBug))
+    activeGroups.append(groups.count - 1)
+    memberNodes.update(groups.count - 1, from: nil, to: proposal)
+    repair?.reviewAllGroups()
     e.events.append(.grown(proposal.group))
     tellReaders([groups[0].configuration, proposal], into: &e)
     if isBlocked {

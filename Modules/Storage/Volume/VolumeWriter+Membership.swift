@@ -69,6 +69,7 @@ extension VolumeWriter {
       header.membershipEpoch >= groups[number].members[member].since
     {
       groups[number].members[member].isDamaged = status.isDamaged
+      if status.isDamaged { repair?.reviewAllGroups() }
     }
     let isNews = groups[number].membership.heard(
       status, from: node, at: header.membershipEpoch, envelope: envelope(number), now: now, into: &e.sends)
@@ -81,7 +82,11 @@ extension VolumeWriter {
   /// Counts acks by what the group's machine says from now on, sends members what they lack, and tells the readers.
   mutating func adoptCounted(_ number: Int, now: Instant, into e: inout VolumeEffects) {
     let counted = groups[number].membership.counted
+    if groups[number].membership.phase != .stable { activate(number) }
     guard counted != groups[number].configuration else { return }
+    activate(number)
+    memberNodes.update(number, from: groups[number].configuration, to: counted)
+    repair?.reviewAllGroups()
     let hasAdvanced = groups[number].adopt(counted)
     tellReaders([counted], into: &e)
     for member in groups[number].members.indices

@@ -60,7 +60,7 @@ extension VolumeWriter {
     // Of a large transaction that is more than a reader keeps: it would lose the stream and ask again at once. As it
     // is, it shows VDL, and attaches anew when the transaction is durable and a hole in its stream.
     guard bytesInFlight <= configuration.bytesInFlightMax else { return }
-    for group in groups.indices {
+    for group in activeGroups {
       for i in 0..<groups[group].sentCount where groups[group].batches[i].last > vdl {
         e.sends.append(Outgoing(to: peer, bytes: streamMessage(groups[group].batches[i].bytes)))
       }

@@ -25,6 +25,7 @@ extension VolumeWriter {
       return
     }
     repair?.nodes.heard(node, now: now)
+    activateGroups(missedBy: node)
     switch message {
     case .appendAck(let scl): acknowledge(scl, from: node, header, now: now, into: &e)
     case .reject(_, let reason, let offered):

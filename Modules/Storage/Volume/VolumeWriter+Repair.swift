@@ -6,8 +6,11 @@ extension VolumeWriter {
   /// Looks after the groups, when it is time to.
   mutating func tickRepair(now: Instant, into e: inout VolumeEffects) {
     guard repair?.isCheckDue(now: now) == true else { return }
-    for (message, group, node) in repair?.questions(about: groups) ?? [] { ask(message, of: group, node, into: &e) }
-    guard isOpen, let actions = repair?.actions(for: &groups, now: now) else { return }
+    for (message, group, node) in repair?.questions(about: groups, memberNodes) ?? [] {
+      send(message.encoded(envelope(group)), to: node, into: &e)
+    }
+    guard isOpen, repair?.needsReview(groups, active: activeGroups, now: now) == true else { return }
+    guard let actions = repair?.actions(for: &groups, now: now) else { return }
     for action in actions { perform(action, now: now, into: &e) }
   }
 
@@ -24,13 +27,6 @@ extension VolumeWriter {
       repair?.postpone(action.group, now: now)
       e.events.append(.repairRefused(action, reason: "\(error)"))
     }
-  }
-
-  private mutating func ask(_ message: Message, of group: Int, _ node: NodeID, into e: inout VolumeEffects) {
-    let bytes = message.encoded(envelope(group))
-    e.sends.append(Outgoing(to: .node(node), bytes: bytes))
-    counters.messagesSent += 1
-    counters.bytesSent += UInt64(bytes.count)
   }
 
   /// What a node in no group holds: of what it was left out of while it was away, it is told so, and drops it.

@@ -11,6 +11,7 @@ extension VolumeWriter {
       membershipEpoch: group < groups.count ? groups[group].configuration.epoch : .zero, opening: opening)
   }
   mutating func openBatch(_ group: Int) {
+    activate(group)
     groups[group].open = Message.beginAppend(envelope(group), capacity: groups[group].batchSizeHint)
     groups[group].openFirst = nextLSN
   }
@@ -63,29 +64,36 @@ extension VolumeWriter {
       stream(bytes, into: &e)
     }
   }
-  private mutating func noteTold(_ group: Int, now: Instant) {
+  mutating func noteTold(_ group: Int, now: Instant) {
     groups[group].toldVDL = vdl
     groups[group].toldReadPoint = minReadPoint
     groups[group].lastToldAt = now
   }
   private mutating func send(_ bytes: [UInt8], to member: Int, of group: Int, into e: inout VolumeEffects) {
-    e.sends.append(Outgoing(to: .node(groups[group].configuration.members[member].node), bytes: bytes))
+    send(bytes, to: groups[group].configuration.members[member].node, into: &e)
+  }
+  mutating func send(_ bytes: [UInt8], to node: NodeID, into e: inout VolumeEffects) {
+    e.sends.append(Outgoing(to: .node(node), bytes: bytes))
     counters.messagesSent += 1
     counters.bytesSent += UInt64(bytes.count)
   }
 
   // MARK: Time
 
-  /// Resends, heartbeats, deadlines, growth: to be called every 5 ms or so.
+  /// Performs the work that depends on time: retransmissions, heartbeats, deadlines, growth and repair.
+  ///
+  /// Call it about every 5 ms. The hosts of this package omit the calls while the writer rests (`restsUntil`).
   public mutating func tick(now: Instant, into e: inout VolumeEffects) {
     guard !fenced else { return }
-    for group in groups.indices {
+    let isRound = beginRoundIfDue(now: now, into: &e)
+    for group in activeGroups {
       groups[group].purge(vdl: vdl, into: &tap)
       sendIfDue(group, now: now, into: &e)
       resend(group, now: now, into: &e)
-      heartbeat(group, now: now, into: &e)
+      heartbeat(group, isRound: isRound, now: now, into: &e)
       tickMembership(group, now: now, into: &e)
     }
+    deactivateIdleGroups()
     tickReads(now: now, into: &e)
     tickReaders(now: now, into: &e)
     tickGrowth(now: now, into: &e)
@@ -119,18 +127,5 @@ extension VolumeWriter {
     let current = groups[group].configuration.epoch
     guard groups[group].batches[batch].epoch != current else { return }
     groups[group].restamp(batch, epoch: current) { Message.reseal(&$0, epoch: current) }
-  }
-  /// Tells VDL and PGMRPL to the nodes of an idle group: at once when they have moved, now and then when they have not,
-  /// for those who missed it.
-  private mutating func heartbeat(_ group: Int, now: Instant, into e: inout VolumeEffects) {
-    let quiet = now.nanoseconds(since: groups[group].lastToldAt)
-    guard quiet >= configuration.heartbeatInterval else { return }
-    let isNews = groups[group].toldVDL < vdl || groups[group].toldReadPoint < minReadPoint
-    // While commits wait for a quorum, a member that comes back must hear of its writer soon: it acks to nobody else.
-    let isWaiting = !groups[group].batches.isEmpty
-    guard isNews || isWaiting || quiet >= configuration.heartbeatInterval * 8 else { return }
-    let bytes = Message.advance(vdl: vdl, minReadPoint: minReadPoint).encoded(envelope(group))
-    noteTold(group, now: now)
-    for i in groups[group].configuration.members.indices { send(bytes, to: i, of: group, into: &e) }
   }
 }

@@ -60,6 +60,11 @@ public struct VolumeWriter: ~Copyable, Sendable {
   /// PGMRPL: no read below it will be served.
   public internal(set) var minReadPoint: LSN
   var groups: [WriterGroup]
+  /// The groups that are not idle, in ascending order; see `VolumeWriter+Heartbeats`.
+  var activeGroups: [Int]
+  var memberNodes = MemberNodes()
+  /// When each node gets its next heartbeat.
+  var nextRound: Instant
   var outstanding = Ring(filler: Outstanding(lsn: .zero, group: 0, sizeAndFlag: 0), capacity: 1024)
   /// How many at the front of `outstanding` are at or below VCL.
   var coveredCount = 0
@@ -142,6 +147,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
         $0, epoch: opened.epoch, truncationEpoch: opened.truncation.epoch, now: now,
         plantedBug: configuration.plantedBug)
     }
+    activeGroups = Array(opened.groups.indices)
+    nextRound = now.advanced(byNanoseconds: configuration.heartbeatInterval * Self.roundIntervals)
     catalog = VolumeCatalog(
       pageSize: configuration.pageSize, extentPages: configuration.extentPages, groupPages: configuration.groupPages,
       firstExtentPages: configuration.firstExtentPages)
@@ -156,6 +163,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     pages = PageReads(
       cache: VolumeWriter.cache(surviving, configuration, opened), readAheadPages: configuration.readAheadPages,
       segments: segments, plantedBug: configuration.plantedBug)
+    for (number, group) in opened.groups.enumerated() { memberNodes.update(number, from: nil, to: group.configuration) }
   }
 
   /// Begins: writes the catalog of a new volume, or loads that of an existing one; then `isOpen`.
@@ -217,7 +225,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     let isLast = configuration.holdsForWoken && hold.noteReturned(now: now)
     if isLast || hasUnsent {
       hasUnsent = false
-      for group in groups.indices { sendIfDue(group, now: now, into: &e) }
+      for group in activeGroups { sendIfDue(group, now: now, into: &e) }
     } else if configuration.holdsForWoken, hold.isHolding(now: now) {
       e.timer = e.timer ?? hold.takeTimer()
     }

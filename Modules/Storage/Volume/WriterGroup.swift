@@ -20,6 +20,8 @@ struct WriterMember: Sendable {
   var lastResent = Instant.zero
   /// Doublings of the resend interval, for a member that does not answer.
   var backoff = 0
+  /// The heartbeats since its last acknowledgement; a member that has never responded starts at 1.
+  var unanswered = 1
   /// Whether it last said that it knows of damage.
   var isDamaged = false
   /// Since when it is damaged or far behind, as far as repair has noticed.
@@ -64,6 +66,8 @@ struct WriterGroup: ReadableGroup, Sendable {
   var lastToldAt: Instant
   /// Whether the change of members under way was begun by repair.
   var isRepair = false
+  /// Whether the group is in `VolumeWriter.activeGroups`.
+  var isActive = true
   private let plantedBug: PlantedBug?
 
   init(
@@ -89,6 +93,7 @@ struct WriterGroup: ReadableGroup, Sendable {
 
   /// Takes an ack; true when PGCL has advanced.
   mutating func acknowledge(member: Int, scl: LSN) -> Bool {
+    members[member].unanswered = 0
     var reached = min(scl, lastSent)
     if plantedBug == .countUnhydratedMember, isNew(member) { reached = lastSent }
     guard reached > scls[member] else { return false }

@@ -24,8 +24,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let points: Mutex<PointCache>
   private let isClosed = Atomic<Bool>(false)
   private let changed = ThreadSignal()
-  private let ticker = ThreadSignal()
-  private let thread = Mutex<WorkerThread?>(nil)
+  private let ticker = Ticker()
   private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
 
   /// How long a question to the catalog waits for a reader that attaches anew: as long as reads of the head do.
@@ -69,6 +68,7 @@ public final class VolumeReaderHost: MessageReceiver {
     configuration.pageSize = pageSize
     configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
     configuration.reportsLapsedReadPoints = true
+    configuration.idleReportInterval = 1_000_000_000
     configuration.cacheBytes = Int(clamping: cacheBytes.value)
     configuration.readAheadPages = ReadAheadThread.bytes / configuration.pageSize
     let pointBytes = configuration.cacheBytes / VolumeReaderHost.pointShare
@@ -78,9 +78,7 @@ public final class VolumeReaderHost: MessageReceiver {
         volume: access.volume, instance: instance, writer: writer, configuration: configuration,
         now: SystemClock.now))
     access.transport.register(instance, WeakReceiver { [weak self] in self })
-    thread.withLock {
-      $0 = WorkerThread("volume reader") { [weak self, ticker] in VolumeReaderHost.runTicks(ticker) { self } }
-    }
+    ticker.start("volume reader") { [weak self] in self?.tick() }
     step { reader, effects in reader.start(now: SystemClock.now, into: &effects) }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     while !reader.withLock({ $0.isAttached }) {
@@ -225,7 +223,7 @@ public final class VolumeReaderHost: MessageReceiver {
     }
   }
   /// Gives back a read point of `openReadPoint`.
-  public func closeReadPoint(_ point: LSN) { reader.withLock { $0.closeReadPoint(point) } }
+  public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
   /// The lowest read point in use, which holds back storage's garbage collection; the applied VDL where none is.
   public var lowestReadPoint: LSN { reader.withLock { $0.lowestReadPoint } }
@@ -256,7 +254,7 @@ public final class VolumeReaderHost: MessageReceiver {
   public func close() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     access.transport.unregister(instance)
-    ticker.raise()
+    ticker.request(at: .zero)
     readAhead.end()
     reads.close(VolumeError(.closed, operation: "read"))
     step { reader, effects in
@@ -279,21 +277,21 @@ public final class VolumeReaderHost: MessageReceiver {
 
   private func step(_ body: (inout VolumeReader, inout VolumeEffects) -> Void) {
     var effects = VolumeEffects()
-    let advanced = reader.withLock { reader in
+    let (advanced, needsTicks) = reader.withLock { reader in
       let before = (reader.appliedVDL, reader.isAttached)
       body(&reader, &effects)
-      return before != (reader.appliedVDL, reader.isAttached)
+      return (before != (reader.appliedVDL, reader.isAttached), ticker.isResting && reader.restsUntil == nil)
     }
     if !effects.sends.isEmpty { access.transport.send(effects.sends) }
     if !effects.reads.isEmpty { reads.complete(effects.reads) }
     if advanced { changed.raise() }
+    if needsTicks { ticker.resume() }
   }
 
-  private static func runTicks(_ ticker: ThreadSignal, _ reader: () -> VolumeReaderHost?) {
-    while true {
-      ticker.wait(milliseconds: 5)
-      guard let reader = reader(), !reader.isClosed.load(ordering: .acquiring) else { return }
-      reader.step { reader, effects in reader.tick(now: SystemClock.now, into: &effects) }
-    }
+  /// Ticks the reader, and returns the time until which it may rest, or nil once it is closed.
+  private func tick() -> Instant? {
+    guard !hasEnded else { return nil }
+    step { reader, effects in reader.tick(now: SystemClock.now, into: &effects) }
+    return reader.withLock { ticker.rest(until: $0.restsUntil) }
   }
 }

@@ -41,10 +41,9 @@ public final class VolumeWriterHost: MessageReceiver {
   private let roomQueue = Mutex<[WaiterID]>([])
   private let isClosed = Atomic<Bool>(false)
   private let isOpen = ThreadSignal()
-  private let ticker = ThreadSignal()
-  /// When the machine asked for an early tick, in nanoseconds; `.max` where it did not.
-  private let timerAt = Atomic<UInt64>(.max)
-  private let thread = Mutex<WorkerThread?>(nil)
+  private let ticker = Ticker()
+  /// The functions to call once the VDL has passed an LSN, by the name of their owner.
+  private let observers = Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]>([:])
   private let eventHandler = Mutex<(@Sendable (VolumeEvent) -> Void)?>(nil)
   private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
   private let cacheSurvives: Bool
@@ -68,7 +67,8 @@ public final class VolumeWriterHost: MessageReceiver {
         opened: opened, configuration: configuration, instance: instance, now: SystemClock.now,
         surviving: former?.surrenderCache(to: opened.epoch)))
     access.transport.register(instance, WeakReceiver { [weak self] in self })
-    thread.withLock { $0 = WorkerThread("volume") { [weak self, ticker] in Volume.runTicks(ticker) { self } } }
+    // The thread holds the volume only during a tick, so it ends when the last owner releases the volume.
+    ticker.start("volume") { [weak self] in self?.tick() }
     step { writer, effects in writer.start(now: SystemClock.now, into: &effects) }
     while true {
       let (open, fenced, failure) = writer.withLock { ($0.isOpen, $0.isFenced, $0.openFailure) }
@@ -145,9 +145,14 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Blocks until there may be room again: a tick at the latest.
   func waitForRoom() throws(VolumeError) {
     try room.wait { id throws(VolumeError) in
-      roomQueue.withLock { $0.append(id) }
+      queueForRoom(id)
       return false
     }
+  }
+
+  private func queueForRoom(_ id: WaiterID) {
+    roomQueue.withLock { $0.append(id) }
+    if ticker.isResting { ticker.request(at: SystemClock.now.advanced(byMilliseconds: 5)) }
   }
 
   /// Applies a mini-transaction like the blocking `commit`, but suspends under back-pressure.
@@ -160,7 +165,7 @@ public final class VolumeWriterHost: MessageReceiver {
         guard error.code == .wouldBlock else { throw error }
       }
       try await room.value { id in
-        self.roomQueue.withLock { $0.append(id) }
+        self.queueForRoom(id)
         return .success(false)
       }
     }
@@ -420,6 +425,13 @@ public final class VolumeWriterHost: MessageReceiver {
   /// The volume durable LSN (VDL), at or below which everything is durable and visible.
   public var vdl: LSN { writer.withLock { $0.vdl } }
 
+  /// Calls `body` once, from the next tick after the VDL has passed `lsn` or the writer was fenced.
+  ///
+  /// It replaces the earlier function of the same owner, and must not block.
+  package func whenVDLPasses(_ lsn: LSN, owner: String, _ body: @escaping @Sendable () -> Void) {
+    observers.withLock { $0[owner] = (lsn, body) }
+  }
+
   /// The configurations of all protection groups.
   public var configurations: [GroupConfiguration] { writer.withLock { $0.configurations } }
 
@@ -489,7 +501,7 @@ public final class VolumeWriterHost: MessageReceiver {
   public func close() {
     guard !isClosed.exchange(true, ordering: .acquiringAndReleasing) else { return }
     access.transport.unregister(instance)
-    ticker.raise()
+    ticker.request(at: .zero)
     readAhead.end()
     let error = VolumeError(.closed, operation: "commit", outcome: .unknown)
     waiters.close(error)
@@ -529,21 +541,20 @@ public final class VolumeWriterHost: MessageReceiver {
   private func perform(_ effects: VolumeEffects) {
     if !effects.sends.isEmpty { access.transport.send(effects.sends) }
     if !effects.durable.isEmpty { waiters.finish(effects.durable, .durable) }
-    if let timer = effects.timer {
-      timerAt.store(timer.nanoseconds, ordering: .releasing)
-      ticker.raise()
-    }
+    if let timer = effects.timer { ticker.request(at: timer) }
     if !effects.reads.isEmpty { reads.complete(effects.reads) }
     if effects.isFenced {
       onLoss.withLock { $0 }?()
       let error = VolumeError(.fenced, operation: "commit", outcome: .unknown)
       for id in effects.failedWaiters { waiters.finish(id, .failed(error)) }
       wakeRoom()
+      ticker.resume()
     }
     if effects.hasRoom { wakeRoom() }
     if !effects.events.isEmpty, let handler = eventHandler.withLock({ $0 }) {
       for event in effects.events { handler(event) }
     }
+    if ticker.isResting, writer.withLock({ $0.restsUntil == nil }) { ticker.resume() }
   }
 
   private func wakeRoom() {
@@ -554,32 +565,21 @@ public final class VolumeWriterHost: MessageReceiver {
     for id in ids { room.finish(id, .durable) }
   }
 
-  private func tick() {
+  /// Ticks the writer, and returns the time until which it may rest, or nil once the volume is closed.
+  private func tick() -> Instant? {
+    guard !hasEnded else { return nil }
     let topology = access.changingTopology?()
     step { writer, effects in
       if let topology { writer.setTopology(topology, now: SystemClock.now) }
       writer.tick(now: SystemClock.now, into: &effects)
     }
+    let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
     // A caller may have queued up for room just after the wake-up that was meant for it: each tick lets all try again.
     wakeRoom()
-  }
-
-  private static func runTicks(_ ticker: ThreadSignal, _ volume: () -> Volume?) {
-    var next = SystemClock.now
-    // The volume is held only while it is looked at: nobody else holding it ends the thread.
-    while let instant = volume()?.tickIfDue(&next) { ticker.wait(until: instant) }
-  }
-
-  /// Ticks when it is time to; when to look again, nil once closed.
-  private func tickIfDue(_ next: inout Instant) -> Instant? {
-    if isClosed.load(ordering: .acquiring) { return nil }
-    let timer = timerAt.load(ordering: .acquiring)
-    if SystemClock.now.nanoseconds >= min(next.nanoseconds, timer) {
-      // Not a later one, which may have been set since.
-      _ = timerAt.compareExchange(expected: timer, desired: .max, ordering: .acquiringAndReleasing)
-      tick()
-      next = SystemClock.now.advanced(byMilliseconds: 5)
+    let due = observers.withLock { observers in
+      observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }
     }
-    return Instant(nanoseconds: min(next.nanoseconds, timerAt.load(ordering: .acquiring)))
+    for body in due { body() }
+    return rest
   }
 }

@@ -49,6 +49,8 @@ extension Simulation {
     configuration.baselinePages = options.baselinePages
     configuration.baselineHold = 500_000_000
     configuration.scrubInterval = 50_000_000 * pace
+    // The scrubber saves its state after 60 ms, and then every 600 ms.
+    configuration.scrubPeriod = 600_000_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
     return configuration
@@ -113,7 +115,9 @@ extension Simulation {
   func tickNode(_ i: Int, _ incarnation: UInt32) {
     let node = nodes[i]
     guard let process = node.process, node.incarnation == incarnation else { return }
-    process.machine.tick(now: now, into: &outgoing)
+    process.machine.wallClockSeconds = UInt32(1 + now.nanoseconds / 1_000_000_000)
+    // A host omits the ticks of a machine that rests.
+    if now >= process.machine.restsUntil ?? now { process.machine.tick(now: now, into: &outgoing) }
     lookAtSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)

@@ -28,6 +28,7 @@ extension Simulation {
     c.streamBytesMax = 64 << 10
     c.holeTimeout = 60_000_000
     c.reportInterval = 30_000_000 * pace
+    c.idleReportInterval = 60_000_000
     c.attachRetryAfter = 40_000_000
     c.readTimeout = Self.readTimeout
     c.readHedgeAfter = 10_000_000

@@ -122,7 +122,7 @@ extension Simulation {
         stepWriter(writer) { [bytes = changingCacheBytes] machine, effects, now in
           if let bytes { machine.resizeCache(bytes: bytes) }
           _ = machine.trimCache()
-          machine.tick(now: now, into: &effects)
+          if now >= machine.restsUntil ?? now { machine.tick(now: now, into: &effects) }
         }
       } else {
         writer.recovery?.machine.tick(now: now, into: &outgoing)
@@ -134,7 +134,7 @@ extension Simulation {
       stepReader(reader) { [bytes = changingCacheBytes] machine, effects, now in
         if let bytes { machine.resizeCache(bytes: bytes) }
         _ = machine.trimCache()
-        machine.tick(now: now, into: &effects)
+        if now >= machine.restsUntil ?? now { machine.tick(now: now, into: &effects) }
       }
     } else {
       return

@@ -55,7 +55,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         var statistics = StorageNodeStatistics()
         (statistics.isFull, statistics.pageBytes) = (running.isFull, running.pageBytes)
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
-        statistics.messagesMalformed = running.messagesMalformed
+        (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
         return statistics
       }
       let state = states.first { $0.nodes.contains { $0.number == place.node.value } }

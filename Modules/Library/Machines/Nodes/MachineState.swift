@@ -1,3 +1,5 @@
+import Borealis
+
 /// What a machine is to a volume; the file `node.json` in its directory.
 struct Membership: Hashable, Sendable, Codable {
   /// The active format level.
@@ -33,6 +35,7 @@ struct MachineState: Sendable, Codable {
     @Defaulted var damageRepaired: UInt64
     @Defaulted var messagesMalformed: UInt64
     @Defaulted var segments: [Segment]
+    var scrub: ScrubReport?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32

@@ -265,6 +265,6 @@ public final class NodeServer: Sendable {
     return MachineState.Running(
       promisedEpoch: node.promisedEpoch?.value ?? 0, isFull: statistics.isFull,
       pageBytes: statistics.pageBytes, damageFound: statistics.damageFound, damageRepaired: statistics.damageRepaired,
-      messagesMalformed: statistics.messagesMalformed, segments: segments)
+      messagesMalformed: statistics.messagesMalformed, segments: segments, scrub: statistics.scrub)
   }
 }

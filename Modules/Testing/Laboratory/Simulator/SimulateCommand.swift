@@ -33,6 +33,9 @@ struct SimulateCommand: ParsableCommand {
   var machines = false
   @Flag(help: "Simulate a global database instead, with partitions, Region failures and switchovers.")
   var regions = false
+  @Option(help: "Simulate a volume with this many protection groups instead, and report its message rates and memory.")
+  var groups: Int?
+  @Option(help: "The number of storage nodes for --groups.") var nodes = 100
   @Option(help: "Run consecutive seeds for this many minutes. This option overrides --seeds.") var minutes: Double?
   @Option(help: "The number of seeds to run in parallel. --large-commits, --machines and --regions use one thread.")
   var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
@@ -48,6 +51,7 @@ struct SimulateCommand: ParsableCommand {
     "all, none, network, or a comma-separated list of " + FaultClass.named.map(\.name).joined(separator: ", ")
 
   func run() throws {
+    if let groups { return try simulateScale(groups: groups) }
     if largeCommits { return try simulateLargeCommits() }
     if machines { return try simulateMachines() }
     if regions { return try simulateRegions() }

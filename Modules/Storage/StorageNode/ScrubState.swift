@@ -1,0 +1,73 @@
+import BorealisCore
+import BorealisWire
+
+/// The progress of a node's scrubber, which verifies the page slots and the log in two independent passes.
+///
+/// Times are seconds since 1970, so that they stay valid across restarts; 0 means never.
+struct ScrubState: Sendable, Equatable {
+  /// The next slot of the page store.
+  var slot = 0
+  /// The index in `StorageNode.segments` of the segment whose records are being verified.
+  var segment = 0
+  /// The last record of that segment that was verified.
+  var record = LSN.zero
+  /// The SCL at which the scrubber leaves that segment, which may grow faster than it is read; nil before it begins.
+  var lastRecord: LSN?
+  /// When the current pass over the pages began.
+  var pagesBeganAt: UInt32 = 0
+  /// When the last complete passes ended.
+  var (pagesEndedAt, logEndedAt): (UInt32, UInt32) = (0, 0)
+}
+
+// The journal stores the state as the facts of a group that cannot exist. Releases that do not know it preserve such
+// facts and never read them, so no new kind of entry is needed.
+extension ScrubState {
+  static let group = ProtectionGroupID(0x7FFF_FFFF)
+
+  init(_ facts: SegmentFacts) {
+    self.init()
+    (slot, record) = (Int(clamping: facts.scl.value), facts.minReadPoint)
+    (pagesBeganAt, pagesEndedAt) = Self.halves(of: facts.knownVDL)
+    let (index, ended) = Self.halves(of: facts.mark)
+    (segment, logEndedAt) = (Int(index), ended)
+  }
+  var facts: SegmentFacts {
+    SegmentFacts(
+      group: Self.group, scl: LSN(UInt64(slot)), knownVDL: LSN(UInt64(pagesBeganAt) << 32 | UInt64(pagesEndedAt)),
+      minReadPoint: record, mark: LSN(UInt64(segment) << 32 | UInt64(logEndedAt)))
+  }
+  private static func halves(of field: LSN) -> (UInt32, UInt32) {
+    (UInt32(field.value >> 32), UInt32(truncatingIfNeeded: field.value))
+  }
+}
+
+/// How much the scrubber reads in one step, and how long it waits between two steps.
+package struct ScrubPace: Sendable, Equatable {
+  /// The most bytes of pages in one step, because the node is locked while it verifies them.
+  private static let stepBytesMax = 1 << 20
+
+  package var slots = StorageNodeLimits.scrubsPerTick
+  package var records = StorageNodeLimits.scrubsPerTick
+  /// Nanoseconds between two steps.
+  package var interval: UInt64 = 0
+
+  init() {}
+  /// Creates the pace at which a node of the given size is verified within `scrubPeriod`.
+  ///
+  /// - Parameter isLate: Whether the pass is behind its schedule, for example after downtime. This doubles the pace.
+  package init(slotCount: Int, logBytes: UInt64, isLate: Bool, _ configuration: StorageNodeConfiguration) {
+    let share = Double(configuration.scrubInterval) / Double(configuration.plannedScrubTime)
+    let wanted = max(Double(slotCount) * min(1, share * (isLate ? 2 : 1)), Double(slots))
+    slots = min(Int(wanted.rounded(.up)), max(slots, Self.stepBytesMax / configuration.pageSize))
+    interval = configuration.scrubInterval
+    if Double(slots) < wanted { interval = UInt64(Double(interval) * Double(slots) / wanted) }
+    let logShare = min(1, Double(interval) / Double(configuration.plannedScrubTime))
+    let recordsMax = Double(logBytes) / Double(RecordHeader.encodedSize)
+    records = max(records, min(Int((recordsMax * logShare).rounded(.up)), Self.stepBytesMax / 1024))
+  }
+}
+
+extension StorageNodeConfiguration {
+  /// The nanoseconds for which a pass is planned; the rest of `scrubPeriod` is a reserve for growth and delays.
+  var plannedScrubTime: UInt64 { max(1, scrubPeriod / 7 * 6) }
+}

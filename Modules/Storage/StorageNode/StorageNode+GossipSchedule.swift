@@ -1,0 +1,108 @@
+import BorealisCore
+import BorealisWire
+
+// When a segment gossips (protocol §9).
+//
+// After each change it tells every peer once. It then asks the peers that it does not know to agree, at growing
+// intervals, and is silent once all of them agree. In addition, the node sends one message for one segment in turn at
+// a slow, fixed rate, which repairs any wrong belief that a peer agrees.
+
+/// The state of one segment's gossip.
+struct GossipSchedule: Sendable {
+  /// The values whose change the peers must learn.
+  struct Summary: Sendable, Equatable {
+    var (scl, gcPoint, durablePoint, readPoint) = (LSN.zero, LSN.zero, LSN.zero, LSN.zero)
+    var (volumeEpoch, truncationEpoch) = (VolumeEpoch.zero, VolumeEpoch.zero)
+    var opening = OpeningID.none
+  }
+  /// The interval between two questions doubles this often at most.
+  static let doublingsMax = 5
+  /// The number of gossip intervals between two messages of a node whose segments are all silent.
+  static let idleIntervals: UInt64 = 20
+
+  var summary = Summary()
+  /// The messages that have announced the last change.
+  var announcements = 0
+  /// The rounds of questions since then, up to `doublingsMax`.
+  var questions = 0
+  var nextQuestion = Instant.zero
+}
+
+extension Segment {
+  /// Announces the segment's state to all peers again, and forgets which of them agree.
+  mutating func restartGossip() {
+    schedule = GossipSchedule(summary: schedule.summary)
+    for k in peers.indices { peers[k].agrees = false }
+  }
+  /// Whether the segment is known to lack records.
+  func isBehind(truncationEpoch: VolumeEpoch) -> Bool {
+    chain.highest > scl || peers.contains { $0.scl > scl && $0.truncationEpoch == truncationEpoch }
+  }
+}
+
+extension StorageNode {
+  /// Lets every segment gossip that has a reason to.
+  mutating func gossipRound(now: Instant, into out: inout [Outgoing]) {
+    nextGossip = now.advanced(byNanoseconds: configuration.gossipInterval)
+    if now >= nextIdleGossip, !segments.isEmpty {
+      let interval = configuration.gossipInterval.multipliedReportingOverflow(by: GossipSchedule.idleIntervals)
+      nextIdleGossip = now.next(multipleOf: interval.overflow ? .max : interval.partialValue)
+      idleGossipCursor = (idleGossipCursor + 1) % segments.count
+      if segments[idleGossipCursor].hasAnnounced { gossip(idleGossipCursor, into: &out) }
+    }
+    // Coalescing may be waiting for what the peers of these segments know.
+    let oldest = (store.log.oldestSealed?.groups ?? []).compactMap { index(of: $0.group) }
+    var next: Instant? = segments.isEmpty ? Instant(nanoseconds: .max) : nextIdleGossip
+    for i in segments.indices {
+      // PGMRPL belongs to the volume, so the segments of idle groups learn it from any message of the writer.
+      if volumeReadPoint.epoch == volumeEpoch, isCurrent(volumeEpoch, segments[i]) {
+        segments[i].raise(minReadPoint: volumeReadPoint.lsn, of: volumeEpoch)
+      }
+      let due = gossipIfDue(i, holdsLog: oldest.contains(i), now: now, into: &out)
+      next = due.flatMap { due in next.map { min($0, due) } }
+    }
+    (activity.hasNews, activity.nextSegmentWork) = (false, next)
+  }
+
+  /// Returns when the segment wants to gossip again, or nil if that is in the next round.
+  private mutating func gossipIfDue(_ i: Int, holdsLog: Bool, now: Instant, into out: inout [Outgoing]) -> Instant? {
+    let summary = summary(of: i)
+    if summary != segments[i].schedule.summary {
+      segments[i].schedule.summary = summary
+      segments[i].restartGossip()
+    }
+    if !segments[i].hasAnnounced || segments[i].hasPendingWork || holdsLog && !mayFoldLater
+      || segments[i].isBehind(truncationEpoch: truncation.epoch)
+    {
+      segments[i].schedule.announcements += 1
+      gossip(i, into: &out)
+      return nil
+    }
+    // A member that a transition leaves out learns of its end only by asking.
+    let asksAll = holdsLog || segments[i].configuration.pending != nil
+    let own = id
+    func isAsked(_ peer: Segment.Peer) -> Bool { peer.node != own && (asksAll || !peer.agrees) }
+    guard segments[i].peers.contains(where: isAsked) else { return Instant(nanoseconds: .max) }
+    if now >= segments[i].schedule.nextQuestion {
+      for peer in segments[i].peers.filter(isAsked) { askForGossip(i, of: peer.node, into: &out) }
+      let doublings = min(segments[i].schedule.questions + 1, GossipSchedule.doublingsMax)
+      segments[i].schedule.questions = doublings
+      segments[i].schedule.nextQuestion = now.next(multipleOf: configuration.gossipInterval << UInt64(doublings))
+    }
+    return segments[i].schedule.nextQuestion
+  }
+
+  private func summary(of i: Int) -> GossipSchedule.Summary {
+    var summary = GossipSchedule.Summary()
+    (summary.scl, summary.gcPoint) = (segments[i].scl, segments[i].gcPoint)
+    // Above SCL these two change with the commits of other groups, and do not matter to this one.
+    (summary.durablePoint, summary.readPoint) = (min(knownVDL, summary.scl), min(segments[i].minReadPoint, summary.scl))
+    (summary.volumeEpoch, summary.truncationEpoch, summary.opening) = (volumeEpoch, truncation.epoch, opening)
+    return summary
+  }
+}
+
+extension Segment {
+  /// Whether every peer was told of the last change once.
+  fileprivate var hasAnnounced: Bool { schedule.announcements >= peers.count }
+}

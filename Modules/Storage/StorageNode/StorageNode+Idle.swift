@@ -1,0 +1,63 @@
+import BorealisCore
+import BorealisWire
+
+// A node without work needs no regular ticks (protocol §9).
+
+/// What decides whether a node needs regular ticks.
+struct NodeActivity: Sendable {
+  /// The appends after which a resting node needs ticks again.
+  ///
+  /// The first commit after an idle period therefore wakes no thread. The heartbeat that follows it does.
+  private static let appendsMax = 8
+
+  /// Whether something has happened since the last round of gossip that a tick must follow up.
+  var hasNews = true
+  /// The appends since the last tick.
+  var appends = 0
+  /// When a segment wants to gossip next; nil while one has work that depends on regular ticks.
+  var nextSegmentWork: Instant?
+
+  var isCalm: Bool { !hasNews && appends < Self.appendsMax }
+}
+
+extension StorageNode {
+  /// The time until which the node needs no tick, or nil if it needs one about every 10 ms.
+  ///
+  /// Every step of the node can change the value.
+  package var restsUntil: Instant? {
+    guard activity.isCalm, var deadline = activity.nextSegmentWork, !hasTimedWork else { return nil }
+    deadline = min(max(deadline, nextGossip), space.next)
+    if configuration.scrubInterval > 0 { deadline = min(deadline, nextScrub) }
+    if let end = openingPauseEnd { deadline = min(deadline, end) }
+    if let retry = diskTrouble?.retryAt { deadline = min(deadline, retry) }
+    return deadline
+  }
+  private var hasTimedWork: Bool {
+    appendPressure > 0 || appendedBytes > configuration.busyBytes || canFold || fold != nil || cleaning != nil
+      || incoming != nil || backgroundTrouble != nil || hasPendingVersions || !damages.isEmpty || !replies.isEmpty
+      || !store.log.losses.isEmpty
+  }
+
+  /// The values that a message without news leaves unchanged.
+  var progressMark: (barrier: UInt64, vdl: LSN, readPoint: LSN) { (barrier, knownVDL, volumeReadPoint.lsn) }
+
+  /// Notes whether a message that was just handled can have left work for a tick.
+  mutating func noteActivity(_ message: Message, since before: (barrier: UInt64, vdl: LSN, readPoint: LSN)) {
+    switch message {
+    case .append:
+      activity.appends += 1
+      if barrier != before.barrier { activity.hasNews = true }
+    case .advance where activity.appends > 0: activity.hasNews = true
+    case .advance, .gossip, .statusRequest, .inventoryRequest, .readPage, .readPages:
+      if progressMark != before { activity.hasNews = true }
+    default: activity.hasNews = true
+    }
+  }
+}
+
+extension Segment {
+  /// Whether the segment has a request, a copy or a promise whose deadline a tick must check.
+  var hasPendingWork: Bool {
+    pull != nil || hydration != nil || isHydrating || needsRebuild || !holds.isEmpty || !catchUps.isEmpty
+  }
+}

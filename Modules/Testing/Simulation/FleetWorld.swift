@@ -1,0 +1,169 @@
+import BorealisCore
+import BorealisReplicationPolicy
+import BorealisStorageBackend
+import BorealisStorageNode
+import BorealisVolume
+import BorealisWire
+
+/// A writer and any number of storage nodes, whose messages take one millisecond and whose disks take no time.
+///
+/// Like the real hosts, it omits the ticks of machines that rest. It has no checkers, so that it can be very large.
+final class FleetWorld {
+  /// What the machines have done.
+  struct Counts: Sendable, Equatable {
+    var (messages, bytes, gossip) = (0, 0, 0)
+    /// The messages that were about another group than `FleetWorld.busyGroup`.
+    var otherMessages = 0
+    var (nodeTicks, writerTicks) = (0, 0)
+  }
+  static let (volume, pageSize) = (VolumeID(1), 8192)
+  /// The pages of a group of 10 GiB.
+  ///
+  /// An extent has the same size here, so one page is enough to fill a group.
+  static let groupPages: UInt64 = (10 << 30) / 8192
+
+  let topology: [NodePlacement]
+  private(set) var now = Instant.zero
+  private(set) var writer: WriterProcess?
+  private(set) var nodes: [NodeProcess?]
+  private(set) var events: [VolumeEvent] = []
+  private(set) var reads: [CompletedRead] = []
+  var counts = Counts()
+  var busyGroup = ProtectionGroupID(0)
+  /// The nodes that neither send nor receive.
+  var isCutOff: [Bool]
+  /// The number of messages in a thousand that are lost.
+  var loss: UInt64 = 0
+  /// Whether the writer replaces lost nodes; it takes effect with the next writer.
+  var repairs = true
+  private let policy: any ReplicationPolicy
+  private let disks: [InMemoryStorageBackend]
+  private var chance: DeterministicGenerator
+  private var recovery: RecoveryProcess?
+  private var epoch = VolumeEpoch(1)
+  private var wire: [Outgoing] = []
+  private var effects = VolumeEffects()
+
+  init(nodes count: Int, policy: any ReplicationPolicy, seed: UInt64) throws {
+    (self.policy, chance) = (policy, DeterministicGenerator(seed: seed))
+    topology = (0..<count).map { NodePlacement(node: NodeID(UInt32($0)), zone: ZoneID(UInt8($0 % policy.zones))) }
+    disks = topology.map { _ in InMemoryStorageBackend() }
+    (nodes, isCutOff) = (topology.map { _ in nil }, topology.map { _ in false })
+    for i in nodes.indices { try startNode(i) }
+  }
+
+  /// Starts a node from what its disk holds, in place of its running process.
+  func startNode(_ i: Int) throws {
+    var configuration = StorageNodeConfiguration()
+    (configuration.chunkSize, configuration.logLimit, configuration.openingPause) = (64 << 10, 4 << 20, 0)
+    nodes[i] = NodeProcess(
+      try StorageNode(
+        id: topology[i].node, volume: Self.volume, backend: disks[i], configuration: configuration, now: now))
+  }
+  func stopNode(_ i: Int) { nodes[i] = nil }
+
+  /// Gives the nodes their segments, and opens the new volume.
+  func create(groups: Int) throws {
+    var opened: [OpenedGroup] = []
+    for number in 0..<UInt32(groups) {
+      let group = try policy.firstConfiguration(
+        group: ProtectionGroupID(number), over: topology, geometry: number == 0 ? UInt32(groups) : 0, proposedBy: epoch)
+      opened.append(OpenedGroup(configuration: group, tail: .zero, scls: []))
+      let header = MessageHeader(
+        volume: Self.volume, sender: .instance(epoch.value), volumeEpoch: epoch, group: group.group,
+        membershipEpoch: group.epoch)
+      let bytes = Message.configure(group).encoded(header)
+      wire += group.members.map { Outgoing(to: .node($0.node), bytes: bytes) }
+    }
+    run(milliseconds: 2)
+    open(
+      OpenedVolume(
+        volume: Self.volume, epoch: epoch, vdl: .zero, nextLSN: LSN(1), lastRecord: .zero, groups: opened,
+        truncation: TruncationList(), retention: Retention(), isNew: true))
+  }
+  /// Stops the writer, and starts the recovery of its successor.
+  func failOver() {
+    (writer, epoch) = (nil, epoch.next)
+    let process = RecoveryProcess(
+      VolumeRecovery(
+        volume: Self.volume, epoch: epoch, instance: .instance(epoch.value), nodes: topology.map(\.node),
+        allocationLimit: VolumeWriterConfiguration().allocationLimit, opening: OpeningID(epoch.value), now: now))
+    process.machine.start(now: now, into: &wire)
+    recovery = process
+  }
+  private func open(_ opened: OpenedVolume) {
+    var configuration = VolumeWriterConfiguration()
+    (configuration.pageSize, configuration.cacheBytes) = (Self.pageSize, 16 * Self.pageSize)
+    (configuration.extentPages, configuration.groupPages) = (Self.groupPages, Self.groupPages)
+    (configuration.policy, configuration.topology) = (policy, topology)
+    configuration.repair = repairs ? RepairPlanner.Settings() : nil
+    writer = WriterProcess(
+      VolumeWriter(opened: opened, configuration: configuration, instance: .instance(epoch.value), now: now))
+    stepWriter { $0.start(now: now, into: &$1) }
+  }
+  /// Runs one step of the writer, and performs its effects.
+  func stepWriter(_ body: (inout VolumeWriter, inout VolumeEffects) throws -> Void) rethrows {
+    guard let writer else { return }
+    try body(&writer.machine, &effects)
+    wire += effects.sends
+    events += effects.events
+    reads += effects.reads
+    effects.removeAll()
+  }
+
+  func run(milliseconds: Int) { for _ in 0..<milliseconds { step() } }
+  /// Lets a millisecond pass.
+  private func step() {
+    now = now.advanced(byMilliseconds: 1)
+    let (arriving, millisecond) = (wire, now.nanoseconds / 1_000_000)
+    wire = []
+    var hasWork = nodes.map { _ in false }
+    for message in arriving { deliver(message, &hasWork) }
+    for i in nodes.indices where millisecond % 10 == 0 || hasWork[i] {
+      guard let node = nodes[i] else { continue }
+      let first = wire.count
+      if millisecond % 10 == 0, now >= node.machine.restsUntil ?? now {
+        counts.nodeTicks += 1
+        node.machine.tick(now: now, into: &wire)
+      }
+      runJobs(of: node, on: disks[i])
+      if isCutOff[i] { wire.removeLast(wire.count - first) }
+    }
+    if let opened = recovery?.machine.outcome {
+      recovery = nil
+      open(opened)
+    }
+    guard millisecond % 5 == 0 else { return }
+    recovery?.machine.tick(now: now, into: &wire)
+    guard let writer, now >= writer.machine.restsUntil ?? now else { return }
+    counts.writerTicks += 1
+    stepWriter { $0.tick(now: now, into: &$1) }
+  }
+  private func deliver(_ message: Outgoing, _ hasWork: inout [Bool]) {
+    let envelope = Envelope(message.bytes)
+    (counts.messages, counts.bytes) = (counts.messages + 1, counts.bytes + message.bytes.count)
+    if envelope.kind == MessageKind.gossip { counts.gossip += 1 }
+    if envelope.group != busyGroup { counts.otherMessages += 1 }
+    if loss > 0, chance.chance(loss, in: 1000) { return }
+    if let i = message.to.node.map({ Int($0.value) }) {
+      guard !isCutOff[i] else { return }
+      nodes[i]?.machine.receive(message.bytes, now: now, into: &wire)
+      hasWork[i] = true
+    } else if message.to == .instance(epoch.value) {
+      recovery?.machine.receive(message.bytes, now: now, into: &wire)
+      stepWriter { $0.receive(message.bytes, now: now, into: &$1) }
+    }
+  }
+  private func runJobs(of node: NodeProcess, on disk: InMemoryStorageBackend) {
+    var hasRun = true
+    while hasRun {
+      hasRun = false
+      for lane in StorageLane.allCases {
+        let hasWork = lane == .log ? node.machine.hasLogWork : node.machine.hasBackgroundWork
+        guard hasWork, let job = node.machine.nextJob(lane, now: now) else { continue }
+        node.machine.complete(job, error: disk.perform(job), now: now, into: &wire)
+        hasRun = true
+      }
+    }
+  }
+}
