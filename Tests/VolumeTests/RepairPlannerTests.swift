@@ -67,17 +67,35 @@ struct RepairPlannerTests {
     #expect(planner.plan(groups: groups, nodes: nodes(down: [0], silence: 30, upFor: 4), now: now).isEmpty)
   }
 
-  @Test("at most so many groups copy at a time, the most urgent ones; those under way count")
+  @Test("each node receives at most four copies at a time, those of the most urgent groups; those under way count")
   func bound() throws {
-    var groups = (0..<6).map { health(configuration($0)) }
-    #expect(planner.plan(groups: groups, nodes: nodes(down: [0]), now: now).map(\.group.value) == [0, 1, 2, 3])
-    // Group 5 copies already: one place less. That its transition takes in the dead member too copies nothing more at
-    // once.
-    let hydrating = try AuroraPolicy().replacing(
-      NodeID(4), with: SegmentMember(node: NodeID(6), zone: ZoneID(1)), in: configuration(5), target: LSN(5),
-      by: VolumeEpoch(1))
-    groups[5] = health(hydrating)
-    #expect(planner.plan(groups: groups, nodes: nodes(down: [0]), now: now).map(\.group.value) == [0, 1, 2, 5])
+    var groups = (0..<12).map { health(configuration($0)) }
+    // Zone a has the two spares 2 and 3.
+    let actions = planner.plan(groups: groups, nodes: nodes(down: [0]), now: now)
+    #expect(actions.map(\.group.value) == Array(0..<8))
+    for spare: UInt32 in [2, 3] {
+      let plan = MembershipPlan.replace(NodeID(0), with: SegmentMember(node: NodeID(spare), zone: ZoneID(0)))
+      #expect(actions.count { $0.plan == plan } == 4)
+    }
+    // A copy to a spare of this zone takes one of the places, and a copy in another zone takes none.
+    for (group, old, new, zone): (Int, UInt32, UInt32, UInt8) in [(10, 0, 2, 0), (11, 4, 6, 1)] {
+      groups[group] = health(
+        try AuroraPolicy().replacing(
+          NodeID(old), with: SegmentMember(node: NodeID(new), zone: ZoneID(zone)), in: configuration(group),
+          target: LSN(5), by: VolumeEpoch(1)), isProposing: false)
+      groups[group].isRepair = false
+    }
+    let more = planner.plan(groups: groups, nodes: nodes(down: [0]), now: now)
+    #expect(more.map(\.group.value).sorted() == [0, 1, 2, 3, 4, 5, 6, 11])
+  }
+
+  @Test("a zone that is one machine is never given up")
+  func zonesThatAreMachines() {
+    let (groups, silent) = ([health(configuration(0))], nodes(down: [0, 1, 2, 3], silence: 90))
+    var planner = planner
+    #expect(planner.plan(groups: groups, nodes: silent, now: now).map(\.plan) == [.loseZone(ZoneID(0))])
+    planner.keepsLostZones = true
+    #expect(planner.plan(groups: groups, nodes: silent, now: now).isEmpty)
   }
 
   @Test("I18: a working member is given up only while all others are healthy and nothing changes")

@@ -86,6 +86,12 @@ extension GroupConfiguration {
   static var handedOver: LSN { .max }
   /// Whether this is a transition whose coming rule is not in force yet.
   var isHydrating: Bool { pending != nil && hydrationTarget != GroupConfiguration.handedOver }
+  /// The new members of a transition, which receive a copy.
+  var copyingNodes: [NodeID] {
+    guard isHydrating else { return [] }
+    let new = targetMembers.subtracting(rule.members)
+    return members.indices.filter { new.contains(MemberSet(member: $0)) }.map { members[$0].node }
+  }
   /// Whether this is a transition that only has to be settled.
   var isHandedOver: Bool { pending != nil && hydrationTarget == GroupConfiguration.handedOver }
   /// Whether an opener may conclude from these members' answers.

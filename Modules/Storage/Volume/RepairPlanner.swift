@@ -13,7 +13,7 @@ public import BorealisWire
 ///   there. Members that are down were not taken down by us: they are replaced as soon as there is somewhere to copy
 ///   to.
 /// - Hysteresis: a node counts as down after `downAfter` of silence, and as back only after `backAfter` without any.
-/// - At most `concurrentRepairsMax` groups copy at a time; changes that copy nothing are not counted.
+/// - Each node receives at most `concurrentRepairsMax` new copies at a time, so more nodes repair faster.
 public struct RepairPlanner: Sendable {
   /// Times in nanoseconds, and limits.
   public struct Settings: Sendable, Hashable {
@@ -26,7 +26,7 @@ public struct RepairPlanner: Sendable {
     public var backAfter: UInt64 = 5_000_000_000
     /// A member that is this many LSNs behind PGCL is ailing.
     public var lagMax: UInt64 = 1_000_000
-    /// Groups that may copy segments at a time.
+    /// The number of new copies that one node may receive at a time.
     public var concurrentRepairsMax = 4
     /// A member that has been ailing (damaged, or too far behind) for this long without a break, while it was up, is
     /// given up: mostly it mends itself from its peers within seconds.
@@ -107,6 +107,11 @@ public struct RepairPlanner: Sendable {
   public var settings: Settings
   /// Copies, rules and placement.
   public var policy: any ReplicationPolicy
+  /// Whether a lost zone stays in its groups, which is right if each zone is one machine.
+  ///
+  /// The copies on one machine fail together, so the rule for a lost zone would tolerate no further failure. It would
+  /// only keep the machine from counting when it returns.
+  package var keepsLostZones = false
 
   /// Makes a planner.
   public init(policy: any ReplicationPolicy, settings: Settings = Settings()) {
@@ -120,14 +125,20 @@ public struct RepairPlanner: Sendable {
   public func plan(groups: [GroupHealth], nodes: [NodeHealth], now: Instant) -> [Action] {
     let view = View(settings: settings, nodes: nodes.sorted { $0.node < $1.node }, now: now)
     var load = [Int](repeating: 0, count: view.nodes.count)
-    var copying = 0
+    var copying = [Int](repeating: 0, count: view.nodes.count)
+    func countCopy(to node: NodeID) {
+      guard let at = view.index(of: node) else { return }
+      copying[at] += 1
+      // A node at its limit is the last choice for further copies.
+      if copying[at] == settings.concurrentRepairsMax { load[at] += groups.count }
+    }
     var urgency: [(healthy: Int, canWrite: Bool, index: Int)] = []
     for (index, group) in groups.enumerated() {
       let healthy = view.healthyMembers(of: group)
       for member in group.configuration.members {
         if let at = view.index(of: member.node) { load[at] += 1 }
       }
-      if group.configuration.isHydrating { copying += 1 }
+      for node in group.configuration.copyingNodes { countCopy(to: node) }
       urgency.append((healthy.count, group.configuration.isWriteQuorum(view.upMembers(of: group)), index))
     }
     urgency.sort { a, b in
@@ -139,19 +150,14 @@ public struct RepairPlanner: Sendable {
     for entry in urgency {
       let group = groups[entry.index]
       guard let (plan, reason) = decide(group, view, load: load) else { continue }
-      // Giving a zone up, and taking a change back, copies nothing; a change to a group that copies already adds
-      // nothing.
-      let copies: Bool
-      switch plan {
-      case .replace, .returnZone: copies = !group.configuration.isHydrating
-      case .loseZone, .commit, .revert: copies = false
+      // A group that is already in a transition is never held back, because it may be unable to finish without this.
+      let hasRoom = plan.added.allSatisfy { node in
+        view.index(of: node).map { copying[$0] < settings.concurrentRepairsMax } ?? true
       }
-      if copies {
-        guard copying < settings.concurrentRepairsMax else { continue }
-        copying += 1
-      }
+      guard hasRoom || group.configuration.isHydrating else { continue }
       for node in plan.added {
         if let at = view.index(of: node) { load[at] += 1 }
+        countCopy(to: node)
       }
       actions.append(
         Action(
@@ -173,7 +179,7 @@ public struct RepairPlanner: Sendable {
     // commits wait for the newcomer too, once the quorum is back.
     guard configuration.rule.isWriteQuorum(up) else { return nil }
     let target = configuration.targetMembers
-    if target.count == policy.copies, let lost = lostZone(group, up: up, view) {
+    if target.count == policy.copies, !keepsLostZones, let lost = lostZone(group, up: up, view) {
       // A zone that was about to return is gone again.
       if let pending = configuration.pending,
         pending.members.subtracting(configuration.rule.members) == zone(lost, of: configuration)

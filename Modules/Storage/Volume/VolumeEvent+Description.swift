@@ -12,10 +12,7 @@ extension VolumeEvent: CustomStringConvertible {
       "another writer has opened the volume (epoch \(epoch)); this writer is fenced and can no longer commit"
     case .grown: "the volume has grown"
     case .growthStalled(_, let reason): "the volume could not grow and will retry: \(reason)"
-    case .configured(let configuration):
-      configuration.pending == nil || configuration.isHandedOver
-        ? "the copies are on \(configuration.targetNodes)"
-        : "the copies are being moved to \(configuration.targetNodes)"
+    case .configured(let configuration): configuration.sentence
     case .readerAttached: "a reader has attached to the volume's log stream"
     case .readerExpired: "a reader's heartbeat timed out; storage no longer retains old page versions for it"
     case .readPointsExpired(let lsn):
@@ -33,8 +30,14 @@ extension VolumeEvent: CustomStringConvertible {
 }
 
 extension GroupConfiguration {
+  /// Describes the members, or during a transition the nodes that receive a copy.
+  fileprivate var sentence: String {
+    guard isHydrating else { return "the copies are on \(targetNodes)" }
+    let copying = copyingNodes.map(\.description).joined(separator: ", ")
+    return copying.isEmpty ? "only the copies on \(targetNodes) will be used" : "data is being copied to \(copying)"
+  }
   /// The nodes that shall have the copies once a change under way is over.
-  fileprivate var targetNodes: String {
+  private var targetNodes: String {
     let target = isHandedOver ? rule.members : targetMembers
     return members.indices.filter { target.contains(MemberSet(member: $0)) }.map { members[$0].node.description }
       .joined(separator: ", ")

@@ -21,7 +21,7 @@ struct VolumeRepair: Sendable {
   /// Groups with damage that are asked for in one check.
   static let damagedAsked = 64
 
-  private let planner: RepairPlanner
+  var planner: RepairPlanner
   var nodes: NodeHealthTracker
   private var nextCheck: Instant
   /// The states of the nodes at the last review, if that found every group healthy and is still valid.
@@ -145,6 +145,9 @@ extension WriterGroup {
 }
 
 extension VolumeWriter {
+  /// Sets `RepairPlanner.keepsLostZones` until the topology changes.
+  package mutating func keepLostZones(_ keeps: Bool) { repair?.planner.keepsLostZones = keeps }
+
   /// Goes on with other nodes to choose from: those that are new become spares, and the others count as down.
   package mutating func setTopology(_ topology: [NodePlacement], now: Instant) {
     guard topology != configuration.topology else { return }

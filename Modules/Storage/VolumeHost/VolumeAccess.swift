@@ -29,6 +29,8 @@ public struct VolumeAccess: Sendable {
   private let firstTopology: [NodePlacement]
   /// Gives the nodes of now without waiting, where they can be replaced while the volume is open.
   package var changingTopology: (@Sendable () -> [NodePlacement])?
+  /// Whether all nodes of each zone run on one machine.
+  package var zonesAreMachines: @Sendable () -> Bool = { false }
   /// How messages travel.
   public let transport: any Transport
   /// Where the volume's metadata lives.

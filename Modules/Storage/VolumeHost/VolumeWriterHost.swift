@@ -568,9 +568,10 @@ public final class VolumeWriterHost: MessageReceiver {
   /// Ticks the writer, and returns the time until which it may rest, or nil once the volume is closed.
   private func tick() -> Instant? {
     guard !hasEnded else { return nil }
-    let topology = access.changingTopology?()
+    let (topology, zonesAreMachines) = (access.changingTopology?(), access.zonesAreMachines())
     step { writer, effects in
       if let topology { writer.setTopology(topology, now: SystemClock.now) }
+      writer.keepLostZones(zonesAreMachines)
       writer.tick(now: SystemClock.now, into: &effects)
     }
     let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }

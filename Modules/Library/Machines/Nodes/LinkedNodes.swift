@@ -13,6 +13,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
       volume: roster.volumeID, topology: roster.topology, transport: link.desk.transport, metadataStore: store,
       limits: .init(pageSize: settings.pageSize, logBytes: settings.logLimit, stagedBytes: settings.stagedLimit))
     access.changingTopology = { link.topology }
+    access.zonesAreMachines = { link.roster.map { $0.machines.count == $0.zones } ?? false }
     access.whyDown = { link.whyDown($0) }
     access.freeBytes = { link.room?.free.value }
   }
