@@ -6,13 +6,14 @@ import BorealisWire
 
 extension StorageNode {
   /// Sends this segment's status to the next peer of its configuration.
-  mutating func gossip(_ i: Int, into out: inout [Outgoing]) {
+  mutating func gossip(_ i: Int, isQuestion: Bool = false, into out: inout [Outgoing]) {
     let count = segments[i].peers.count
     for _ in 0..<count {
       let cursor = segments[i].gossipCursor
       segments[i].gossipCursor = (cursor + 1) % count
       let peer = segments[i].peers[cursor].node
       if peer == id { continue }
+      if isQuestion { return askForGossip(i, of: peer, into: &out) }
       counters.gossipSent += 1
       send(gossipMessage(segments[i]), to: .node(peer), group: segments[i].group, into: &out)
       return

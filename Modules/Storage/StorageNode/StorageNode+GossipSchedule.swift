@@ -74,8 +74,9 @@ extension StorageNode {
     if !segments[i].hasAnnounced || segments[i].hasPendingWork || holdsLog && !mayFoldLater
       || segments[i].isBehind(truncationEpoch: truncation.epoch)
     {
+      // A peer that has the same SCL does not answer by itself, but a tail segment may be waiting for its gcPoint.
+      gossip(i, isQuestion: segments[i].hasAnnounced, into: &out)
       segments[i].schedule.announcements += 1
-      gossip(i, into: &out)
       return nil
     }
     // A member that a transition leaves out learns of its end only by asking.
