@@ -31,7 +31,7 @@ import Testing
       let header = MessageHeader(volume: VolumeID(1), sender: .instance(1), volumeEpoch: .zero)
       var bytes = Message.begin(kind: kind, header, capacity: 0)
       Message.seal(&bytes)
-      do { _ = try Message.decode(bytes) } catch { return "\(error.structure)" != "message.kind" }
+      do { _ = try Message.decodeWithList(bytes) } catch { return "\(error.structure)" != "message.kind" }
       return true
     case .journalEntry:
       // The entry lacks its length. Only a known tag gets far enough to miss it.

@@ -55,6 +55,7 @@ final class TestCluster {
     var configuration = StorageNodeConfiguration(
       pageSize: pageSize, chunkSize: 64 << 10, logLimit: 1 << 20, openingPause: 0, gossipInterval: 10_000_000,
       pullDelay: 0)
+    configuration.lostZoneRetention = 0
     edit(&configuration)
     members = (0..<count).map {
       SegmentMember(node: NodeID(UInt32($0)), zone: ZoneID(UInt8($0 % 3)), kind: $0 < kinds.count ? kinds[$0] : .full)

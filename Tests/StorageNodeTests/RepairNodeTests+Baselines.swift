@@ -32,7 +32,7 @@ extension RepairNodeTests {
     try expectAll(c, log, 2, pages: 40)
   }
 
-  @Test("a copy whose pages find those of another group in the way goes on from where it was")
+  @Test("pages that arrive while those of another group are being installed are not requested again")
   func groupsThatCopyAtOnce() throws {
     let c = try TestCluster(3)
     let groups = [pg0, ProtectionGroupID(1)]
@@ -55,23 +55,18 @@ extension RepairNodeTests {
       c.runJobs(2)
       say(.gossip(status, TruncationList(), configuration: c.group(group), retention: Retention()), of: k)
     }
-    say(part(0), of: 1)
-    c.runJobs(2)
-    var asked = 0
     for round in UInt64(0)..<8 {
       c.wire.removeAll()
-      say(part(round), of: 0)
-      say(part(1), of: 1)
+      for group in 0..<2 { say(part(round), of: group) }
       c.runJobs(2)
-      c.now = c.now.advanced(byMilliseconds: 300)
-      c.nodes[2].machine.tick(now: c.now, into: &c.wire)
-      for message in c.wire {
-        let (header, decoded) = try Message.decode(message.bytes)
-        guard case .pullBaseline(let cursor, _, _) = decoded, header.group == groups[1] else { continue }
-        asked += 1
-        #expect(cursor == testPage(0) && message.to == .node(NodeID(0)), "round \(round)")
+      let cursors = try c.wire.compactMap { message -> PageID? in
+        guard case .pullBaseline(let cursor, _, _) = try Message.decodeWithList(message.bytes).message else {
+          return nil
+        }
+        return cursor
       }
+      #expect(cursors == [testPage(round), testPage(round)], "round \(round)")
     }
-    #expect(asked == 8)
+    #expect(c.nodes[2].machine.statistics.baselinePagesInstalled == 16)
   }
 }

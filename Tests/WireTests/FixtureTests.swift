@@ -27,10 +27,21 @@ import Testing
     + Samples.records.map { Fixture(name: "v1-record-\($0.name).hex", bytes: $0.bytes) }
     + [
       Fixture(name: "v1-message-24-laterPart.hex", bytes: Samples.laterPart.encoded(Samples.header)),
+      Fixture(
+        name: "v1-message-35-pullBaseline.hex", bytes: Self.withLists[0].encoded(Samples.header, with: Self.list)),
+      Fixture(name: "v1-message-36-baseline.hex", bytes: Self.withLists[1].encoded(Samples.header, with: Self.list)),
       Fixture(name: "v2-message-07-prepare.hex", bytes: Message.prepare.encoded(Samples.headerWithOpening)),
       Fixture(name: "v1-configuration-steady.hex", bytes: Samples.steady.encoded()),
       Fixture(name: "v1-configuration-transition.hex", bytes: Samples.transition.encoded()),
     ]
+
+  private static let withLists = [
+    Message.pullBaseline(cursor: nil, baseline: LSN(800), limit: 65536), Samples.laterPart,
+  ]
+  private static let list = PageList(
+    [(1, 4), (1, 5), (1, 9), (2, 10)].map { (object: UInt64, index: UInt64) in
+      PageList.Entry(page: PageID(object: ObjectID(object), index: index), lsn: LSN(700 + index))
+    }, hasMore: true)
 
   private func load(_ name: String) throws -> [UInt8] {
     let url = Self.directory.appending(path: name)
@@ -75,6 +86,21 @@ import Testing
 
   @Test func laterPartsOfABaselineDecode() throws {
     #expect(try Message.decode(try load("v1-message-24-laterPart.hex")).message == Samples.laterPart)
+  }
+
+  @Test func pageListsDecode() throws {
+    for (name, expected) in zip(["v1-message-35-pullBaseline.hex", "v1-message-36-baseline.hex"], Self.withLists) {
+      let bytes = try load(name)
+      let (_, message, list) = try Message.decodeWithList(bytes)
+      #expect(message == expected && list == Self.list)
+      for count in MessageHeader.encodedSize..<bytes.count {
+        var cut = Array(bytes[..<count])
+        Message.seal(&cut)
+        #expect(throws: DecodeError.self) { try Message.decodeWithList(cut) }
+      }
+    }
+    let unsorted = Samples.laterPart.encoded(Samples.header, with: PageList(Self.list.entries.reversed()))
+    #expect(throws: DecodeError.self) { try Message.decodeWithList(unsorted) }
   }
 
   @Test func envelopesWithAnOpeningDecode() throws {

@@ -18,6 +18,9 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case useStaleBytes
   case freeKeptChunk
   case forgetKeptChunks
+  case skipChangedPage
+  case dropUnchangedPage
+  case reportUnacknowledgedTail
   // Writer
   case quorumThreeOfSix
   case lostCommitWakeUp

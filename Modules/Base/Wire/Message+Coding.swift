@@ -93,7 +93,7 @@ extension Message {
     return CRC32C.checksum(UnsafeRawBufferPointer(rebasing: bytes[16...]), seed: start)
   }
 
-  private func encodeBody(into b: inout [UInt8]) {
+  func encodeBody(into b: inout [UInt8]) {
     switch self {
     case .append(let vdl, let minReadPoint, let batch):
       b.append(vdl)
@@ -213,37 +213,46 @@ extension Message {
   ) throws(DecodeError) -> (header: MessageHeader, message: Message) {
     try bytes.withUnsafeBytesTyped { raw throws(DecodeError) in
       var r = ByteReader(raw, structure: "message")
-      guard try r.u32() == magic else { throw DecodeError(.badMagic, "message") }
-      let found = try r.u8()
-      guard found == version || found == versionWithOpening else {
-        throw DecodeError(.unsupportedVersion, "message", offset: 4)
-      }
-      let kind = try r.u8()
-      guard try r.u16() == 0 else { throw DecodeError(.invalidField, "message.reserved", offset: 6) }
-      let length = Int(try r.u32())
-      guard length <= MessageHeader.messageSizeMax, length >= MessageHeader.encodedSize else {
-        throw DecodeError(.invalidField, "message.length", offset: 8)
-      }
-      guard length <= raw.count else { throw DecodeError(.truncated, "message", offset: raw.count) }
-      guard length == raw.count else { throw DecodeError(.trailingBytes, "message", offset: length) }
-      let sum = try r.u32()
-      if verifying, checksum(raw) != sum {
-        throw DecodeError(.checksumMismatch, "message", offset: 12)
-      }
-      var header = MessageHeader(
-        volume: VolumeID(try r.u64()), sender: PeerID(rawValue: try r.u64()), volumeEpoch: VolumeEpoch(try r.u32()),
-        group: ProtectionGroupID(try r.u32()), membershipEpoch: MembershipEpoch(try r.u32()))
-      header.opening = OpeningID(try r.u32())
-      guard (header.opening != .none) == (found == versionWithOpening) else {
-        throw DecodeError(.invalidField, "message.opening", offset: 44)
-      }
+      let (header, kind) = try decodeEnvelope(from: &r, verifying: verifying)
       let message = try decodeBody(kind: kind, from: &r, bytes: bytes)
       try r.finish()
       return (header, message)
     }
   }
 
-  private static func decodeBody(
+  /// Reads and checks the envelope of the message that fills the reader.
+  static func decodeEnvelope(
+    from r: inout ByteReader, verifying: Bool
+  ) throws(DecodeError) -> (header: MessageHeader, kind: UInt8) {
+    let raw = r.bytes
+    guard try r.u32() == magic else { throw DecodeError(.badMagic, "message") }
+    let found = try r.u8()
+    guard found == version || found == versionWithOpening else {
+      throw DecodeError(.unsupportedVersion, "message", offset: 4)
+    }
+    let kind = try r.u8()
+    guard try r.u16() == 0 else { throw DecodeError(.invalidField, "message.reserved", offset: 6) }
+    let length = Int(try r.u32())
+    guard length <= MessageHeader.messageSizeMax, length >= MessageHeader.encodedSize else {
+      throw DecodeError(.invalidField, "message.length", offset: 8)
+    }
+    guard length <= raw.count else { throw DecodeError(.truncated, "message", offset: raw.count) }
+    guard length == raw.count else { throw DecodeError(.trailingBytes, "message", offset: length) }
+    let sum = try r.u32()
+    if verifying, checksum(raw) != sum {
+      throw DecodeError(.checksumMismatch, "message", offset: 12)
+    }
+    var header = MessageHeader(
+      volume: VolumeID(try r.u64()), sender: PeerID(rawValue: try r.u64()), volumeEpoch: VolumeEpoch(try r.u32()),
+      group: ProtectionGroupID(try r.u32()), membershipEpoch: MembershipEpoch(try r.u32()))
+    header.opening = OpeningID(try r.u32())
+    guard (header.opening != .none) == (found == versionWithOpening) else {
+      throw DecodeError(.invalidField, "message.opening", offset: 44)
+    }
+    return (header, kind)
+  }
+
+  static func decodeBody(
     kind: UInt8, from r: inout ByteReader, bytes: [UInt8]
   ) throws(DecodeError) -> Message {
     func batch() throws(DecodeError) -> RecordBatch {

@@ -1,3 +1,4 @@
+import BorealisClusterModel
 import BorealisCore
 import BorealisInstanceHost
 import BorealisReplicationPolicy
@@ -19,6 +20,9 @@ struct NodeMonitor: Sendable {
   private var caughtUp: Set<NodeID> = []
   fileprivate var disks: (space: [NodeID: DiskSpace], measuredAt: Instant) = ([:], .zero)
   fileprivate var isMeasuringDisks = false
+  /// The alerts of the last measurement, and all that have been posted as events.
+  fileprivate(set) var alerts: [StorageAlert] = []
+  fileprivate var postedAlerts: Set<StorageAlert> = []
 
   /// Records the progress of the nodes.
   ///
@@ -65,7 +69,11 @@ extension Cluster {
     guard !nodeMonitor.isMeasuringDisks else { return }
     nodeMonitor.isMeasuringDisks = true
     Task { [fleet] in
-      let space = await onThread { fleet.measureDisks() }
+      let (space, alerts) = await onThread { (fleet.measureDisks(), fleet.alerts) }
+      nodeMonitor.alerts = alerts
+      for alert in alerts where nodeMonitor.postedAlerts.insert(alert).inserted {
+        post(ClusterEvent.Name(rawValue: alert.name), alert.message, level: .error)
+      }
       nodeMonitor.disks = (space, SystemClock.now)
       nodeMonitor.isMeasuringDisks = false
     }

@@ -33,6 +33,7 @@ extension Cluster {
   func trouble(of node: NodeID, _ statistics: StorageNodeStatistics?) -> String? {
     // Also of one that serves on although its files are lost.
     if let reason = whyUnopened(node) { return reason }
+    if let alert = nodeMonitor.alerts.first(where: { $0.node == node.value }) { return alert.message }
     guard let statistics else { return nil }
     if statistics.isFull { return "its disk is full" }
     guard statistics.damageFound > 0 else { return nil }

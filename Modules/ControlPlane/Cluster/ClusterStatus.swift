@@ -115,6 +115,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var scrubPercent: Int?
     /// The seconds since the scrubber last finished verifying all data of the node; nil if it never has.
     public var scrubAgeSeconds: UInt64?
+    /// The progress of fetching data from other nodes; nil unless the node is rebuilding or far behind.
+    public var copy: Copy?
   }
   /// The copies of the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -299,15 +301,16 @@ extension Cluster {
         segments: volume == nil ? report.segments.count : groups.count { $0.index(of: place.node) != nil },
         usedBytes: used, lagRecords: lag,
         damageFound: statistics?.damageFound, damageRepaired: statistics?.damageRepaired,
-        trouble: trouble(of: place.node, statistics) ?? copying(of: report, groups), address: report.machine?.address,
+        trouble: trouble(of: place.node, statistics) ?? describeCopy(of: report, groups),
+        address: report.machine?.address,
         messagesMalformed: statistics?.messagesMalformed,
         lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,
         diskTotalBytes: disk?.total, scrubPercent: statistics?.scrub?.percent,
-        scrubAgeSeconds: statistics?.scrub?.ageSeconds)
+        scrubAgeSeconds: statistics?.scrub?.ageSeconds, copy: statistics?.copy.map(ClusterStatus.Copy.init))
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.
-  private func copying(of report: NodeReport, _ groups: [GroupConfiguration]) -> String? {
+  func copying(of report: NodeReport, _ groups: [GroupConfiguration]) -> String? {
     guard report.machine != nil, report.statistics != nil else { return nil }
     let (place, present) = (report.place, Set(fleet.topology.map(\.node)))
     let lacking = groups.count { group in

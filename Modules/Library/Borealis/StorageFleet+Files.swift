@@ -48,6 +48,7 @@ extension StorageFleet {
     let fleet = try StorageFleet(
       volume: identity, topology: topology, metadataStore: metadataStore, configuration: configuration,
       openBackend: openBackend)
+    fleet.saveLostCommits(in: directory)
     let place = FleetIdentity.whole(directory)
     // Those that have run, also where they are down by now.
     let known = Guarded<[NodeID]>([])

@@ -19,10 +19,12 @@ extension BackupSource {
   ///   - storage: The location of the volume, if `described` names one.
   ///   - expires: When the hold on the backup expires, in nanoseconds since 1970.
   ///   - replaced: The definition whose secrets the cluster takes over, if it replaces its original.
+  ///   - lost: Commits that follow `point` and that the backup lacks.
   /// - Returns: The origin of the volume, and the destination's error if it has rejected the hold.
   package func makeCluster(
     _ described: ClusterFile, in directory: String, at point: ArchivedPoint, isCopied: Bool,
-    storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil
+    storage: StorageAddress? = nil, expires: UInt64 = .max, replacing replaced: BackupDefinition? = nil,
+    adding lost: LostCommitFiles? = nil
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     (new.isBegun, new.backupSources) = (nil, sources.isEmpty ? nil : sources.map(\.location))
@@ -51,7 +53,7 @@ extension BackupSource {
       var unmade = new
       unmade.isBegun = true
       let fleet = try new.nodes == nil ? shared?.fleet(configuration.storage) : unmade.openNodes(in: target.staging)
-      try makeVolume(configuration.storage, in: target.staging, on: fleet, from: held.origin)
+      try makeVolume(configuration.storage, in: target.staging, on: fleet, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)
       try shared?.store()
@@ -65,7 +67,8 @@ extension BackupSource {
     }
   }
   private func makeVolume(
-    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin
+    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin,
+    adding lost: LostCommitFiles?
   ) throws {
     let fleet =
       try given
@@ -78,6 +81,7 @@ extension BackupSource {
     let volume = try Volume.create(on: access, options: options)
     defer { volume.close() }
     try volume.inherit(origin.encoded)
+    try lost?.apply(to: volume)
   }
   /// Releases the hold of a cluster that no longer exists, if the backup can be reached.
   package func release(hold: String) {

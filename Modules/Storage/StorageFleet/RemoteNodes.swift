@@ -10,6 +10,8 @@ package protocol RemoteNodes: Sendable {
   var reports: [NodeReport] { get }
   /// What the disks of most nodes have for one copy, and have free, as they have told last; never waits.
   var room: (total: ByteCount, free: ByteCount)? { get }
+  /// The alerts in the latest reports of their machines.
+  var alerts: [StorageAlert] { get }
   /// Whether `close` was not called yet.
   var isOpen: Bool { get }
   /// Why a node is not heard, or does not run; nil where it runs, or was stopped. Never waits.

@@ -46,6 +46,7 @@ public final class StorageFleet: Sendable {
   let turns: [Guarded<Void>]
   let news = FleetNews()
   let keeper = FleetKeeper()
+  let lostCommits = Guarded(LostCommitsKeeping())
   /// Held by whoever decides about a node that has lost its files.
   let losing = Guarded(())
   /// What a place that other hosts reach, too, has added.
@@ -180,6 +181,7 @@ public final class StorageFleet: Sendable {
     // Before it hears of any configuration: whoever knows a member knows its disk.
     learnDisks([host])
     host.remember(knownDisks.withLock { $0 })
+    host.keepLostCommits { [weak self] in self?.keep($0, of: i) }
     host.connect()
     let running = hosts.withLock { hosts in
       hosts[i] = host

@@ -5,6 +5,8 @@ import BorealisWire
 struct IncomingBaseline: Sendable {
   var group: ProtectionGroupID
   var pages: [PageVersion]
+  /// Pages of the source whose images were omitted, because the request said that this node has them.
+  var unchanged: [PageList.Entry]
   /// The range of pages that the message covers begins after this one; nil: with the first.
   var cursor: PageID?
   /// Pages of this segment, in that range, that the source does not have (any more).
@@ -19,6 +21,8 @@ struct IncomingBaseline: Sendable {
   var hasStaged = false
   /// Whether all of it is durable.
   var isDone = false
+  /// Whether an omitted page is missing here after all, so that the range must be requested again.
+  var isOutdated = false
 
   /// Stages as many pages and drops as the store has room for.
   ///
@@ -31,6 +35,10 @@ struct IncomingBaseline: Sendable {
     if !hasDrops {
       // Pages that a fold staged before the copy began would come back after they have been dropped: let them land.
       guard !store.pages.hasStaged, store.pages.flight == nil else { return }
+      for entry in unchanged where store.pages.version(group, entry.page) ?? .zero < entry.lsn {
+        (isOutdated, isDone) = (true, true)
+        return
+      }
       drops = absentees(in: &store.pages, listed: listed)
       hasDrops = true
     }
@@ -76,14 +84,16 @@ struct IncomingBaseline: Sendable {
     var result: [PageID] = []
     var listed: [PageID] = []
     var from = cursor
-    var k = 0
+    var (k, u) = (0, 0)
     while true {
       listed.removeAll(keepingCapacity: true)
       store.pages(of: group, after: from, limit: limit, into: &listed)
       for page in listed {
         if let next, page > next { return result }
         while k < pages.count, pages[k].page < page { k += 1 }
-        if k == pages.count || pages[k].page != page { result.append(page) }
+        while u < unchanged.count, unchanged[u].page < page { u += 1 }
+        let isListed = k < pages.count && pages[k].page == page || u < unchanged.count && unchanged[u].page == page
+        if !isListed { result.append(page) }
       }
       guard let end = listed.last else { return result }
       from = end

@@ -66,8 +66,8 @@ package struct PageStore: ~Copyable, Sendable {
 
   /// Bytes of images staged before `stage` asks for a job.
   static let stagedBytesMax = 2 << 20
-  /// Lists kept: of as many groups as repair lets copy at a time, 16 bytes a page.
-  private static let listingsMax = 4
+  /// Lists kept, at 16 bytes a page: for the copies that a node fetches and serves, and for groups that it drops.
+  private static let listingsMax = 3 * StorageNodeLimits.copiesMax
 
   init(backend: any StorageBackend, identity: StoreIdentity, pageSize: Int) {
     self.backend = backend
@@ -184,10 +184,12 @@ package struct PageStore: ~Copyable, Sendable {
   ///
   /// The sorted list is made at the first call (`cursor` nil) and kept until `endListing`, also where other groups are
   /// listed in turn; pages installed since then are not in it, pages dropped since then still are.
+  ///
+  /// - Parameter reusesList: an existing list is used even for the first call.
   package mutating func pages(
-    of group: ProtectionGroupID, after cursor: PageID?, limit: Int, into pages: inout [PageID]
+    of group: ProtectionGroupID, after cursor: PageID?, limit: Int, reusesList: Bool = false, into pages: inout [PageID]
   ) {
-    if cursor == nil { endListing(of: group) }
+    if cursor == nil, !reusesList { endListing(of: group) }
     let sorted: [PageID]
     if let listing = listings.first(where: { $0.group == group }) {
       sorted = listing.pages

@@ -37,6 +37,8 @@ package struct ReadJob: Sendable {
     case links(ProtectionGroupID)
     /// Asking a peer for a damaged page.
     case repair
+    /// Applying the log of a segment to its pages before they are compared with those of a peer.
+    case coalescingForCopy
   }
 
   /// The node counts its read jobs up.

@@ -11,30 +11,48 @@ struct Segment: Sendable {
     var truncationEpoch: VolumeEpoch = .zero
     /// Whether its last gossip since this segment changed showed the same SCL, epochs and configuration.
     var agrees = false
+    var usedBytes: UInt64 = 0
   }
   /// A request for records that has not been answered in full.
   struct Pull: Sendable, Equatable {
     var source: NodeID
+    /// The SCL at the time of the request.
+    var after: LSN
     var through: LSN
     var deadline: Instant
+    var isAnswered = false
   }
   /// A copy of pages from a peer, because the log below its gcPoint is gone.
   struct Hydration: Sendable, Equatable {
     var source: NodeID
     /// `.zero` until the first answer.
-    var baseline: LSN
+    var baseline = LSN.zero
     /// The last page that is installed here; nil to begin.
     var cursor: PageID?
-    /// When the request is repeated.
-    var deadline: Instant
+    /// When the request is repeated; nil if no request is outstanding.
+    var deadline: Instant?
     /// Repeats without an answer: too many, and another source is tried.
-    var attempts: Int = 0
+    var attempts = 0
+    /// A peer that has been heard from lately, to be tried if the source stays silent.
+    var alternative: NodeID?
+    /// Whether the source has refused because it is serving other copies.
+    var isSourceBusy = false
+    /// Whether a source has failed and no other has answered yet; such a copy does not keep others from starting.
+    var lacksSource = false
+    /// How far the segment's own log has been applied to its pages; nil when that step is over.
+    var coalescedThrough: LSN?
+    /// The number of pages in the last reply, with or without an image.
+    var lastPageCount = 0
+    /// The size of the pages up to the cursor.
+    var coveredBytes: UInt64 = 0
   }
   /// A promise to a peer that copies a baseline: the log above it stays until the deadline.
   struct Hold: Sendable, Equatable {
     var peer: PeerID
     var baseline: LSN
     var deadline: Instant
+    /// Whether the peer has yet to request the last pages.
+    var isCopying = false
   }
   /// Somebody waits for SCL to reach a target.
   struct CatchUp: Sendable, Equatable {
@@ -71,6 +89,11 @@ struct Segment: Sendable {
   var isHydrating = false
   var hydration: Hydration?
   var pull: Pull?
+  var pace: TransferPace
+  /// The SCL at which the segment began to catch up through the log, and the bytes that it has received since.
+  var pulled: (from: LSN, bytes: UInt64)?
+  /// When the node first ignored a configuration that continues without its zone.
+  var leftOutAt: Instant?
   var holds: [Hold] = []
   var catchUps: [CatchUp] = []
   /// The writer that appended last, and its epoch: who hears of advances of SCL.
@@ -84,7 +107,8 @@ struct Segment: Sendable {
   var gossipCursor = 0
   var schedule = GossipSchedule()
 
-  init(configuration: GroupConfiguration, node: NodeID, base: LSN, gcPoint: LSN) {
+  init(configuration: GroupConfiguration, node: NodeID, base: LSN, gcPoint: LSN, requestTimeout: UInt64) {
+    pace = TransferPace(requestTimeout: requestTimeout)
     group = configuration.group
     self.configuration = configuration
     kind = .full
@@ -101,6 +125,7 @@ struct Segment: Sendable {
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
     let old = peers
     configuration = new
+    leftOutAt = nil
     peers = new.members.map { member in
       old.first { $0.node == member.node } ?? Peer(node: member.node)
     }
@@ -132,6 +157,7 @@ struct Segment: Sendable {
     for i in peers.indices where peers[i].node == node {
       peers[i].scl = status.scl
       peers[i].gcPoint = status.gcPoint
+      peers[i].usedBytes = status.usedBytes
       peers[i].truncationEpoch = status.truncationEpoch
     }
   }

@@ -8,14 +8,30 @@ import BorealisWire
 // The source's baseline is its gcPoint: every record at or below is in its pages. While it is copied the source folds
 // nothing above it, so that the copy finds the log from there on. Pages that were folded further before that are
 // newer than the baseline; records that they hold already are skipped by LSN.
+//
+// Each request lists the pages that the segment already has, and the source omits those whose LSN is not higher there.
+// A copy that starts again, after a restart or with another source, therefore transfers no page twice.
 
 extension StorageNode {
-  /// Begins a copy, unless one is under way.
+  /// Begins a copy, unless one is under way or the node is busy with those of other segments.
   mutating func hydrate(_ i: Int, from source: NodeID, now: Instant, into out: inout [Outgoing]) {
-    guard segments[i].hydration == nil, diskTrouble == nil else { return }
-    guard let suited = canServe(source, i) ? source : nextSource(i, after: source) else { return }
-    segments[i].hydration = Segment.Hydration(source: suited, baseline: .zero, cursor: nil, deadline: now)
-    requestBaseline(i, now: now, into: &out)
+    guard segments[i].hydration == nil else { return noteAlternative(i, source) }
+    guard diskTrouble == nil, let suited = canServe(source, i) ? source : nextSource(i, after: source) else { return }
+    copyMeter.add(now: now)
+    guard segments[i].kind == .tail || hasRoomForCopy else { return }
+    let start = mayCoalesceForCopy(i, now: now) ? segments[i].gcPoint : nil
+    segments[i].hydration = Segment.Hydration(source: suited, coalescedThrough: start)
+    guard start != nil else { return requestBaseline(i, now: now, into: &out) }
+    if !coalescingForCopy.contains(segments[i].group) { coalescingForCopy.append(segments[i].group) }
+  }
+
+  private var hasRoomForCopy: Bool {
+    segments.count { $0.hydration?.lacksSource == false } < StorageNodeLimits.copiesMax
+  }
+
+  /// Remembers a peer that is known to be up, in case the source of the current copy is not.
+  mutating func noteAlternative(_ i: Int, _ node: NodeID) {
+    if segments[i].hydration?.source != node, canServe(node, i) { segments[i].hydration?.alternative = node }
   }
 
   /// Whether a member can give this segment what it needs: pages, if it keeps pages.
@@ -35,30 +51,48 @@ extension StorageNode {
   }
 
   /// Whether a member that can serve it has given up records that are missing here.
-  private func wantsBaseline(_ i: Int) -> Bool {
+  func wantsBaseline(_ i: Int) -> Bool {
     segments[i].peers.contains { $0.gcPoint > segments[i].scl && canServe($0.node, i) }
   }
 
-  mutating func tryAnotherSource(_ i: Int, now: Instant, into out: inout [Outgoing]) {
-    let last = segments[i].hydration?.source ?? id
+  /// Abandons a copy, together with its pages that are not installed yet.
+  mutating func endHydration(_ i: Int) {
+    let group = segments[i].group
     segments[i].hydration = nil
-    if incoming?.group == segments[i].group { incoming = nil }
-    // Also before the first answer: whoever named the dead source will name it again. Where the copy is not wanted any
-    // more, the first answer ends it.
-    guard let source = nextSource(i, after: last) else { return }
-    hydrate(i, from: source, now: now, into: &out)
+    incoming.removeAll { $0.group == group }
+  }
+
+  mutating func tryAnotherSource(_ i: Int, now: Instant, into out: inout [Outgoing]) {
+    guard let copy = segments[i].hydration, copy.coalescedThrough == nil else { return }
+    endHydration(i)
+    // The next list must include the pages that this source has delivered.
+    if copy.cursor != nil { store.pages.endListing(of: segments[i].group) }
+    // This also applies before the first reply, because whoever named a dead source may name it again. If the copy is
+    // no longer needed, the first reply ends it.
+    guard diskTrouble == nil, let source = copy.alternative ?? nextSource(i, after: copy.source) else { return }
+    segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
+    requestBaseline(i, now: now, into: &out)
   }
 
   /// Repeats a request that was lost; begins a copy again that a restart broke off.
   mutating func repeatHydration(_ i: Int, now: Instant, into out: inout [Outgoing]) {
-    if incoming?.group == segments[i].group { continueHydration(now: now, into: &out) }
+    let group = segments[i].group
+    if incoming.first?.group == group { continueHydration(now: now, into: &out) }
     guard let copy = segments[i].hydration else {
-      if segments[i].isHydrating { tryAnotherSource(i, now: now, into: &out) }
+      if segments[i].isHydrating { hydrate(i, from: id, now: now, into: &out) }
       return
     }
-    guard copy.deadline <= now else { return }
+    guard let deadline = copy.deadline else {
+      let isWaiting = copy.coalescedThrough != nil || incoming.contains { $0.group == group }
+      if !isWaiting { requestBaseline(i, now: now, into: &out) }
+      return
+    }
+    guard deadline <= now else { return }
+    if !copy.isSourceBusy { segments[i].pace.timedOut() }
     segments[i].hydration?.attempts += 1
-    if copy.attempts >= StorageNodeLimits.baselineAttempts {
+    let isRestartCheap = comparesPages || copy.cursor == nil
+    let most = isRestartCheap ? StorageNodeLimits.baselineAttempts : StorageNodeLimits.baselineAttemptsWithoutComparison
+    if copy.attempts >= most || copy.isSourceBusy && isRestartCheap {
       tryAnotherSource(i, now: now, into: &out)
     } else {
       requestBaseline(i, now: now, into: &out)
@@ -67,46 +101,60 @@ extension StorageNode {
 
   private mutating func requestBaseline(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     guard var copy = segments[i].hydration else { return }
-    copy.deadline = now.advanced(byNanoseconds: configuration.requestTimeout)
+    copy.deadline = segments[i].pace.send(now: now)
+    copy.isSourceBusy = false
     segments[i].hydration = copy
-    let limit = segments[i].kind == .tail ? 0 : UInt32(StorageNodeLimits.baselineBytes)
-    send(
-      .pullBaseline(cursor: copy.cursor, baseline: copy.baseline, limit: limit), to: .node(copy.source),
-      group: segments[i].group, into: &out)
+    let limit = segments[i].kind == .tail ? 0 : UInt32(segments[i].pace.bytes)
+    let held = limit == 0 ? nil : heldPages(i, copy)
+    let request = Message.pullBaseline(cursor: copy.cursor, baseline: copy.baseline, limit: limit)
+    out.append(Outgoing(to: .node(copy.source), bytes: request.encoded(envelope(segments[i].group), with: held)))
+  }
+
+  /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
+  ///
+  /// The list is twice as long as the last reply, so it stays short while most pages differ.
+  private mutating func heldPages(_ i: Int, _ copy: Segment.Hydration) -> PageList? {
+    let group = segments[i].group
+    guard comparesPages, retention.pins.isEmpty, store.pages.pageCount(of: group) > 0 else { return nil }
+    let count = min(max(baselinePages, 2 * copy.lastPageCount), baselinePages * StorageNodeLimits.comparedPagesFactor)
+    var listed: [PageID] = []
+    store.pages.pages(of: group, after: copy.cursor, limit: count, reusesList: true, into: &listed)
+    var list = PageList(hasMore: listed.count == count)
+    for page in listed {
+      if let lsn = store.pages.version(group, page) { list.entries.append(PageList.Entry(page: page, lsn: lsn)) }
+    }
+    return list.entries.isEmpty ? nil : list
   }
 
   mutating func receiveBaseline(
-    _ header: MessageHeader, baseline: LSN, after: PageID?, pages: [PageVersion], next: PageID?, now: Instant,
+    _ header: MessageHeader, baseline: LSN, _ batch: IncomingBaseline, bytes: Int, now: Instant,
     into out: inout [Outgoing]
   ) {
-    guard let i = index(of: header.group), var copy = segments[i].hydration, header.sender == .node(copy.source)
+    guard let i = index(of: header.group), var copy = segments[i].hydration, header.sender == .node(copy.source),
+      copy.deadline != nil
     else { return }
-    guard incoming == nil else {
-      // Another group's pages are in the way. The source is not silent, so that the copy goes on from where it is.
-      segments[i].hydration?.attempts = 0
-      return
-    }
     // Only the part that comes next will do, or the first one of another baseline: of one that was held up the pages
     // before it would be taken for discarded.
-    guard after == (baseline == copy.baseline ? copy.cursor : nil) else { return }
+    guard batch.cursor == (baseline == copy.baseline ? copy.cursor : nil) else { return }
+    segments[i].pace.received(bytes: bytes, now: now)
     if !segments[i].isHydrating, baseline <= segments[i].scl {
-      // Gossip was faster; or the source has nothing either, and another one is asked. (Found by seed 90309: two new
-      // members asked each other for ever, and a third that was lost.)
-      return wantsBaseline(i) ? tryAnotherSource(i, now: now, into: &out) : (segments[i].hydration = nil)
+      // Gossip was faster, or the source has nothing either. Two new members must not ask each other for ever.
+      if wantsBaseline(i) { return tryAnotherSource(i, now: now, into: &out) }
+      if segments[i].holds.isEmpty { store.pages.endListing(of: header.group) }
+      return endHydration(i)
     }
     // Asked for as a tail segment, which it no longer is: the pages are asked for when this request is repeated.
-    if next == .unlisted, segments[i].kind == .full { return }
+    if batch.next == .unlisted, segments[i].kind == .full { return }
     // Below our own gcPoint: its pages say nothing of the records between, which are gone here.
     if baseline < segments[i].gcPoint { return tryAnotherSource(i, now: now, into: &out) }
-    if baseline != copy.baseline {
-      // The first answer, or the source began anew: so do we.
-      copy.baseline = baseline
-      copy.cursor = nil
-    }
-    copy.attempts = 0
-    copy.deadline = .init(nanoseconds: .max)
+    // The first answer, or the source began anew: so do we.
+    if baseline != copy.baseline { (copy.baseline, copy.cursor, copy.coveredBytes) = (baseline, nil, 0) }
+    (copy.attempts, copy.deadline, copy.alternative, copy.lacksSource) = (0, nil, nil, false)
+    copy.lastPageCount = batch.pages.count + batch.unchanged.count
+    copy.coveredBytes += UInt64(copy.lastPageCount * store.pages.slotSize)
+    copyMeter.add(received: bytes, covered: copy.lastPageCount * store.pages.slotSize, now: now)
     segments[i].hydration = copy
-    segments[i].pull = nil
+    (segments[i].pull, segments[i].pulled) = (nil, nil)
     if !segments[i].isHydrating {
       segments[i].isHydrating = true
       damages.forgetFetches(of: header.group)
@@ -116,25 +164,28 @@ extension StorageNode {
       journalFacts(i)
     }
     if segments[i].kind == .tail { return finishHydration(i, now: now, into: &out) }
-    incoming = IncomingBaseline(group: header.group, pages: pages, cursor: copy.cursor, next: next)
+    incoming.append(batch)
+    if configuration.plantedBug == .dropUnchangedPage { incoming[incoming.count - 1].unchanged = [] }
   }
 
   /// Stages what there is room for of the pages that came from a peer.
   mutating func stageIncoming() {
-    guard incoming?.isDone == false, let group = incoming?.group, let i = index(of: group),
+    guard incoming.first?.isDone == false, let i = index(of: incoming[0].group),
       let baseline = segments[i].hydration?.baseline
     else { return }
     let (pins, listed) = (retention.pins, baselinePages)
-    incoming?.stage(into: &store, baseline: baseline, pins: pins, listed: listed)
+    incoming[0].stage(into: &store, baseline: baseline, pins: pins, listed: listed)
   }
 
   /// Goes on with the copy when what came is durable.
   mutating func continueHydration(now: Instant, into out: inout [Outgoing]) {
-    guard let batch = incoming, batch.isDone else { return }
-    incoming = nil
+    guard incoming.first?.isDone == true else { return }
+    let batch = incoming.removeFirst()
     guard let i = index(of: batch.group), segments[i].hydration != nil else { return }
-    guard let next = batch.next else { return finishHydration(i, now: now, into: &out) }
-    segments[i].hydration?.cursor = next
+    if !batch.isOutdated {
+      guard let next = batch.next else { return finishHydration(i, now: now, into: &out) }
+      segments[i].hydration?.cursor = next
+    }
     requestBaseline(i, now: now, into: &out)
   }
 

@@ -7,15 +7,17 @@ extension StorageNode {
   /// Pages in one answer: at least one, since an answer without any ends the copy.
   var baselinePages: Int { max(1, configuration.baselinePages) }
 
+  /// Sends the next pages after `cursor`, without the images of those that `held` shows the peer to have.
   mutating func receivePullBaseline(
-    _ header: MessageHeader, cursor: PageID?, baseline: LSN, limit: UInt32, now: Instant, into out: inout [Outgoing]
+    _ header: MessageHeader, cursor: PageID?, baseline: LSN, limit: UInt32, held: PageList?, now: Instant,
+    into out: inout [Outgoing]
   ) {
     guard let i = index(of: header.group) else { return reject(header, .noSuchSegment, into: &out) }
     guard limit == 0 || segments[i].kind == .full else { return reject(header, .tailSegment, into: &out) }
     guard !segments[i].isHydrating else { return reject(header, .notComplete, into: &out) }
-    guard segments[i].hold(for: header.sender, nanoseconds: configuration.baselineHold, now: now) else {
-      return reject(header, .busy, into: &out)
-    }
+    guard limit == 0 || mayServeCopy(i, now: now),
+      segments[i].hold(for: header.sender, nanoseconds: configuration.baselineHold, isCopying: limit > 0, now: now)
+    else { return reject(header, .busy, into: &out) }
     let point = segments[i].gcPoint
     let from = baseline == point ? cursor : nil
     if limit == 0 {
@@ -23,25 +25,52 @@ extension StorageNode {
         .baseline(baseline: point, after: from, pages: [], next: .unlisted), to: header.sender, group: header.group,
         into: &out)
     }
-    var listed: [PageID] = []
-    store.pages.pages(of: header.group, after: from, limit: baselinePages, into: &listed)
-    var pages: [PageVersion] = []
-    var bytes = 0
-    var next = listed.count < baselinePages ? nil : listed.last
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
-    for (k, id) in listed.enumerated() {
-      guard versions(i, id, into: &pages, bytes: &bytes) else { return reject(header, .damaged, into: &out) }
-      if bytes >= most, k + 1 < listed.count {
-        next = id
-        break
-      }
+    guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList()) else {
+      return reject(header, .damaged, into: &out)
     }
     guard !fetched.isLacking else { return }
-    if next == nil { store.pages.endListing(of: header.group) }
-    counters.baselinePagesSent += UInt64(pages.count)
-    send(
-      .baseline(baseline: point, after: from, pages: pages, next: next), to: header.sender, group: header.group,
-      into: &out)
+    if reply.next == nil {
+      segments[i].holds[segments[i].holds.count - 1].isCopying = false
+      if !segments[i].isServingCopy(now: now) { store.pages.endListing(of: header.group) }
+    }
+    counters.baselinePagesSent += UInt64(reply.pages.count)
+    let message = Message.baseline(baseline: point, after: from, pages: reply.pages, next: reply.next)
+    let omitted = held == nil ? nil : PageList(reply.unchanged)
+    out.append(Outgoing(to: header.sender, bytes: message.encoded(envelope(header.group), with: omitted)))
+  }
+
+  /// Whether the node has capacity for a copy of this segment, which needs a sorted list of its pages.
+  private func mayServeCopy(_ i: Int, now: Instant) -> Bool {
+    segments[i].isServingCopy(now: now) || segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
+  }
+
+  /// Collects the contents of one reply; nil if a page is damaged.
+  private mutating func nextPages(
+    _ i: Int, after cursor: PageID?, bytes most: Int, held: PageList
+  ) -> (pages: [PageVersion], unchanged: [PageList.Entry], next: PageID?)? {
+    let group = segments[i].group
+    let count = min(baselinePages + held.entries.count, baselinePages * (StorageNodeLimits.comparedPagesFactor + 1))
+    var listed: [PageID] = []
+    store.pages.pages(of: group, after: cursor, limit: count, into: &listed)
+    // The peer may also have the pages beyond its list, so the reply ends with that list.
+    let end = held.hasMore ? held.entries.last?.page : nil
+    var (pages, unchanged): ([PageVersion], [PageList.Entry]) = ([], [])
+    var (bytes, h) = (0, 0)
+    for (k, id) in listed.enumerated() {
+      if let end, id > end { return (pages, unchanged, end) }
+      guard let lsn = store.pages.version(group, id) else { continue }
+      while h < held.entries.count, held.entries[h].page < id { h += 1 }
+      if h < held.entries.count, held.entries[h].page == id, retention.pins.isEmpty,
+        held.entries[h].lsn >= lsn || configuration.plantedBug == .skipChangedPage
+      {
+        unchanged.append(PageList.Entry(page: id, lsn: min(lsn, held.entries[h].lsn)))
+        continue
+      }
+      guard versions(i, id, into: &pages, bytes: &bytes) else { return nil }
+      if bytes >= most || pages.count >= baselinePages, k + 1 < listed.count { return (pages, unchanged, id) }
+    }
+    return (pages, unchanged, listed.count < count ? nil : listed.last)
   }
 
   /// Appends all versions of a page, oldest first; false where one is damaged.
@@ -72,10 +101,13 @@ extension StorageNode {
 
 extension Segment {
   /// Promises a peer to keep the log above gcPoint for a while; false where too many peers have that promise.
-  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, now: Instant) -> Bool {
+  fileprivate mutating func hold(for peer: PeerID, nanoseconds: UInt64, isCopying: Bool, now: Instant) -> Bool {
     holds.removeAll { $0.peer == peer || $0.deadline <= now }
     guard holds.count < StorageNodeLimits.holdsMax else { return false }
-    holds.append(Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds)))
+    holds.append(
+      Hold(peer: peer, baseline: gcPoint, deadline: now.advanced(byNanoseconds: nanoseconds), isCopying: isCopying))
     return true
   }
+
+  fileprivate func isServingCopy(now: Instant) -> Bool { holds.contains { $0.isCopying && $0.deadline > now } }
 }

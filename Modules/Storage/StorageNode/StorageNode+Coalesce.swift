@@ -330,7 +330,7 @@ extension StorageNode {
   mutating func ended(_ outcome: BackgroundOutcome, now: Instant, into out: inout [Outgoing]) {
     guard outcome.kind == .pages else { return }
     discarding.removeAll(keepingCapacity: true)
-    let installed = incoming?.jobEnded(succeeded: outcome.succeeded) ?? 0
+    let installed = incoming.isEmpty ? 0 : incoming[0].jobEnded(succeeded: outcome.succeeded)
     counters.baselinePagesInstalled += UInt64(installed)
     damages.jobEnded(succeeded: outcome.succeeded)
     if !outcome.succeeded {

@@ -18,7 +18,8 @@ extension StorageNode {
   public mutating func receive(_ bytes: [UInt8], now: Instant, into out: inout [Outgoing]) {
     let header: MessageHeader
     let message: Message
-    do throws(DecodeError) { (header, message) = try Message.decode(bytes) } catch {
+    let pageList: PageList?
+    do throws(DecodeError) { (header, message, pageList) = try Message.decodeWithList(bytes) } catch {
       counters.messagesMalformed += 1
       return
     }
@@ -29,6 +30,7 @@ extension StorageNode {
     counters.messagesReceived += 1
     let before = progressMark
     defer { noteActivity(message, since: before) }
+    guard unsavedLostCommits == nil else { return }
     switch message {
     case .append(let vdl, let minReadPoint, let batch):
       guard admit(header, into: &out) else { return }
@@ -37,7 +39,7 @@ extension StorageNode {
       guard admit(header, into: &out) else { return }
       receiveAdvance(header, vdl: vdl, minReadPoint: minReadPoint, into: &out)
     case .readPage, .readPages, .pull, .pullBaseline, .fetchPage:
-      receiveQuestion(bytes, header, message, now: now, into: &out)
+      receiveQuestion(bytes, header, message, pageList, now: now, into: &out)
     case .prepare:
       guard admit(header, into: &out) else { return }
       receivePrepare(header, into: &out)
@@ -63,7 +65,9 @@ extension StorageNode {
     case .records(let vdl, let batch):
       receiveRecords(header, vdl: vdl, batch, now: now, into: &out)
     case .baseline(let baseline, let after, let pages, let next):
-      receiveBaseline(header, baseline: baseline, after: after, pages: pages, next: next, now: now, into: &out)
+      let batch = IncomingBaseline(
+        group: header.group, pages: pages, unchanged: pageList?.entries ?? [], cursor: after, next: next)
+      receiveBaseline(header, baseline: baseline, batch, bytes: bytes.count, now: now, into: &out)
     case .pageImage(let request, let lsn, let image):
       receiveFetchedPage(header, request: request, lsn: lsn, image: image)
     case .reject(_, let reason, let configuration):

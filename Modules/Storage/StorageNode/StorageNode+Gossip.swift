@@ -43,6 +43,7 @@ extension StorageNode {
     // A list older than the epoch at which recovery has sampled this node may belong to an attempt that recovery has
     // not seen and will supersede: it must not void what recovery was told of.
     if list.epoch > truncation.epoch, list.epoch >= sampledEpoch { adopt(list) }
+    guard unsavedLostCommits == nil else { return }
     adopt(configuration)
     adopt(peerRetention)
     guard let i = index(of: header.group) else { return }
@@ -63,7 +64,8 @@ extension StorageNode {
       && header.opening == opening && !configuration.supersedes(segments[i].configuration)
     if let k = segments[i].configuration.index(of: source) { segments[i].peers[k].agrees = agrees }
     if !agrees || segments[i].peers != known || segments[i].minReadPoint != readPoint { activity.hasNews = true }
-    if isPeerBehind || header.membershipEpoch == .zero {
+    // The peer replies to every older configuration, so a segment that has kept one must not reply in turn.
+    if isPeerBehind && !configuration.supersedes(segments[i].configuration) || header.membershipEpoch == .zero {
       send(gossipMessage(segments[i]), to: header.sender, group: header.group, into: &out)
     }
     // SCLs can be compared only between segments that agree on what is void.
@@ -80,14 +82,25 @@ extension StorageNode {
   /// Asks a peer for the records above SCL, unless a request is under way.
   mutating func pull(_ i: Int, from source: NodeID, through: LSN, now: Instant, into out: inout [Outgoing]) {
     guard !segments[i].isHydrating, through > segments[i].scl, diskTrouble == nil else { return }
-    if let under = segments[i].pull, under.deadline > now { return }
-    segments[i].pull = Segment.Pull(
-      source: source, through: through, deadline: now.advanced(byNanoseconds: configuration.requestTimeout))
+    expirePull(i, now: now)
+    guard segments[i].pull == nil else { return }
+    let deadline = segments[i].pace.send(now: now)
+    segments[i].pull = Segment.Pull(source: source, after: segments[i].scl, through: through, deadline: deadline)
     // What does not fit among the staged bytes would be dropped, and asked for again for ever.
-    let limit = UInt32(min(StorageNodeLimits.pullBytes, configuration.stagedLimit / 2))
+    let limit = UInt32(min(segments[i].pace.bytes, StorageNodeLimits.pullBytes, configuration.stagedLimit / 2))
     send(
       .pull(after: segments[i].scl, through: through, limit: limit), to: .node(source), group: segments[i].group,
       into: &out)
+  }
+
+  /// Gives up a request for records that has not advanced SCL by its deadline.
+  private mutating func expirePull(_ i: Int, now: Instant) {
+    guard let pull = segments[i].pull, pull.deadline <= now else { return }
+    segments[i].pull = nil
+    if !pull.isAnswered { segments[i].pace.timedOut() }
+    // A recovery that still waits names another source. One that has finished asks no more, and its source must not
+    // keep the segment from fetching records elsewhere.
+    segments[i].catchUps.removeAll { $0.source == pull.source }
   }
 
   /// Sends records of `(after, through]` that are linked and durable here.
@@ -147,7 +160,16 @@ extension StorageNode {
     _ header: MessageHeader, vdl: LSN, _ batch: RecordBatch, now: Instant, into out: inout [Outgoing]
   ) {
     guard let i = index(of: header.group), diskTrouble == nil else { return }
-    if header.volumeEpoch == volumeEpoch, isCurrent(volumeEpoch, segments[i]) { learn(vdl: vdl) }
+    // Without the latest list, the peer's VDL could be that of a recovery that is being superseded.
+    if header.volumeEpoch == volumeEpoch, truncation.epoch >= volumeEpoch { learn(vdl: vdl) }
+    if let pull = segments[i].pull, !pull.isAnswered, batch.firstLSN > pull.after {
+      let (count, pulled) = (batch.range.count, segments[i].pulled ?? (from: pull.after, bytes: 0))
+      segments[i].pace.received(bytes: count, now: now)
+      segments[i].pull?.isAnswered = true
+      segments[i].pull?.deadline = now.advanced(byNanoseconds: configuration.requestTimeout)
+      segments[i].pulled = (pulled.from, pulled.bytes + UInt64(count))
+      copyMeter.add(received: count, covered: count, now: now)
+    }
     guard hasRoom(for: batch.range.count) else { return }
     _ = stage(i, batch, epoch: nil)
   }
@@ -168,7 +190,9 @@ extension StorageNode {
       if segments[i].hydration?.source == source { tryAnotherSource(i, now: now, into: &out) }
     case .staleMembershipEpoch:
       if let configuration { adopt(configuration) }
-    case .staleVolumeEpoch, .busy, .diskFull, .diskFailed: break
+    case .busy:
+      if segments[i].hydration?.source == source { segments[i].hydration?.isSourceBusy = true }
+    case .staleVolumeEpoch, .diskFull, .diskFailed: break
     }
   }
 
@@ -180,12 +204,7 @@ extension StorageNode {
       // A peer that has given up does not say so.
       if segments[i].holds.isEmpty { store.pages.endListing(of: segments[i].group) }
     }
-    if let under = segments[i].pull, under.deadline <= now {
-      segments[i].pull = nil
-      // An opener that still wants it names another source; one that has opened meanwhile asks no more, and a source
-      // that is gone must not keep gossip from what others have. (Found by seed 18486.)
-      segments[i].catchUps.removeAll { $0.source == under.source }
-    }
+    expirePull(i, now: now)
     if segments[i].pull == nil, let waiter = segments[i].catchUps.first {
       pull(i, from: waiter.source, through: waiter.target, now: now, into: &out)
     }
@@ -205,6 +224,7 @@ extension StorageNode {
       return
     }
     guard source != id else { return }
+    noteAlternative(i, source)
     segments[i].catchUps.removeAll { $0.request.sender == header.sender }
     if segments[i].catchUps.count >= StorageNodeLimits.catchUpsMax { segments[i].catchUps.removeFirst() }
     segments[i].catchUps.append(Segment.CatchUp(target: target, source: source, request: header))
@@ -224,10 +244,19 @@ extension StorageNode {
       if waiter.target <= scl { done.append(waiter.request) }
       return waiter.target <= scl
     }
-    if let pull = segments[i].pull {
+    // A flush of the writer's newer records leaves SCL where it is, and must not repeat the request.
+    if let pull = segments[i].pull, pull.after != scl {
       segments[i].pull = nil
       if pull.through > scl { self.pull(i, from: pull.source, through: pull.through, now: now, into: &out) }
     }
     for request in done { answer(request, .status, into: &out) }
+  }
+}
+
+extension RecordBatch {
+  /// The LSN of the first record, by which a late reply to an earlier request is recognized; zero if there is none.
+  fileprivate var firstLSN: LSN {
+    let first = bytes.withUnsafeBytes { try? RecordHeader.decode($0, at: range.lowerBound, verifying: false) }
+    return first?.lsn ?? .zero
   }
 }

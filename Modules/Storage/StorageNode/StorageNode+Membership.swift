@@ -36,7 +36,9 @@ extension StorageNode {
   /// Makes an empty segment.
   private mutating func create(_ new: GroupConfiguration) {
     let at = segments.firstIndex { $0.group > new.group } ?? segments.count
-    segments.insert(Segment(configuration: new, node: id, base: .zero, gcPoint: .zero), at: at)
+    let segment = Segment(
+      configuration: new, node: id, base: .zero, gcPoint: .zero, requestTimeout: configuration.requestTimeout)
+    segments.insert(segment, at: at)
     fold = nil  // which took no account of it
     // Records and pages of an earlier life here are as good as any.
     dropping.removeAll { $0 == new.group }
@@ -55,7 +57,7 @@ extension StorageNode {
   private mutating func drop(_ i: Int, for new: GroupConfiguration) {
     let group = segments[i].group
     departures.append(new)
-    if incoming?.group == group { incoming = nil }
+    incoming.removeAll { $0.group == group }
     damages.all.removeAll { $0.group == group }
     segments.remove(at: i)
     dropping.append(group)
@@ -90,6 +92,7 @@ extension StorageNode {
     guard let i = index(of: new.group), new.supersedes(segments[i].configuration) else { return }
     if new.index(of: id) == nil, new.pending == nil {
       if new.proposedBy < volumeEpoch, !isWritersWord, segments[i].isComing(id) { return }
+      if waitsForItsZone(i, leftOutBy: new) { return }
       journal(.segmentRemoved(new.group, by: new))
       drop(i, for: new)
       return
@@ -114,14 +117,27 @@ extension StorageNode {
     }
   }
 
+  /// Whether a segment ignores a configuration that has given up its zone, because repair will add the zone again.
+  ///
+  /// The segment keeps its data and its old configuration, and catches up through gossip in the meantime. This is as
+  /// safe as the loss of the message that carried the configuration.
+  private mutating func waitsForItsZone(_ i: Int, leftOutBy new: GroupConfiguration) -> Bool {
+    let old = segments[i].configuration
+    guard let own = old.index(of: id), !new.members.contains(where: { $0.zone == old.members[own].zone }),
+      store.log.fullness < StorageNodeLimits.lostZoneLogFullness
+    else { return false }
+    let since = segments[i].leftOutAt ?? lastTick
+    segments[i].leftOutAt = since
+    return lastTick.nanoseconds(since: since) < configuration.lostZoneRetention
+  }
+
   /// A tail segment is to keep pages from now on.
   ///
   /// Those that the records it has given up went into it must copy from a full member first; what it still holds above
   /// it may fold by itself. SCL stays, but is not said to those who ask for it until the copy has ended: see `give`.
   private mutating func becomeFull(_ i: Int) {
     guard segments[i].gcPoint > .zero else { return }
-    if incoming?.group == segments[i].group { incoming = nil }
-    segments[i].hydration = nil
+    endHydration(i)
     segments[i].pull = nil
     segments[i].isHydrating = true
     segments[i].chain.reset(to: segments[i].scl)

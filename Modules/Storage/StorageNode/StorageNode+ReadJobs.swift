@@ -76,10 +76,10 @@ extension StorageNode {
   private mutating func resume(_ purpose: ReadJob.Purpose, now: Instant, into out: inout [Outgoing]) {
     switch purpose {
     case .answer(let bytes):
-      guard let (header, message) = try? Message.decode(bytes, verifying: false) else {
+      guard let (header, message, list) = try? Message.decodeWithList(bytes, verifying: false) else {
         preconditionFailure("a message that waits was decoded before")
       }
-      attempt(purpose, into: &out) { $0.answerFromDisk(header, message, now: now, into: &$1) }
+      attempt(purpose, into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     case .scrub: verifyNextPlaces()
     case .truncation:
       // A list that came by gossip comes again, and finds its answers.
@@ -91,24 +91,25 @@ extension StorageNode {
       // Nobody has come for the answers: the segment, or the opener, has gone.
       reads.waiting.removeAll { $0.job == nil && $0.purpose == purpose }
     // These go on in `nextJob` and `tick`.
-    case .folding, .versionsAhead, .repair: break
+    case .folding, .versionsAhead, .repair, .coalescingForCopy: break
     }
   }
 
   /// Takes in a message whose answer is made of records or pages.
   mutating func receiveQuestion(
-    _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, now: Instant, into out: inout [Outgoing]
+    _ bytes: [UInt8], _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant,
+    into out: inout [Outgoing]
   ) {
     if reads.isReading(for: .answer(bytes)) {
       // The answer comes. A reader is told so, or it would give up on a node that is merely slow.
       if case .readPage(let request, _, _, _) = message { reject(header, request: request, .busy, into: &out) }
     } else if reads.waiting.count < StorageNodeLimits.waitingReadsMax {
-      attempt(.answer(bytes), into: &out) { $0.answerFromDisk(header, message, now: now, into: &$1) }
+      attempt(.answer(bytes), into: &out) { $0.answerFromDisk(header, message, list, now: now, into: &$1) }
     }
   }
 
   private mutating func answerFromDisk(
-    _ header: MessageHeader, _ message: Message, now: Instant, into out: inout [Outgoing]
+    _ header: MessageHeader, _ message: Message, _ list: PageList?, now: Instant, into out: inout [Outgoing]
   ) {
     switch message {
     case .readPage(let request, let page, let readPoint, let requiredSCL):
@@ -121,7 +122,7 @@ extension StorageNode {
     case .pull(let after, let through, let limit):
       receivePull(header, after: after, through: through, limit: limit, into: &out)
     case .pullBaseline(let cursor, let baseline, let limit):
-      receivePullBaseline(header, cursor: cursor, baseline: baseline, limit: limit, now: now, into: &out)
+      receivePullBaseline(header, cursor: cursor, baseline: baseline, limit: limit, held: list, now: now, into: &out)
     case .fetchPage(let request, let page, let readPoint):
       receiveFetchPage(header, request: request, page, at: readPoint, into: &out)
     default: preconditionFailure("the answer to this message needs no disk")

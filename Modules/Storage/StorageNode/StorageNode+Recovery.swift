@@ -115,8 +115,10 @@ extension StorageNode {
 
   /// Adopts a newer truncation list: voids records, clips SCL of every segment to the last record that was kept.
   ///
-  /// Returns false, and changes nothing, where the log's index is being read, or cannot be read now.
+  /// Returns false, and changes nothing, where the log's index is being read, or cannot be read now, and
+  /// while acknowledged commits that the list voids are being saved.
   @discardableResult mutating func adopt(_ list: TruncationList) -> Bool {
+    guard !waitsForLostCommits(under: list) else { return false }
     var isAdopted = false
     attempt(.truncation) { node in
       guard let bases = node.chainBases(under: list) else { return }
@@ -160,6 +162,7 @@ extension StorageNode {
       rebuild(i)
     }
     lowerVoidVDL()
+    forgetLostCommits()
     journal(.truncation(list))
     for i in segments.indices { journalFacts(i) }
   }

@@ -54,6 +54,15 @@ public struct StorageNode: ~Copyable, Sendable {
   /// The highest PGMRPL that the writer of a volume epoch has sent for any group.
   var volumeReadPoint = (epoch: VolumeEpoch.zero, lsn: LSN.zero)
 
+  // MARK: Lost commits
+
+  /// Whether the host saves acknowledged commits that a recovery has voided: see `StorageNode+LostCommits`.
+  package var keepsLostCommits = false
+  var lostCommits: LostCommitsExport?
+  /// The highest VDL that is known to be on the disk, and the earliest time at which a higher one is recorded.
+  var recordedVDL = LSN.zero
+  var nextVDLRecord = Instant.zero
+
   // MARK: Waiting for the journal
 
   /// Ticket of the last fact that acks and answers depend on.
@@ -105,7 +114,13 @@ public struct StorageNode: ~Copyable, Sendable {
   var mayClean = true
   /// Groups of which folding has staged the removal of pages, until the job with it has ended.
   var discarding: [ProtectionGroupID] = []
-  var incoming: IncomingBaseline?
+  /// Pages from peers that are not durable yet, at most one reply for each group; the first is being staged.
+  var incoming: [IncomingBaseline] = []
+  /// Groups that apply their own log before they request pages: see `StorageNode+CoalesceForCopy`.
+  var coalescingForCopy: [ProtectionGroupID] = []
+  /// Whether every peer understands page lists, so that a copy transfers only the pages that differ.
+  package var comparesPages = true
+  var copyMeter = CopyMeter()
   /// The configurations that left this node out, of groups that it holds no segment of: see `receiveConfigure`.
   var departures: [GroupConfiguration] = []
   /// Groups whose pages are being given back.
@@ -156,6 +171,7 @@ public struct StorageNode: ~Copyable, Sendable {
   package var wallClockSeconds: UInt32 = 1
   var activity = NodeActivity()
   var nextRequest: UInt64
+  var lastTick: Instant
 
   // MARK: Kept for their storage
 
@@ -195,6 +211,7 @@ public struct StorageNode: ~Copyable, Sendable {
     nextScrubSave = now.advanced(byNanoseconds: configuration.scrubPeriod / Self.firstScrubSaveDivisor)
     // Apart for each life of the node, so that a late answer to an earlier one is not mistaken.
     nextRequest = (now.nanoseconds << 12) | 1
+    lastTick = now
     reopen(state)
   }
 
@@ -211,7 +228,8 @@ public struct StorageNode: ~Copyable, Sendable {
       settledVDL = max(settledVDL, facts.knownVDL)
       // A record that is gone for certain may lie below the SCL that was remembered: follow the chain from its base.
       let base = store.opening.damagedLog.isEmpty ? facts.scl : min(facts.scl, facts.gcPoint)
-      var segment = Segment(configuration: c, node: id, base: base, gcPoint: facts.gcPoint)
+      var segment = Segment(
+        configuration: c, node: id, base: base, gcPoint: facts.gcPoint, requestTimeout: configuration.requestTimeout)
       segment.isHydrating = facts.flags & SegmentFacts.hydrating != 0
       if c.index(of: id) == nil, facts.flags & SegmentFacts.tail != 0 { segment.kind = .tail }
       segment.recall(facts)
@@ -222,6 +240,7 @@ public struct StorageNode: ~Copyable, Sendable {
     if let facts = state.segment(ScrubState.group) { scrubState = ScrubState(facts) }
     dropping = store.pages.table.groups.filter { index(of: $0.ofAhead) == nil }
     lowerVoidVDL()
+    recordedVDL = knownVDL
     for i in segments.indices {
       segments[i].needsRebuild = true
       do throws(StorageBackendError) {
@@ -240,9 +259,10 @@ public struct StorageNode: ~Copyable, Sendable {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork { return true }
     // After a failure everything that would be staged waits for the next try.
-    guard backgroundTrouble == nil else { return false }
+    guard backgroundTrouble == nil, lostCommits == nil else { return false }
     let folds = (canFold || fold?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
-    return (folds && !letsCommitsGoFirst) || incoming?.isDone == false || damages.hasFetched || !dropping.isEmpty
+    return (folds && !letsCommitsGoFirst) || incoming.first?.isDone == false || damages.hasFetched || !dropping.isEmpty
+      || hasLogToCoalesceForCopy
       || (hasBusyPages && !reads.isReading(for: .versionsAhead))
   }
 
@@ -252,21 +272,15 @@ public struct StorageNode: ~Copyable, Sendable {
     switch lane {
     case .log:
       guard logJob == nil else { return nil }
-      operations = store.nextFlush(knownVDL: knownVDL)
+      // The VDL of a recovery must not become durable before its truncation list, or it would pass for a writer's.
+      operations = store.nextFlush(knownVDL: isJournalDurable ? knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
       if store.wantsSealing, !hasFactsForSealing {
         for i in segments.indices { recordFacts(i) }
         hasFactsForSealing = true
       }
-      stageIncoming()
-      damages.stageFetched(into: &store, pins: retention.pins)
-      if !store.hasBackgroundWork { stageBusyPages() }
-      // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
-      if foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
-      if !store.hasBackgroundWork { stageDropping() }
-      if !foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
-      foldsFirst.toggle()
+      if lostCommits == nil { stageBackgroundWork(now: now) }
       operations = store.nextBackgroundJob(withPages: factsOfFold())
     }
     guard let operations else { return nil }
@@ -276,6 +290,18 @@ public struct StorageNode: ~Copyable, Sendable {
     case .background: backgroundJob = jobNumber
     }
     return StorageJob(id: jobNumber, lane: lane, operations: operations)
+  }
+
+  private mutating func stageBackgroundWork(now: Instant) {
+    stageIncoming()
+    damages.stageFetched(into: &store, pins: retention.pins)
+    if !store.hasBackgroundWork, !store.pages.hasStaged { stageCoalescingForCopy(now: now) }
+    if !store.hasBackgroundWork { stageBusyPages() }
+    // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
+    if foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
+    if !store.hasBackgroundWork { stageDropping() }
+    if !foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
+    foldsFirst.toggle()
   }
 
   /// Takes in the outcome of a job: nil for success.
@@ -315,6 +341,7 @@ public struct StorageNode: ~Copyable, Sendable {
   ///
   /// Call it about every 10 ms. The hosts of this package omit the calls while the node rests (`restsUntil`).
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
+    guard unsavedLostCommits == nil else { return }
     appendPressure = (appendPressure + appendedBytes) / 2
     appendedBytes = 0
     if activity.appends > 0 { (activity.appends, activity.hasNews) = (0, true) }
@@ -331,6 +358,8 @@ public struct StorageNode: ~Copyable, Sendable {
       store.retryBackground()
     }
     heedLosses()
+    tickCopies(now: now)
+    recordVDLIfDue(now: now)
     if !unsettledPages.isEmpty { lookAgainAtPages() }
     if nextGossip <= now { gossipRound(now: now, into: &out) }
     for i in segments.indices { repeatRequests(i, now: now, into: &out) }
@@ -355,6 +384,7 @@ public struct StorageNode: ~Copyable, Sendable {
     (s.damageFound, s.damageRepaired) = damages.counts
     s.isFull = diskTrouble?.isFull == true || backgroundTrouble?.isFull == true
     s.isFailed = hasFailedDisk
+    s.copy = copyMeter.progress
     s.logBytes = store.log.usedBytes
     s.indexesRead = store.log.indexesRead
     s.scrub = scrubReport

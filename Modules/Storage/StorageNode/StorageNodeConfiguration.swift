@@ -35,7 +35,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// How long SCL must have stood still before gossip asks for records: what a peer is ahead by is normally under way
   /// from the writer.
   public var pullDelay: UInt64
-  /// After which a request for records, a page or a baseline is taken to be lost.
+  /// The shortest timeout of a request for records or pages; it grows with the measured response time.
   public var requestTimeout: UInt64
   /// How long the log above a baseline is kept for the peer that copies it, after its last request.
   public var baselineHold: UInt64
@@ -52,6 +52,8 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// It bounds the work for a read, however many changes somebody's old read point holds back from folding. Fewer cost
   /// more writes and more space: a page for so many records.
   public var changesPerVersion: Int
+  /// How long a segment is kept after the node has learned that its group continues without the node's zone.
+  package var lostZoneRetention: UInt64 = 3_600_000_000_000
   /// A deliberate bug.
   package var plantedBug: PlantedBug?
 

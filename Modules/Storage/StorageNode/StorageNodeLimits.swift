@@ -71,8 +71,16 @@ enum StorageNodeLimits {
   static let gapTogether: UInt64 = 8 << 10
   /// How full the log may be, in percent, for a tail segment to keep records that only some full members lack.
   static let tailRoom = 50
-  /// Attempts at one source of a baseline before another is tried.
-  static let baselineAttempts = 4
+  /// Repeated requests to one source of pages before another source is tried.
+  static let baselineAttempts = 2
+  /// The same for a copy that would lose its progress, because it cannot compare pages.
+  static let baselineAttemptsWithoutComparison = 8
+  /// Segments of which a node fetches pages at a time, and segments of which it serves pages at a time.
+  static let copiesMax = 4
+  /// The longest page list, as a multiple of `baselinePages`; comparing a page needs no disk access.
+  static let comparedPagesFactor = 16
+  /// How full the log may be, in percent, for a node to keep a segment whose group has given up its zone.
+  static let lostZoneLogFullness = 90
   /// Peers that may copy a baseline from one segment at once.
   static let holdsMax = 4
 }

@@ -64,6 +64,8 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var pageBytes: UInt64 = 0
   /// The progress of the scrubber; nil if it is switched off.
   package var scrub: ScrubReport?
+  /// The progress of catching up with its peers; nil if the node is not far behind.
+  package var copy: CopyProgress?
 
   /// All zero.
   public init() {}

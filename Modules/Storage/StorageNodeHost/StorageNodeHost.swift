@@ -38,6 +38,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let onDiskFailure: @Sendable () -> Void
   /// Told what a look at the disk has found.
   private let onFinding: @Sendable (DiskFinding) -> Void
+  /// Called on the background thread when the node has found lost commits.
+  private let onLostCommits = Guarded<(@Sendable (LostCommits) -> Void)?>(nil)
+  /// The node's `logPosition` when it was opened, and a random number that identifies this run.
+  package let start: (run: UInt64, logPosition: UInt64)
   /// Lets a waiting client flush this node's log itself; nil where the disk cannot do that.
   package var leadership: (any FlushLeadership)? { backend.leadership }
   /// A job that the backend did not take, for the log thread.
@@ -103,8 +107,10 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       id: id, volume: volume, backend: backend, configuration: configuration,
       incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
     machine.handOutReads()
+    machine.comparesPages = Self.carriesPageLists(transport)
     machine.handOverSpaceWatch()
     machine.wallClockSeconds = Self.wallClockSeconds
+    start = (UInt64.random(in: 1...UInt64(UInt32.max)), machine.logPosition)
     node = Guarded(machine)
     threads.withLock {
       $0 = [
@@ -248,6 +254,25 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Has the node take no records any more, or take them again; it goes on to serve reads and its peers.
   package func refuseRecords(_ refuses: Bool) { _ = ask { $0.refuseRecords(refuses) } }
 
+  /// Has the node hand over acknowledged commits that a recovery has voided, instead of discarding them.
+  ///
+  /// The handler is called on the node's background thread. It reads the commits with `nextLostRecords`, and then
+  /// calls `lostCommitsWereSaved` or has the node stopped.
+  package func keepLostCommits(_ handler: @escaping @Sendable (LostCommits) -> Void) {
+    onLostCommits.withLock { $0 = handler }
+    node.withLock { $0.keepsLostCommits = true }
+  }
+  /// See `StorageNode.nextLostRecords`.
+  package func nextLostRecords() -> Result<[UInt8]?, StoreReadError> {
+    node.withLock { node in
+      do throws(StoreReadError) { return .success(try node.nextLostRecords()) } catch { return .failure(error) }
+    }
+  }
+  /// See `StorageNode.lostCommitsWereSaved`.
+  package func lostCommitsWereSaved() -> Bool { node.withLock { $0.lostCommitsWereSaved() } }
+  /// See `StorageNode.logPosition`; nil if the node does not respond.
+  package var logPosition: UInt64? { ask { $0.logPosition } }
+
   /// Violated invariants; empty when all hold.
   public func checkInvariants() -> [String] {
     ask { $0.checkInvariants() } ?? ["\(id) is not responding because its disk I/O is blocked"]
@@ -382,14 +407,23 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     }
   }
 
+  /// Whether all peers are known to understand page lists, which those of release 0.2.0 do not.
+  private static func carriesPageLists(_ transport: any Transport) -> Bool {
+    guard let source = transport as? any FormatLevelSource else { return transport is InProcessTransport }
+    return Format.messageKind.allows(PageList.requestKind, at: source.formatLevel)
+  }
+
   /// Looks after the disk's room and its files, without the node's lock: a disk may hang at that, too.
   private func look(_ watch: inout DiskWatch, _ now: Instant) {
     let free = backend.freeBytes
+    let comparesPages = Self.carriesPageLists(transport)
     let damage = node.withLock { node in
+      node.comparesPages = comparesPages
       node.heed(freeBytes: free)
       return node.damageCounts
     }
     watch.look(at: backend, damage: damage, now, tell: onFinding)
+    if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.withLock { $0 }?(lost) }
   }
 
   /// The read jobs of folding and of the scrub, for the thread that performs them.
@@ -405,7 +439,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     while let job = node.nextRead() {
       switch job.purpose {
       case .folding, .versionsAhead, .scrub: reads.jobs.append(job)
-      case .answer, .truncation, .chain, .links, .repair: handOver(job)
+      case .answer, .truncation, .chain, .links, .repair, .coalescingForCopy: handOver(job)
       }
     }
   }

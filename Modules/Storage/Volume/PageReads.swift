@@ -156,7 +156,7 @@ struct PageReads: ~Copyable, Sendable {
         request: request, from: node, lsn: lsn, image: image, pageSize: cache.pageSize, now: now
       ).map(Answer.page)
     case .pageRun(let request, let pages):
-      return segments.receiveRun(request: request, pages: pages, pageSize: cache.pageSize).map(Answer.run)
+      return segments.receiveRun(request: request, pages: pages, pageSize: cache.pageSize, now: now).map(Answer.run)
     case .reject(let request, let reason, _):
       if let run = segments.receiveRejectedRun(request: request) { return .run(run) }
       return segments.receiveReject(

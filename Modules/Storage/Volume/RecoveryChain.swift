@@ -87,7 +87,7 @@ struct RecoveredChain: Sendable, Equatable {
     // of the last void range is one too: a list is sent only after step 6 has put all below it on write quorums.
     var start = list.ranges.last?.after ?? .zero
     for sample in samples {
-      for answer in sample { start = max(start, answer.status.knownVDL) }
+      for answer in sample { start = max(start, clip(answer.status.knownVDL, under: list)) }
     }
 
     // PGCL'(g) is the highest completeness. The segment that has it holds every record of its group in between, so its

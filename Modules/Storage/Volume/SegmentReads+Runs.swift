@@ -65,9 +65,14 @@ extension SegmentReads {
   }
 
   /// The answer to a run; nil where none is awaited.
-  mutating func receiveRun(request: UInt64, pages: PageRun, pageSize: Int) -> CompletedRun? {
-    guard let at = runs.firstIndex(where: { $0.request == request }) else { return nil }
+  mutating func receiveRun(request: UInt64, pages: PageRun, pageSize: Int, now: Instant) -> CompletedRun? {
+    guard let at = runs.firstIndex(where: { $0.request == request }) else {
+      // The node is slow and not down. Without a longer timeout, every page would be transferred twice.
+      if hedgeAfter << (runBackoff + 1) <= timeout / 4, runBackoff < 16 { runBackoff += 1 }
+      return nil
+    }
     let run = runs.remove(at: at)
+    if runBackoff > 0, now.nanoseconds(since: run.begun) < (hedgeAfter << runBackoff) / 8 { runBackoff -= 1 }
     // What no correct node would send is as good as a refusal.
     var isSound = pages.count <= run.count
     pages.forEach { _, lsn, image in
@@ -82,7 +87,9 @@ extension SegmentReads {
   }
   /// A run that has had no answer for too long; nil where there is none.
   mutating func takeExpiredRun(now: Instant) -> CompletedRun? {
-    guard let at = runs.firstIndex(where: { now.nanoseconds(since: $0.begun) >= hedgeAfter }) else { return nil }
+    guard let at = runs.firstIndex(where: { now.nanoseconds(since: $0.begun) >= hedgeAfter << runBackoff }) else {
+      return nil
+    }
     return completed(runs.remove(at: at), nil)
   }
   /// Ends all runs: their answers will not be used, their read points are given back.

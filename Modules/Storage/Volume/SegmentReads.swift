@@ -68,6 +68,8 @@ struct SegmentReads: Sendable {
   private var pending: [Pending] = []
   /// Runs under way, by request number.
   var runs: [Run] = []
+  /// How often the timeout of a run is doubled, because replies have arrived after it.
+  var runBackoff: UInt64 = 0
   private var latencies: [Latency] = []
   var nextRequest: UInt64
   private(set) var asks: UInt64 = 0

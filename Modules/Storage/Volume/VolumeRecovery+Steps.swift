@@ -278,7 +278,11 @@ extension VolumeRecovery {
   /// From here on VDL' stands.
   private mutating func settleList() {
     guard let chain else { return }
-    list = found.extended(above: chain.vdl, allocationLimit: allocationLimit, epoch: epoch)
+    // An epoch that has left no list is normally that of a failed attempt. If a disk was rolled back, however, it may
+    // have had a writer, whose LSNs an absent node still holds and which must not be issued again.
+    let lastKnown = max(1, found.epoch.value)
+    let unknown = voidsUnknownWriters && epoch.value > lastKnown ? min(3, epoch.value - lastKnown - 1) : 0
+    list = found.extended(above: chain.vdl, allocationLimit: allocationLimit * UInt64(1 + unknown), epoch: epoch)
     if plantedBug == .reuseLSNAfterRecovery { list.ranges = found.ranges }
   }
 

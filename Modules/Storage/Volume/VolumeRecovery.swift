@@ -103,6 +103,8 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Only with the bug `sampleBeforeFencing`: whether sampling has ended and fencing has begun.
   var isFencingSampled = false
   package var plantedBug: PlantedBug?
+  /// Whether the LSNs of a writer whose truncation list was not found are voided too: see `settleList`.
+  package var voidsUnknownWriters = false
 
   /// Where it stands.
   public internal(set) var phase: Phase = .learning

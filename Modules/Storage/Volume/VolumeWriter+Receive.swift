@@ -59,7 +59,10 @@ extension VolumeWriter {
       return
     }
     counters.acks += 1
-    if !troubles.isEmpty, scl > groups[number].scls[member] { noteProgress(of: node) }
+    if scl > groups[number].scls[member] {
+      if !troubles.isEmpty { noteProgress(of: node) }
+      if groups[number].scls[member] < groups[number].lastSent { groups[number].noteProgress(member: member, now: now) }
+    }
     if groups[number].acknowledge(member: member, scl: scl) {
       if groups[number].pgcl >= groups[number].lastSent {
         let taken = now.nanoseconds(since: groups[number].lastSentAt)

@@ -22,6 +22,9 @@ struct WriterMember: Sendable {
   var backoff = 0
   /// The heartbeats since its last acknowledgement; a member that has never responded starts at 1.
   var unanswered = 1
+  /// When its SCL last advanced, and the longest that it has recently needed for that.
+  var lastProgress = Instant.zero
+  var latency: UInt64 = 0
   /// Whether it last said that it knows of damage.
   var isDamaged = false
   /// Since when it is damaged or far behind, as far as repair has noticed.
@@ -131,15 +134,25 @@ struct WriterGroup: ReadableGroup, Sendable {
     pgcl = complete
     return true
   }
+  /// Measures how long a member has needed for an acknowledgement that advances its SCL.
+  mutating func noteProgress(member: Int, now: Instant) {
+    let since = max(members[member].lastProgress, sentCount > 0 ? batches[0].sentAt : now)
+    members[member].latency = max(now.nanoseconds(since: since), members[member].latency / 8 * 7)
+    members[member].lastProgress = now
+  }
   mutating func noteResend(member: Int, now: Instant) {
     members[member].lastResent = now
     members[member].backoff = min(members[member].backoff + 1, 5)
   }
   /// Whether a member lacks something that was sent long ago; longer each time for a member that stays silent.
+  ///
+  /// A member behind a slow link keeps acknowledging, and is not sent batches again that are still on their way.
   func isResendDue(member: Int, now: Instant, after interval: UInt64) -> Bool {
     for i in 0..<sentCount where batches[i].last > scls[member] {
-      let since = max(batches[i].sentAt, members[member].lastResent)
-      return now.nanoseconds(since: since) >= interval << UInt64(members[member].backoff)
+      let state = members[member]
+      let since = max(batches[i].sentAt, state.lastResent, state.lastProgress)
+      return now.nanoseconds(since: since)
+        >= max(interval << UInt64(state.backoff), min(3 * state.latency, interval << 5))
     }
     return false
   }

@@ -228,11 +228,13 @@ extension VolumeWriterHost {
     }
     let limit = count ?? metadata.allocationLimit
     let opened = try run(on: access, from: epoch, until: deadline) { epoch, opening in
-      VolumeRecovery(
+      var recovery = VolumeRecovery(
         volume: access.volume, epoch: epoch, instance: .instance(epoch.value), nodes: access.topology.map(\.node),
         allocationLimit: limit,
         rebuild: lost.isEmpty ? nil : VolumeRecovery.Rebuild(lost: lost, policy: options.policy), opening: opening,
         now: SystemClock.now)
+      recovery.voidsUnknownWriters = count == nil
+      return recovery
     }
     guard count == nil || !opened.isNew else { return nil }
     metadata.epoch = opened.epoch

@@ -44,6 +44,8 @@ public enum PlantedBugCampaign {
     // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks: [.machine]
+    case .skipChangedPage, .dropUnchangedPage: [.i9, .i8, .i11, .machine]
+    case .reportUnacknowledgedTail: [.machine]
     case .quorumThreeOfSix: [.i1]
     case .lostCommitWakeUp: [.liveness]
     case .evictDirtyPage: [.i11]
@@ -93,6 +95,12 @@ public enum PlantedBugCampaign {
       options.policy = MirroredPagesPolicy()
       options.faults.formUnion([.nodeCrash])
     case .keepNoVersionsAhead: options.hotChanges = 10
+    case .skipChangedPage, .dropUnchangedPage:
+      // A node has to miss records that its peers then coalesce, and some of its pages have to stay unchanged.
+      (options.policy, options.chunkBytes, options.hotChanges) = (AuroraPolicy(), 8 << 10, 0)
+      (options.objects, options.pagesPerObject) = (3, 40)
+      options.faults = [.nodeCrash, .zoneOutage, .partition]
+    case .reportUnacknowledgedTail: options.faults.formUnion([.writerCrash, .twoWriters, .partition, .loss])
     case .ackBeforeFlush, .forgetEpochOnRestart, .tornTailAccepted, .trustUnsyncedOnRestart:
       options.faults.formUnion([.nodeCrash, .zoneOutage, .writerCrash])
     case .forgetTruncationOnRestart, .gossipResurrectsVoid, .skipTruncation, .reuseLSNAfterRecovery,

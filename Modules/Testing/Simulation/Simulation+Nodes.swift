@@ -48,6 +48,7 @@ extension Simulation {
     configuration.openingPause = 20_000_000
     configuration.baselinePages = options.baselinePages
     configuration.baselineHold = 500_000_000
+    configuration.lostZoneRetention = 300_000_000
     configuration.scrubInterval = 50_000_000 * pace
     // The scrubber saves its state after 60 ms, and then every 600 ms.
     configuration.scrubPeriod = 600_000_000_000 * pace
@@ -66,6 +67,10 @@ extension Simulation {
       var machine = try StorageNode(
         id: node.id, volume: volume, backend: node.disk.backend, configuration: nodeConfiguration(), now: now)
       machine.handOutReads()
+      // Other planted bugs do lose commits, and other checkers are to find them.
+      machine.keepsLostCommits = options.plantedBug == nil || options.plantedBug == .reportUnacknowledgedTail
+      // In a quarter of the runs, every other process starts at a format level that has no page lists.
+      machine.comparesPages = options.seed % 4 != 3 || (i + Int(node.incarnation / 2)) % 2 == 0
       node.process = NodeProcess(machine)
     } catch {
       node.disk.close()
@@ -118,6 +123,9 @@ extension Simulation {
     process.machine.wallClockSeconds = UInt32(1 + now.nanoseconds / 1_000_000_000)
     // A host omits the ticks of a machine that rests.
     if now >= process.machine.restsUntil ?? now { process.machine.tick(now: now, into: &outgoing) }
+    if let lost = process.machine.unsavedLostCommits {
+      verdicts.report(.machine, "\(node.id) reports lost commits after LSN \(lost.after), but no disk was rolled back")
+    }
     lookAtSegments(node)
     route(&outgoing, from: node.peer)
     checkNode(node)

@@ -73,6 +73,7 @@ extension Simulation {
         volume: volume, epoch: epoch, instance: peer, nodes: nodes.map(\.id),
         allocationLimit: options.allocationLimit, opening: writer.opening, now: now)
       machine.plantedBug = options.plantedBug
+      machine.voidsUnknownWriters = true
       machine.start(now: now, into: &outgoing)
       writer.recovery = RecoveryProcess(machine)
     } else {

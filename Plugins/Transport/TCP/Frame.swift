@@ -94,7 +94,7 @@ enum Lane: UInt8, CaseIterable, Sendable {
   /// A question for pages would otherwise wait for the flush that the thread of the express lane performs.
   init(of message: [UInt8]) {
     switch EnvelopeKind(of: message) {
-    case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline: self = .bulk
+    case .readPage, .pageImage, .readPages, .pageRun, .records, .baseline, .comparedBaseline: self = .bulk
     case .append, nil: self = .express
     }
   }
@@ -109,6 +109,7 @@ enum EnvelopeKind: UInt8 {
   case baseline = 24
   case readPages = 33
   case pageRun = 34
+  case comparedBaseline = 36
 
   /// Reads the kind of an envelope; nil for all others, and for what is none.
   init?(of message: [UInt8]) {

@@ -218,3 +218,5 @@ extension PeerID {
   /// Whether this is a writer, whose number is its epoch; readers and RPC endpoints have higher bits set.
   package var isWriter: Bool { value >> 32 == 1 << 31 }
 }
+
+extension TCPTransport: FormatLevelSource {}

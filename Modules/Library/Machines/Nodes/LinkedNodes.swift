@@ -19,6 +19,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
   }
 
   var room: (total: ByteCount, free: ByteCount)? { link.room }
+  var alerts: [StorageAlert] { link.heard().values.flatMap { $0.state.alerts ?? [] } }
   var isOpen: Bool { !link.desk.isClosed }
   func close() { link.desk.close() }
   func failure(of node: NodeID) -> StorageBackendError? {
@@ -57,6 +58,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         (statistics.isFull, statistics.pageBytes) = (running.isFull, running.pageBytes)
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
         (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
+        statistics.copy = running.copy
         return statistics
       }
       let state = states.first { $0.nodes.contains { $0.number == place.node.value } }

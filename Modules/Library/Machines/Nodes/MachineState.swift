@@ -36,6 +36,8 @@ struct MachineState: Sendable, Codable {
     @Defaulted var messagesMalformed: UInt64
     @Defaulted var segments: [Segment]
     var scrub: ScrubReport?
+    var copy: CopyProgress?
+    var log: NodeLogPosition?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32
@@ -54,6 +56,7 @@ struct MachineState: Sendable, Codable {
   /// Where the hosts listen that it has heard lately.
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
+  var alerts: [StorageAlert]?
 }
 
 /// What the process of a machine's storage nodes is asked for.

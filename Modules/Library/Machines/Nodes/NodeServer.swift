@@ -54,6 +54,7 @@ public final class NodeServer: Sendable {
   let options: Options
   let desk: RPCEndpoint
   private let directory: NodeDirectory
+  private let rollbacks: RollbackWatch
   private let state = Guarded(State())
   /// Held by whoever changes the membership, or stops the nodes.
   private let turn = Guarded(())
@@ -70,6 +71,7 @@ public final class NodeServer: Sendable {
     }
     self.options = options
     directory = try NodeDirectory(options.directory)
+    rollbacks = RollbackWatch(directory: options.directory)
     let membership = try directory.load()
     if let zone = membership.map({ $0.roster.machines[$0.machine].zone }), zone != options.zone {
       throw MachinesError(
@@ -86,6 +88,8 @@ public final class NodeServer: Sendable {
     desk.listen(to: .machineState) { [self] (sender, other: MachineState) in
       guard let membership = other.membership, membership.isSound else { return }
       state.withLock { $0.machines[sender] = (membership, SystemClock.now) }
+      guard membership.roster.volume == self.membership?.roster.volume else { return }
+      for alert in rollbacks.observe(other) { options.onEvent(.error, alert.message) }
     }
     desk.listen(to: .hostAddress) { [self] (_, address: String) in
       state.withLock {
@@ -144,6 +148,7 @@ public final class NodeServer: Sendable {
       let fleet = try directory.start(new, on: desk.transport)
       desk.transport.flush(through: fleet.transport)
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
+      fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       for (i, other) in new.roster.machines.enumerated() where i != new.machine {
         if let address = try? TCPAddress(other.address) { desk.transport.dial(address) }
@@ -194,6 +199,7 @@ public final class NodeServer: Sendable {
       for other in others.values where other.roster.volume == membership?.roster.volume {
         try raiseFormatLevel(to: other.format, of: other.roster.volume)
       }
+      turn.withLock { _ in if !desk.isClosed { rollbacks.saveIfDue() } }
       if membership?.isReplaced == true {
         warn(
           "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, restart with --replace on an empty directory"
@@ -241,6 +247,8 @@ public final class NodeServer: Sendable {
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
     report.process = desk.processReport
     guard let fleet else { return report }
+    let alerts = fleet.alerts + rollbacks.alerts
+    report.alerts = alerts.isEmpty ? nil : alerts
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)
     report.freeBytes = fleet.topology.compactMap { fleet.host($0.node)?.freeBytes }.min()
     report.nodes = fleet.topology.map { place in
@@ -265,6 +273,8 @@ public final class NodeServer: Sendable {
     return MachineState.Running(
       promisedEpoch: node.promisedEpoch?.value ?? 0, isFull: statistics.isFull,
       pageBytes: statistics.pageBytes, damageFound: statistics.damageFound, damageRepaired: statistics.damageRepaired,
-      messagesMalformed: statistics.messagesMalformed, segments: segments, scrub: statistics.scrub)
+      messagesMalformed: statistics.messagesMalformed, segments: segments, scrub: statistics.scrub,
+      copy: statistics.copy,
+      log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) })
   }
 }

@@ -46,8 +46,18 @@ struct RestoreCommand: ParsableCommand {
     var passwordFile: String?
     @Flag(help: "With --replace, continue without the password. Clients then need the new certificate authority.")
     var withoutPassword = false
+    @Option(
+      help: ArgumentHelp(
+        """
+        A file that a `commitsLost` event names. The new cluster shows the database as it was after those commits. \
+        Repeat the option for the files of several storage nodes.
+        """, valueName: "file"))
+    var lostCommits: [String] = []
 
     func validate() throws {
+      if !lostCommits.isEmpty, to != "latest" {
+        throw ValidationError("--lost-commits and --to cannot be used together")
+      }
       if withoutPassword, !replace { throw ValidationError("--without-password requires --replace") }
       if passwordFile != nil, withoutPassword {
         throw ValidationError("--password-file and --without-password cannot be used together")
@@ -56,7 +66,11 @@ struct RestoreCommand: ParsableCommand {
   }
 
   func run() throws {
-    var new = try NewCluster(in: directory, from: source, at: target.to)
+    let lost = try target.lostCommits.isEmpty ? nil : LostCommitFiles(target.lostCommits)
+    var source = source
+    if let lost, source.backup == nil { source.backup = try source.open().earlierBackup(for: lost) }
+    var new = try NewCluster(in: directory, from: source, at: lost.map { "lsn:\($0.after.value)" } ?? target.to)
+    new.lost = lost
     if new.definition?.isLocked == true, !target.withoutPassword, let password = try password() {
       try new.definition?.unlock(password: password)
     }
@@ -140,6 +154,7 @@ private struct NewCluster {
   let source: BackupSource
   let card: HistoryCard
   var definition: BackupDefinition?
+  var lost: LostCommitFiles?
 
   init(in given: String, from options: SourceOptions, at written: String) throws {
     (directory, moment) = (RestoreTarget.resolved(given), try PointInTime.echoing(written))
@@ -161,9 +176,15 @@ private struct NewCluster {
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)
     if isReplacement { try source.checkOriginalIsStopped(before: file) }
     let point = try source.resolve(moment)
+    if let lost, point.commit.lsn != lost.after {
+      throw ControlError(
+        "this backup has no commit at LSN \(lost.after), which the lost commits follow; specify the backup of the "
+          + "cluster that reported them")
+    }
     let (_, rejection) = try source.makeCluster(
       file, in: directory, at: point, isCopied: isCopied, storage: try options.address(),
-      replacing: isReplacement ? definition : nil)
+      replacing: isReplacement ? definition : nil, adding: lost)
+    if let lost { print("applied the lost commits up to LSN \(lost.last)") }
     let (word, address) = (ShellWord.quoted(directory), source.history.place.address)
     print("created \(file.identifier) in \(directory) from \(point.described); start it with `borealis up \(word)`")
     print(

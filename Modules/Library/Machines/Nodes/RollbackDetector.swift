@@ -1,0 +1,105 @@
+import Borealis
+import BorealisSystem
+
+/// How far the log of a running storage node is durable.
+struct NodeLogPosition: Hashable, Sendable, Codable {
+  /// A random number that changes when the node restarts.
+  var run: UInt64
+  /// The position at which this run found the log, and the current one; 0 if the log was empty.
+  var opened: UInt64
+  var position: UInt64
+}
+
+/// Detects that the disk of another machine was rolled back, because its log is shorter than it had reported before.
+struct RollbackDetector: Sendable, Codable, Equatable {
+  private struct Seen: Sendable, Codable, Equatable {
+    var run: UInt64
+    var position: UInt64
+    /// The run before, whose last reports can arrive late.
+    var previousRun: UInt64?
+    /// The number of consecutive reports of this run that were below `position`.
+    var lowerReports = 0
+  }
+  /// Reports can overtake each other, but not so many in a row.
+  private static let lowerReportsMax = 10
+
+  /// By node number.
+  private var nodes: [String: Seen] = [:]
+
+  /// Records a report, and returns true if it shows a rollback for the first time.
+  mutating func observe(_ mark: NodeLogPosition, of node: UInt32) -> Bool {
+    guard mark.position > 0 else { return false }
+    var seen = nodes["\(node)"] ?? Seen(run: mark.run, position: 0)
+    defer { nodes["\(node)"] = seen }
+    guard mark.run != seen.previousRun else { return false }
+    if mark.run != seen.run {
+      defer { seen = Seen(run: mark.run, position: mark.position, previousRun: seen.run) }
+      return mark.opened > 0 && mark.opened < seen.position
+    }
+    // A virtual machine that is reverted together with its memory continues the same run.
+    seen.lowerReports = mark.position < seen.position ? seen.lowerReports + 1 : 0
+    let isRolledBack = seen.lowerReports >= Self.lowerReportsMax
+    if isRolledBack || mark.position > seen.position { (seen.position, seen.lowerReports) = (mark.position, 0) }
+    return isRolledBack
+  }
+}
+
+/// Runs a `RollbackDetector` for a node process, and keeps its state in `peers.json`.
+final class RollbackWatch: Sendable {
+  private struct State: Sendable {
+    var detector: RollbackDetector
+    var saved: RollbackDetector
+    var nextSave = Instant.zero
+    var alerts: [(alert: StorageAlert, until: Instant)] = []
+  }
+  /// The shortest time between two writes of the file, and how long an alert is broadcast, in milliseconds.
+  private static let (saveInterval, alertDuration): (UInt64, UInt64) = (2000, 600_000)
+
+  private let file: String
+  private let state: Guarded<State>
+
+  init(directory: String) {
+    file = directory + "/peers.json"
+    let detector = RollbackDetector(json: Files.bytes(of: file)) ?? RollbackDetector()
+    state = Guarded(State(detector: detector, saved: detector))
+  }
+
+  var alerts: [StorageAlert] {
+    let now = SystemClock.now
+    return state.withLock { $0.alerts.filter { $0.until > now }.map(\.alert) }
+  }
+
+  /// Examines the report of another machine of the same volume, and returns the alerts that it raises.
+  func observe(_ other: MachineState) -> [StorageAlert] {
+    guard let membership = other.membership else { return [] }
+    let (address, now) = (membership.roster.machines[membership.machine].address, SystemClock.now)
+    return state.withLock { state in
+      var raised: [StorageAlert] = []
+      for node in other.nodes {
+        guard let mark = node.running?.log, state.detector.observe(mark, of: node.number) else { continue }
+        let alert = StorageAlert(
+          name: "diskRolledBack",
+          message:
+            "the disk of storage node \(NodeID(node.number)) on \(address) was rolled back to an older copy, and "
+            + "has lost writes that it had acknowledged. The node fetches them from the others; keep all machines "
+            + "running until it has caught up", node: nil, occurrence: mark.run)
+        state.alerts.removeAll { $0.until <= now }
+        state.alerts.append((alert, now.advanced(byMilliseconds: Self.alertDuration)))
+        raised.append(alert)
+      }
+      return raised
+    }
+  }
+
+  /// Writes the file if it is outdated; blocks.
+  func saveIfDue() {
+    let now = SystemClock.now
+    let due = state.withLock { state -> RollbackDetector? in
+      guard state.detector != state.saved, now >= state.nextSave else { return nil }
+      (state.saved, state.nextSave) = (state.detector, now.advanced(byMilliseconds: Self.saveInterval))
+      return state.detector
+    }
+    // An outdated file can only miss a rollback, and the nodes report a failing disk themselves.
+    if let due { try? Files.write(String(decoding: due.json, as: UTF8.self) + "\n", to: file, mode: 0o644) }
+  }
+}

@@ -1,0 +1,121 @@
+import Borealis
+import BorealisArchive
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+/// The lost commits that storage nodes have saved, merged so that a restore can apply them.
+package struct LostCommitFiles {
+  private struct Change {
+    let header: RecordHeader
+    let payload: Data
+  }
+  /// The number of pages that are written in one mini-transaction.
+  private static let batchPages = 256
+
+  /// The commit that the changes follow.
+  package let after: LSN
+  /// The last complete commit in the files.
+  package let last: LSN
+  /// The changes up to `last`, in LSN order.
+  private let changes: [Change]
+
+  /// Reads the files of one or more nodes, and checks that together they contain every acknowledged commit.
+  package init(_ paths: [String]) throws(ControlError) {
+    var (headers, all): ([LostCommits], [Change]) = ([], [])
+    for path in paths { headers.append(try Self.read(path, into: &all)) }
+    guard let first = headers.first, headers.allSatisfy({ $0.volume == first.volume && $0.after == first.after }) else {
+      throw ControlError("the files are from different incidents; pass only files whose names end with the same LSN")
+    }
+    after = first.after
+    let start = headers.map(\.coalescedThrough).reduce(first.after, max)
+    all.sort { $0.header.lsn < $1.header.lsn }
+    // Page images have the epoch 0. The log is needed from the point where the most advanced node has coalesced it.
+    var (reached, end): (LSN, RecordHeader?) = (start, nil)
+    for change in all where change.header.epoch > .zero && change.header.previousInVolume == reached {
+      reached = change.header.lsn
+      if change.header.isConsistencyPoint { end = change.header }
+    }
+    let hasAllGroups = headers.contains { $0.groupCount > 0 && $0.groupCount <= Set(headers.flatMap(\.groups)).count }
+    let lastLSN = end?.lsn ?? start
+    guard headers.allSatisfy({ $0.acknowledged <= lastLSN }), start == first.after || hasAllGroups else {
+      throw ControlError(
+        "the files contain only a part of the lost commits; repeat --lost-commits with the files of the other nodes")
+    }
+    guard !all.contains(where: { $0.header.page == Inheritance.headerPage }) else {
+      throw ControlError("cannot restore the lost commits, because they include a backtrack or the end of a restore")
+    }
+    last = lastLSN
+    // Several nodes can have the same record, and applying it twice in a row is harmless.
+    changes = all.filter {
+      $0.header.lsn <= lastLSN && $0.header.page.object != .catalog && $0.header.page.object < Inheritance.firstReserved
+    }
+  }
+
+  private static func read(_ path: String, into changes: inout [Change]) throws(ControlError) -> LostCommits {
+    guard let data = try? Data(contentsOf: URL(filePath: path), options: .alwaysMapped) else {
+      throw ControlError("cannot read \(path); pass a file that a `commitsLost` event names")
+    }
+    do {
+      return try data.withUnsafeBytes { (raw: UnsafeRawBufferPointer) in
+        var reader = ByteReader(raw, structure: "lostCommits")
+        let header = try LostCommits(from: &reader)
+        var at = reader.offset
+        while at < raw.count {
+          let record = try RecordHeader.decode(raw, at: at)
+          changes.append(
+            Change(header: record, payload: data[(at + RecordHeader.encodedSize)..<(at + record.encodedSize)]))
+          at += record.encodedSize
+        }
+        return header
+      }
+    } catch { throw ControlError("\(path) is damaged or is not a file of lost commits (\(error))") }
+  }
+
+  /// Writes the changes to a volume that shows the commit `after`.
+  ///
+  /// A page image replaces whatever the earlier changes have made of its page, so the order of LSNs is sufficient.
+  func apply(to volume: Volume) throws {
+    var pages: [PageID: [UInt8]] = [:]
+    func flush() throws {
+      guard !pages.isEmpty else { return }
+      let sorted = pages.sorted { $0.key < $1.key }
+      try volume.waitUntilDurable(volume.write { for (page, bytes) in sorted { $0.write(page, at: 0, bytes) } })
+      pages.removeAll()
+    }
+    for change in changes {
+      let (page, kind) = (change.header.page, change.header.kind)
+      var bytes = pages[page] ?? [UInt8](repeating: 0, count: volume.pageSize)
+      try bytes.withUnsafeMutableBytes { target in
+        if kind == .delta, pages[page] == nil { try volume.read(page, at: nil, into: target) }
+        try change.payload.withUnsafeBytes { try RecordPayload.apply(kind: kind, payload: $0, to: target) }
+      }
+      pages[page] = bytes
+      if pages.count >= Self.batchPages { try flush() }
+    }
+    try flush()
+  }
+}
+
+extension BackupSource {
+  /// Finds the backup that the lost commits continue; nil if that is this one, or if there is none.
+  ///
+  /// A cluster begins a new backup when it finds that its backup has commits which its volume lacks.
+  package func earlierBackup(for lost: LostCommitFiles) throws -> String? {
+    let (cluster, after, place) = (try card().cluster, lost.after, history.place)
+    let found = try blocking { () async throws(BackupError) -> [String] in
+      var found: [String] = []
+      for (other, name) in try await BackupHistory.all(in: place) where name == cluster {
+        let point = try? await other.resolve(.lsn(after.value))
+        if point?.commit.lsn == after { found.append(other.identifier) }
+      }
+      return found
+    }
+    guard !found.contains(history.identifier) else { return nil }
+    guard found.count <= 1 else {
+      throw ControlError(
+        "the backups \(found.joined(separator: " and ")) contain LSN \(after); choose one with --backup")
+    }
+    return found.first
+  }
+}

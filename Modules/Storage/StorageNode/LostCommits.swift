@@ -1,0 +1,49 @@
+import BorealisCore
+import BorealisWire
+
+/// Acknowledged commits that a storage node has and that a recovery did not find, as the header of their file.
+///
+/// Encoded log records follow the header. `Documentation/Internals/Formats-Node.md` has the byte table.
+package struct LostCommits: Hashable, Sendable {
+  /// "BLC1", which includes the version of the format.
+  private static let magic: UInt32 = 0x3143_4C42
+
+  package var volume: VolumeID
+  package var node: NodeID
+  /// The last LSN that the recovery kept.
+  package var after: LSN
+  /// The highest LSN that is known to have been acknowledged.
+  package var acknowledged: LSN
+  /// The LSN up to which the node had coalesced its log; for earlier changes, the file has only page images.
+  package var coalescedThrough: LSN
+  /// The number of protection groups of the volume, or 0 if the node does not know it.
+  package var groupCount: UInt32
+  /// The groups whose pages the node stores.
+  package var groups: [ProtectionGroupID]
+
+  package var encoded: [UInt8] {
+    var b: [UInt8] = []
+    b.appendInteger(Self.magic)
+    b.appendInteger(node.value)
+    b.appendInteger(volume.value)
+    for lsn in [after, acknowledged, coalescedThrough] { b.append(lsn) }
+    b.appendInteger(groupCount)
+    b.appendInteger(UInt32(groups.count))
+    for group in groups { b.appendInteger(group.value) }
+    b.appendInteger(b.withUnsafeBytes { CRC32C.checksum($0) })
+    return b
+  }
+}
+
+extension LostCommits {
+  /// Reads the header at the start of a file.
+  package init(from r: inout ByteReader) throws(DecodeError) {
+    guard try r.u32() == Self.magic else { throw DecodeError(.badMagic, "lostCommits") }
+    (node, volume) = (NodeID(try r.u32()), VolumeID(try r.u64()))
+    (after, acknowledged, coalescedThrough) = (try r.lsn(), try r.lsn(), try r.lsn())
+    (groupCount, groups) = (try r.u32(), [])
+    for _ in 0..<(try r.count(itemSize: 4)) { groups.append(ProtectionGroupID(try r.u32())) }
+    let sum = CRC32C.checksum(UnsafeRawBufferPointer(rebasing: r.bytes[..<r.offset]))
+    guard try r.u32() == sum else { throw DecodeError(.checksumMismatch, "lostCommits") }
+  }
+}

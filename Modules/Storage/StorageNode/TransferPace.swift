@@ -1,0 +1,58 @@
+import BorealisCore
+
+/// The size and the timeout of a segment's requests for records or pages, which follow the measured response time.
+///
+/// A reply that is repeated while it is still arriving delays the next one, so a fixed timeout never finishes a copy
+/// over a slow link. A transfer therefore starts with small replies and doubles them while they arrive quickly. As in
+/// TCP, a timeout doubles the next timeout, and the reply to a repeated request is not measured.
+struct TransferPace: Sendable, Equatable {
+  private static let (bytesMin, firstBytes) = (16 << 10, 64 << 10)
+  /// The size of a reply that may take the node's `requestTimeout`; larger ones get proportionally more time.
+  private static let bytesPerTimeout = 256 << 10
+  /// The longest timeout, as a multiple of `requestTimeout`; it is shorter than a source's `baselineHold`.
+  private static let timeoutsMax: UInt64 = 32
+
+  /// The size of the next reply.
+  private(set) var bytes = TransferPace.firstBytes
+  /// The node's `requestTimeout`.
+  private let base: UInt64
+  /// The highest recent response time.
+  private var latency: UInt64 = 0
+  /// When the outstanding request was sent; nil if there is none, or if it repeats one that timed out.
+  private var sentAt: Instant?
+  private var isRepeating = false
+  private var lastDeadline = Instant.zero
+
+  init(requestTimeout: UInt64) { base = requestTimeout }
+
+  var timeout: UInt64 {
+    min(Self.timeoutsMax * base, max(base * UInt64(max(1, bytes / Self.bytesPerTimeout)), 4 * latency))
+  }
+
+  /// Notes that a request is sent, and returns its deadline.
+  mutating func send(now: Instant) -> Instant {
+    // Measurements of an earlier transfer say nothing about this one.
+    if now > lastDeadline.advanced(byNanoseconds: 4 * base) { self = TransferPace(requestTimeout: base) }
+    sentAt = isRepeating ? nil : now
+    lastDeadline = now.advanced(byNanoseconds: timeout)
+    return lastDeadline
+  }
+
+  mutating func received(bytes count: Int, now: Instant) {
+    isRepeating = false
+    guard let sent = sentAt.take() else { return }
+    let elapsed = now.nanoseconds(since: sent)
+    latency = max(elapsed, latency - latency / 8)
+    if elapsed > 8 * base {
+      bytes = max(Self.bytesMin, bytes / 2)
+    } else if elapsed < 2 * base, count >= bytes / 2 {
+      bytes = min(StorageNodeLimits.baselineBytes, bytes * 2)
+    }
+  }
+
+  mutating func timedOut() {
+    latency = timeout / 2
+    bytes = max(Self.bytesMin, bytes / 2)
+    (sentAt, isRepeating) = (nil, true)
+  }
+}
