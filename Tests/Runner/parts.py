@@ -23,7 +23,12 @@ BACKUP = ("Modules/Storage/Archive/", "Modules/Storage/Backup/")
 SQLITE = (*FILES, "Plugins/ComputeEngine/SQLite/")
 POSTGRESQL = (*MOUNT, "Plugins/ComputeEngine/PostgreSQL/", "Tests/PostgreSQLTests/")
 HOSTS = ("Modules/ControlPlane/", "Modules/Library/Machines/", "Plugins/Transport/", "Plugins/MetadataStore/Etcd/")
-REGIONS = ("Modules/Storage/Global/", "Modules/Library/Machines/Regions/")
+REGIONS = (
+    "Modules/Storage/Global/",
+    "Modules/Library/Machines/Regions/",
+    "Modules/Library/Machines/Roles/",
+    "Modules/ControlPlane/Leadership/",
+)
 SIMULATOR = ("Modules/Testing/Simulation/",)
 CEPH = ("Plugins/StorageBackend/RADOS/", "Tests/Ceph/", "Tests/RADOSTests/")
 
@@ -157,6 +162,9 @@ PARTS = [
     Part("access", CI, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
     Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
+    Part("regions-of-hosts", LONG, 300, 2400,
+         'for engine in sqlite postgresql; do Tests/Machines/regions_of_hosts.py "$BOREALIS" --engine $engine; done',
+         alone=True, needs=("etcd",), sources=(*HOSTS, *REGIONS, "Tests/Machines/")),
     Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),

@@ -232,3 +232,59 @@ private struct Holder {
     #expect(holder.lease.isExpired)
   }
 }
+
+@Suite struct RoleControllerTests {
+  private func primary(_ change: (inout RoleController.Region) -> Void = { _ in }) -> RoleController.Inputs {
+    var (inputs, region) = (RoleController.Inputs(first), RoleController.Region())
+    (region.role, region.term, region.reach) = (.primary, 7, .noRegion)
+    change(&region)
+    inputs.region = region
+    return inputs
+  }
+
+  @Test("a writer carries on under its next assignment, but not after a term that it has missed")
+  func missedTerm() {
+    var role = RoleController(host: "a")
+    #expect(role.step(.init(first), now: .zero) == .promote)
+    role.finish(now: .zero)
+    #expect(role.step(.init(WriterAssignment(term: 2, host: "a")), now: .zero) == nil)
+    #expect(role.step(.init(WriterAssignment(term: 4, host: "a")), now: .zero) == .demote(isGraceful: false))
+  }
+
+  @Test("the delay doubles up to 16 s while the engine does not start")
+  func backoff() {
+    var (role, time, starts) = (RoleController(host: "a"), UInt64(0), [UInt64]())
+    while starts.count < 8 {
+      if role.step(.init(first), now: at(time)) == .promote {
+        starts.append(time)
+        role.finish(failing: .engine, now: at(time))
+      }
+      #expect(role.duty == .failed && role.hasEngineFailed)
+      time += 500
+    }
+    #expect(starts == [0, 500, 1500, 3500, 7500, 15_500, 31_500, 47_500])
+  }
+
+  @Test("a primary that starts alone writes after 3 s with a warning, or waits", arguments: [false, true])
+  func unconfirmedPrimary(waits: Bool) {
+    var role = RoleController(host: "a")
+    let alone = primary { $0.waitsForSecondary = waits }
+    #expect(role.step(alone, now: .zero) == .open)
+    role.finish(now: .zero)
+    #expect(role.step(alone, now: at(2900)) == nil)
+    #expect(role.step(alone, now: at(3000)) == (waits ? nil : .promote) && role.isUnconfirmed(now: at(3000)))
+    let confirmed = primary { ($0.waitsForSecondary, $0.reach) = (waits, .someRegions) }
+    #expect(role.step(confirmed, now: at(3100)) == (waits ? .promote : nil) && !role.isUnconfirmed(now: at(3100)))
+  }
+
+  @Test("a failover within a running primary Region does not wait for a secondary")
+  func hostFailoverInRegion() {
+    var (role, inputs) = (RoleController(host: "b"), primary { $0.waitsForSecondary = true })
+    inputs.hasWriterElsewhere = true
+    #expect(role.step(inputs, now: .zero) == nil)
+    (inputs.assignment, inputs.hasWriterElsewhere) = (WriterAssignment(term: 2, host: "b"), false)
+    #expect(role.step(inputs, now: at(1)) == .open)
+    role.finish(now: at(1))
+    #expect(role.step(inputs, now: at(2)) == .promote)
+  }
+}

@@ -24,7 +24,7 @@ import Testing
   @Test("the checkers find each planted bug")
   func plantedBugsAreFound() {
     for bug in LeadershipBug.allCases {
-      let finding =
+      let finding: String? =
         switch bug {
         case .ignoreWitnesses, .trustNewcomers, .neverBackOff: "unnecessary failover"
         case .waitForDeafHost, .ignoreFailure, .waitSilently: "no failover"
@@ -32,7 +32,10 @@ import Testing
         case .skipDrain: "no drain"
         case .neverFence, .serveAfterPause: "stale read"
         case .closeWithoutStore: "unnecessary shutdown"
+        // `RegionTests` plants these.
+        case .ignoreLaterTerm, .startWithOpenGate, .keepOpeningForOtherHosts: nil
         }
+      guard let finding else { continue }
       var campaign = MachineCampaign(bug: bug)
       let isFound = (1...100 as ClosedRange<UInt64>).contains { seed in
         campaign.run(seed: seed).violations.first?.text.hasPrefix(finding) == true

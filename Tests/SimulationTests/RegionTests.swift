@@ -1,4 +1,5 @@
 import BorealisGlobal
+import BorealisLeadership
 import BorealisSimulation
 import Testing
 
@@ -16,7 +17,7 @@ import Testing
     #expect(counts.spools > 0 && counts.releases > 0 && counts.fullWindows > 0)
     #expect(counts.switchovers > 0 && counts.failovers > 0 && counts.detachments > 0)
     #expect(counts.gateWaits > 0 && counts.boundedLosses > 0)
-    #expect(counts.copies > 0 && counts.rejoins > 0)
+    #expect(counts.copies > 0 && counts.rejoins > 0 && counts.hostFailovers > 0)
     #expect(counts.recordsCompared > 0 && counts.restarts > 0 && counts.repeats > 0 && counts.openingsInGaps > 0)
   }
 
@@ -42,6 +43,17 @@ import Testing
       return violation?.hasPrefix(finding) == true
     }
     #expect(isFound)
+  }
+
+  @Test(
+    "the checkers find each bug that is planted in the hosts of a Region",
+    arguments: [
+      (LeadershipBug.ignoreLaterTerm, "no progress"), (.startWithOpenGate, "lost too much"),
+      (.keepOpeningForOtherHosts, "incomplete"),
+    ])
+  func plantedHostBugIsFound(bug: LeadershipBug, finding: String) {
+    var campaign = RegionCampaign(hostBug: bug)
+    #expect((1...400 as ClosedRange<UInt64>).contains { campaign.run(seed: $0).violation?.hasPrefix(finding) == true })
   }
 
   @Test("storage nodes take the same records from a secondary's next opening, and the checkers see others")

@@ -43,8 +43,8 @@ struct OtherHosts: Sendable {
   var isAppointed = false
   /// Whether its last try to get a writer has failed.
   var hasFailed = false
-  /// Asked before each opening of the volume, which would fence the writer of a host that was appointed meanwhile.
-  var whyNotAppointed: @Sendable () async -> String? = { "this host is not assigned the writer role" }
+  /// Returns why the volume must not be opened, or, if it has just been opened, why no writer may start on it.
+  var objection: @Sendable (_ isOpen: Bool) async -> String? = { _ in "this host is not assigned the writer role" }
 }
 
 // A cluster as one of several hosts: it runs its own instances as ever, and the writer only while it is appointed.
@@ -53,7 +53,12 @@ extension Cluster {
   package static func startAsHost(
     _ configuration: ClusterConfiguration, defaultEngine engine: any ComputeEngine, observedBy start: ClusterStart
   ) async throws(ClusterError) -> Cluster {
-    try await self.start(configuration, defaultEngine: engine, observedBy: start, nil)
+    var configuration = configuration
+    // The configuration assigns no roles here, but without a writer in it one more instance would be added.
+    if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
+      configuration.instances[0].role = .writer
+    }
+    return try await self.start(configuration, defaultEngine: engine, observedBy: start, nil)
   }
   func enterAsReaders() {
     hosts = OtherHosts()
@@ -105,16 +110,18 @@ extension Cluster {
     joinReaders(isRestarting: true)
   }
 
+  /// Sets the check that runs before and after each opening of the volume, including those of local failovers.
+  package func setRoleCheck(_ objection: @escaping @Sendable (_ isOpen: Bool) async -> String?) {
+    hosts?.objection = objection
+  }
   /// Opens the volume, which fences the writer of any other host, and makes an instance of this one the writer.
   ///
-  /// - Parameters:
-  ///   - wanted: the instance, where it can.
-  ///   - whyNot: says why the volume may not be opened, now and in later failovers; nil where it may.
-  /// - Returns: the instance, and when the volume was its own, in nanoseconds since 1970.
-  package func takeOver(
-    _ wanted: InstanceIdentifier?, unless whyNot: @escaping @Sendable () async -> String?
-  ) async throws(ClusterError) -> (writer: InstanceIdentifier, fencedAt: UInt64) {
-    hosts = OtherHosts(isAppointed: true, whyNotAppointed: whyNot)
+  /// - Parameter wanted: The instance to promote, if it can be promoted.
+  /// - Returns: The instance, and the time at which the volume was opened, in nanoseconds since 1970.
+  package func takeOver(_ wanted: InstanceIdentifier?) async throws(ClusterError) -> (
+    writer: InstanceIdentifier, fencedAt: UInt64
+  ) {
+    hosts = hosts.map { OtherHosts(isAppointed: true, objection: $0.objection) }
     cancelJoins()
     return try await serialized("the promotion of this host") { () async throws(ClusterError) in
       let able = candidates + members.filter { !$0.isHeld }.map(\.identifier)

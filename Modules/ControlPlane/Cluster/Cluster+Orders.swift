@@ -23,7 +23,7 @@ extension Cluster {
   func takeVolume(for capacity: InstanceCapacity, _ taking: VolumeTaking = .open) async throws(ClusterError)
     -> TakenVolume
   {
-    if let reason = await hosts?.whyNotAppointed() { throw .refused(reason) }
+    if let reason = await hosts?.objection(false) { throw .refused(reason) }
     do throws(InstanceError) {
       let taken = try await host.takeVolume(for: capacity, taking)
       (hasVolume, lastEpoch) = (true, UInt64(taken.epoch.value))
@@ -64,6 +64,7 @@ extension Cluster {
   func makeWriter(_ member: Member, at epoch: VolumeEpoch, from run: InstanceRun?) async throws(ClusterError)
     -> InstanceRun
   {
+    if let reason = await hosts?.objection(true) { throw .refused(reason) }
     guard !isStopped else { throw .stopped }
     guard hosts?.isAppointed != false else { throw .refused("another host is assigned the writer role") }
     let order = order(member, to: .write(epoch))

@@ -19,7 +19,6 @@ extension Cluster {
   /// Opens the volume, or creates it, for no engine.
   package func openForFollowing() async throws(ClusterError) {
     try await serialized("the opening of the volume") { () async throws(ClusterError) in
-      hosts?.whyNotAppointed = { nil }
       guard let capacity = members.first?.capacity else { throw .refused("the Region has no instance") }
       _ = try await takeVolumePatiently(for: capacity, .openOrCreate)
     }

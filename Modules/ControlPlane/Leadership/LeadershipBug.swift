@@ -22,4 +22,10 @@ package enum LeadershipBug: CaseIterable, Sendable {
   case neverFence
   /// A host that was suspended answers reads before it has checked that it is still the writer.
   case serveAfterPause
+  /// A primary Region keeps its writer after it has heard of a later term.
+  case ignoreLaterTerm
+  /// A host that takes over the volume of a primary Region assumes that the secondaries have all commits.
+  case startWithOpenGate
+  /// A secondary Region applies a spool in the opening that the readers of its other hosts follow.
+  case keepOpeningForOtherHosts
 }

@@ -32,6 +32,13 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
   /// The number of the latest change.
   package var revision: Int { entries.values.map(\.revision).max() ?? 0 }
 
+  /// The definition without any settings but the parameters that all hosts and Regions share.
+  package var sharedParameters: ClusterDefinition {
+    var shared = self
+    shared.entries = entries.filter { $0.key.hasPrefix(ClusterFile.key(ofParameter: "")) }
+    return shared
+  }
+
   /// Takes the settings that `other` has changed later.
   package mutating func merge(_ other: ClusterDefinition) {
     entries.merge(other.entries) { own, theirs in theirs.supersedes(own) ? theirs : own }

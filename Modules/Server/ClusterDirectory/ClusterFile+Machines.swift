@@ -50,6 +50,7 @@ extension ClusterFile {
     var options = ClusterHost.Options(host.name, nodes: nodes, security: security(in: directory))
     options.failover = ClusterHost.FailoverOptions(
       listening: host.listen, store: try etcdStore(host.etcd, bundle: bundlePath(in: directory)))
+    options.region = try regionOptions(in: directory)
     return options
   }
   /// Probes each member of a host's etcd, and returns nil if that is not possible; blocks for two seconds at most.
@@ -60,15 +61,10 @@ extension ClusterFile {
   /// What the Region in `directory` is started with; nil where the cluster is none.
   package func regionOptions(in directory: String) throws(ControlError) -> RegionHost.Options? {
     guard let region else { return nil }
-    guard host == nil else {
-      throw ControlError(
-        """
-        a Region cannot be a multi-host cluster, because its instances run in one process; configure either a \
-        Region or a host
-        """)
-    }
-    var options = RegionHost.Options(region.name, listening: region.listen, security: security(in: directory))
-    (options.following, options.directory) = (region.follow.map { [$0] } ?? [], directory)
+    var own = self
+    own.bundle = region.bundle ?? bundle
+    var options = RegionHost.Options(region.name, listening: region.listen, security: own.security(in: directory))
+    (options.following, options.directory) = (region.followed, directory)
     options.waitsForSecondary = region.waitsForSecondary == true
     return options
   }
@@ -78,7 +74,7 @@ extension ClusterFile {
   /// `listeningHost` as other machines reach it, where the cluster has certificates for them; blocks.
   package func serverHost(in directory: String) -> String? {
     guard let listeningHost, case .mutualTLS = security(in: directory) else { return listeningHost }
-    let others = (nodes ?? []) + [region?.follow].compactMap(\.self)
+    let others = (nodes ?? []) + (region?.followed ?? [])
     return TCPAddress(host: listeningHost, port: 0).outwardHost(to: others.compactMap { try? TCPAddress($0) })
   }
 }

@@ -11,7 +11,7 @@ extension ClusterFile {
     "insecure", "host", "region", "localParameters", "backupSources",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
-  private static let settingsOfRegion = ["name", "listen", "follow", "waitsForSecondary"]
+  private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
   /// The settings whose value is one of some words.

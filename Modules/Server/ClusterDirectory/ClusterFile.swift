@@ -50,8 +50,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var name: String
     /// Where it listens, `host:port`; the endpoints of a server engine listen on that host, too.
     public var listen: String
-    /// The Region that it has joined by; nil where it has begun the database.
+    /// The addresses through which it has joined, separated by commas; nil if it has created the database.
     public var follow: String?
+    /// The key and certificates for connections to other Regions; nil if those of the cluster are used.
+    public var bundle: String?
     /// Whether it waits for another Region when it starts as the primary; nil for no.
     public var waitsForSecondary: Bool?
 
@@ -59,6 +61,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public init(name: String, listen: String, follow: String?) {
       (self.name, self.listen, self.follow) = (name, listen, follow)
     }
+    /// The addresses in `follow`.
+    package var followed: [String] { follow?.split(separator: ",").map(String.init) ?? [] }
   }
   /// The version of this file's format.
   public var format = 1

@@ -31,6 +31,7 @@ final class ClusterLauncher: Sendable {
       options.onStorage = keep
       let host = try await ClusterHost.start(described, options, observedBy: start)
       started.withLock { $0 = host }
+      startedRegion.withLock { $0 = host.region }
       return host.cluster
     }
     var configuration = described

@@ -64,8 +64,9 @@ final class DefinitionService: Sendable {
     ]
     if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
     if store.failover != nil { tasks.append(repeating { [self] in await exchangeWithStore() }) }
-    if let receiver {
-      receiver.use { [self] in await receive($0) }
+    launcher.host?.definitionReceiver.use { [self] in await receive($0) }
+    launcher.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
+    if !receivers.isEmpty {
       tasks.append(repeating { [self] in await exchangeWithPeers() })
     }
     state.withLock { [tasks] in $0.tasks = tasks }
@@ -73,12 +74,14 @@ final class DefinitionService: Sendable {
   /// Ends the loops, after a last attempt to store a change that they have not stored yet.
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
-    receiver?.use(nil)
+    for receiver in receivers { receiver.use(nil) }
     guard keeper.shared?.storage.isTaken != true else { return }
     await apply()
     _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
-  private var receiver: DefinitionReceiver? { launcher.host?.definitionReceiver ?? launcher.region?.definitionReceiver }
+  private var receivers: [DefinitionReceiver] {
+    [launcher.host?.definitionReceiver, launcher.region?.definitionReceiver].compactMap(\.self)
+  }
   private func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
     Task { repeat { await body() } while (try? await Task.sleep(for: .seconds(1))) != nil }
   }
@@ -175,7 +178,16 @@ final class DefinitionService: Sendable {
   private func exchangeWithPeers() async {
     let text = await snapshot().definition.text
     if let host = launcher.host { await merge(await host.exchange(definition: text)) }
-    if let region = launcher.region { await merge(await region.exchange(definition: text)) }
+    if let region = launcher.region {
+      await merge(await region.exchange(definition: betweenRegions(text)).map(betweenRegions))
+    }
+  }
+  /// Returns the part of a definition that this process exchanges with other Regions.
+  ///
+  /// The keys of hosts do not name their Region, so a Region of several hosts exchanges only the shared parameters.
+  private func betweenRegions(_ text: String) -> String {
+    guard launcher.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
+    return definition.sharedParameters.text
   }
   private func merge(_ texts: [String]) async {
     let isChanged = await onThread { [self] in

@@ -44,7 +44,7 @@ final class DefinitionStore: Sendable {
   static func open(_ described: ClusterFile, given: Set<String>, in directory: String) async throws -> DefinitionStore {
     let isNew = described.isBegun == true
     var followed: (String, region: String)?
-    if isNew, let options = try described.regionOptions(in: directory) {
+    if isNew, described.host == nil, let options = try described.regionOptions(in: directory) {
       followed = await RegionHost.definition(of: described.identifier, followedBy: options)
     }
     return try await onThread(throwing: { [followed] in

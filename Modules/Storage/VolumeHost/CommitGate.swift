@@ -49,6 +49,11 @@ package final class CommitGate: Sendable {
     }
     for waiter in admitted { waiter.body() }
   }
-  /// Forgets who waits: their volume was closed, which has told them that the outcome is unknown.
-  package func forgetWaiting() { state.withLock { $0.waiting = [] } }
+  /// Prepares for the next opening after the volume was closed, which has told all waiters that the outcome is unknown.
+  ///
+  /// Another host may use the volume in the meantime, and may start to mirror a log.
+  package func reset() {
+    state.withLock { $0.waiting = [] }
+    voidsAll = false
+  }
 }

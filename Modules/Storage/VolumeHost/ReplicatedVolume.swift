@@ -13,7 +13,10 @@ package final class ReplicatedVolume: RegionVolume {
   private static let cacheBytes = ByteCount.mebibytes(16)
 
   private var volume: Volume
-  private let onStopReaders: () -> Void
+  /// Stops the readers of this process, and returns whether other processes may follow the opening with this epoch.
+  private let onStopReaders: (VolumeEpoch) -> Bool
+  /// Whether the next commit needs a new opening, which no reader follows.
+  private var hasOtherReaders = false
   private let onOpenAnew: () throws(VolumeError) -> Volume
   /// The reader, and when it was used last.
   private var reader: (host: VolumeReaderHost, usedAt: Instant)?
@@ -22,7 +25,7 @@ package final class ReplicatedVolume: RegionVolume {
   private var objects: [ObjectID]?
 
   package init(
-    _ volume: Volume, stoppingReadersBy stop: @escaping () -> Void,
+    _ volume: Volume, stoppingReadersBy stop: @escaping (VolumeEpoch) -> Bool,
     openingAnewBy open: @escaping () throws(VolumeError) -> Volume
   ) {
     (self.volume, onStopReaders, onOpenAnew) = (volume, stop, open)
@@ -34,7 +37,7 @@ package final class ReplicatedVolume: RegionVolume {
   package var inherits: Bool { volume.heir != nil }
   package func extent(of page: PageID) -> Range<UInt64> { volume.extent(of: page) }
   package func holdLog(after lsns: [LSN]) { volume.holdLogForRegions(after: lsns) }
-  package func stopReaders() { onStopReaders() }
+  package func stopReaders() { hasOtherReaders = onStopReaders(volume.epoch) }
 
   package func span(from page: PageID) -> PageSpan? {
     // An object that is made during a comparison has all its pages in the log that follows.
@@ -76,6 +79,7 @@ package final class ReplicatedVolume: RegionVolume {
 
   package func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError)
   {
+    if hasOtherReaders { try openAnew() }
     volume.gate?.hidesCommits = !isWhole
     let lsn = try volume.issue { [timestamp = volume.timestamp] writer, now, effects throws(VolumeError) in
       try writer.commit(transaction, afterGap: gap, isAwaited: true, timestamp: timestamp, now: now, into: &effects)
@@ -117,6 +121,7 @@ package final class ReplicatedVolume: RegionVolume {
     volume.gate?.voidsAll = true
     (reader, logs) = (nil, [])
     volume = try onOpenAnew()
+    hasOtherReaders = false
   }
 
   // MARK: The log

@@ -2,14 +2,14 @@ import BorealisCore
 import BorealisLeadership
 import BorealisWire
 
-// What a host does around its `FailureDetector`: it tells its state, and opens and closes its writer.
+// A host around the production `RoleController`: it reports its state, and opens and closes its writer.
 extension MachineWorld {
   func startHost(on machine: SimulatedMachine) {
     guard machine.host == nil, !machine.isLost else { return }
     let host = SimulatedHost(
       on: machine, nodes: simulation.nodes.count, speaksFirstVersion: !storeForgets && chance.chance(1, in: 2), now: now
     )
-    host.roll.plantedBug = bug
+    (host.roll.plantedBug, host.role.plantedBug) = (bug, bug)
     machine.host = host
     tick(host)
   }
@@ -56,7 +56,19 @@ extension MachineWorld {
     if isDue { state.reachesQuorum = reachesQuorum(host) }
     let isLatest = !host.hasOpened || host.writer.map { successor(of: $0) == nil } ?? true
     host.lease.tick(host.roll, nodesAgree: reachesQuorum(host) && isLatest, now: now)
-    state.duty = state.appointment?.host == state.name ? lead(host) : follow(host)
+    var inputs = RoleController.Inputs(host.roll.appointment)
+    (inputs.mayBegin, inputs.isExcluded) = (host.roll.isToWrite(state.name, now: now), host.lease.isExpired)
+    inputs.hasWriter = host.writer != nil && host.hasOpened
+    inputs.hasFailed = host.writer == nil && host.role.state == .writing
+    switch host.role.step(inputs, now: now) {
+    case .promote: promote(host)
+    case .demote(let isGraceful):
+      host.drainedAt = isGraceful ? now.advanced(byMilliseconds: chance.within(10...600)) : nil
+      lookAtWriter(of: host)
+    // An opening cannot be called off, and runs to its end first.
+    case .open, .cancel, nil: break
+    }
+    state.duty = host.role.duty
     state.hearsWriter = host.roll.hearsWriter(now: now)
     guard isDue || state != host.state else { return }
     if state.duty != host.state.duty { note("\(state.name) \(state.duty)") }
@@ -87,67 +99,41 @@ extension MachineWorld {
     }
   }
 
-  /// Notices that an opening has ended, well or not, or that the writer was fenced.
+  /// Finishes the action of a host when its opening or its drain has ended, and notices a writer that was fenced.
   private func lookAtWriter(of host: SimulatedHost) {
+    if host.role.state == .demoting {
+      if let writer = host.writer, let end = host.drainedAt, !writer.isDead {
+        writer.isDraining = true
+        if now < end || !writer.waiters.isEmpty && now < end.advanced(byMilliseconds: 1000) { return }
+      }
+      if let writer = host.writer.take() { simulation.end(writer) }
+      return host.role.finish(now: now)
+    }
     guard let writer = host.writer else { return }
     if writer.isOpen, !host.hasOpened {
-      (host.hasOpened, host.failure) = (true, nil)
       // A host that has lost its assignment during the opening closes the volume without a commit.
       if stored?.host == host.state.name { openings.append((writer.epoch, now)) }
+      host.hasOpened = true
+      host.role.finish(now: now)
       if writer.speaksFirstVersion { versions.first = true } else { versions.second = true }
     }
-    if !host.hasOpened, now > host.attempt.at.advanced(byMilliseconds: 30_000) { simulation.end(writer) }
+    if !host.hasOpened, now > host.attemptedAt.advanced(byMilliseconds: 30_000) { simulation.end(writer) }
     guard writer.isDead else { return }
-    host.failure = (host.attempt.appointment, host.hasOpened ? nil : now.advanced(byMilliseconds: 500))
-    (host.writer, host.drainedAt) = (nil, nil)
+    host.writer = nil
+    if !host.hasOpened { host.role.finish(failing: .other, now: now) }
   }
-
-  /// The duty of the appointed host, which opens the volume where it has no writer.
-  private func lead(_ host: SimulatedHost) -> HostState.Duty {
-    if host.failure?.appointment != host.roll.appointment { host.failure = nil }
-    // It stays failed while it tries again, or no control would see the failure last.
-    let waiting: HostState.Duty = host.failure == nil ? .changes : .failed
-    let hasMissedTerm = host.roll.appointment?.term ?? 0 > (host.attempt.appointment?.term ?? 0) + 1
-    if let writer = host.writer, host.hasOpened, host.lease.isExpired || hasMissedTerm {
-      simulation.end(writer)
-      host.writer = nil
-    }
-    if host.lease.isExpired { return .failed }
-    if let writer = host.writer {
-      if !hasMissedTerm { host.attempt.appointment = host.roll.appointment }
-      (writer.isDraining, host.drainedAt) = (false, nil)
-      return host.hasOpened ? .writes : waiting
-    }
-    if let failure = host.failure, failure.retryAt.map({ now < $0 }) ?? true { return .failed }
-    guard !host.isConfirming, host.roll.isToWrite(host.state.name, now: now) else { return waiting }
-    host.isConfirming = true
-    askStore(from: host, { self.stored }) { [self] found in
-      host.isConfirming = false
-      guard let found else {
-        if bug != .waitSilently { host.failure = (host.roll.appointment, now.advanced(byMilliseconds: 500)) }
-        return
-      }
+  /// Opens the volume, after the store has confirmed the assignment.
+  private func promote(_ host: SimulatedHost) {
+    askStore(from: host, { self.stored }) { [self, start = now] found in
+      defer { step(host) }
+      guard let found else { return host.role.finish(failing: .store, now: now) }
       host.roll.learn(found, now: now)
-      if host.roll.isToWrite(host.state.name, now: now) {
-        (host.attempt, host.hasOpened) = ((host.roll.appointment, now), false)
-        simulation.startWriter(on: host)
-      }
-      step(host)
+      host.lease.read(found, startedAt: start, host.roll)
+      host.role.noteStoreResponded()
+      guard host.role.mayHold(under: host.roll.appointment) else { return host.role.finish(failing: .other, now: now) }
+      (host.attemptedAt, host.hasOpened) = (now, false)
+      simulation.startWriter(on: host)
     }
-    return waiting
-  }
-
-  /// The duty of any other host, which closes its writer; an opening cannot be called off, and runs to its end first.
-  private func follow(_ host: SimulatedHost) -> HostState.Duty {
-    guard let writer = host.writer, host.hasOpened else { return .follows }
-    if host.roll.appointment?.predecessor == host.state.name {
-      let end = host.drainedAt ?? now.advanced(byMilliseconds: chance.within(10...600))
-      (writer.isDraining, host.drainedAt) = (true, end)
-      if now < end || !writer.waiters.isEmpty && now < end.advanced(byMilliseconds: 1000) { return .changes }
-    }
-    simulation.end(writer)
-    (host.writer, host.drainedAt) = (nil, nil)
-    return .follows
   }
 
   /// Reads the store's epoch for an opener, and then has it swapped; the opening fails where the store does.

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisGlobal
+import BorealisLeadership
 
 /// Runs of a global database in two or three Regions, and what came of them.
 package struct RegionCampaign {
@@ -16,6 +17,8 @@ package struct RegionCampaign {
     /// Calls of a volume that failed.
     package var failedCalls = 0
     package var (switchovers, failovers, detachments) = (0, 0, 0)
+    /// Moves of the volume to another host within a Region.
+    package var hostFailovers = 0
     /// Failovers to the most advanced secondary that lost acknowledged commits under a recovery point.
     package var boundedLosses = 0
     /// First copies and rejoins whose pages were counted.
@@ -50,13 +53,14 @@ package struct RegionCampaign {
   private var digest: UInt64 = 0
   private var nanoseconds: UInt64 = 0
   private let bug: GlobalBug?
+  private let hostBug: LeadershipBug?
 
-  /// Makes a campaign without runs; `bug` is planted in each.
-  package init(bug: GlobalBug? = nil) { self.bug = bug }
+  /// Makes a campaign without runs; `bug` and `hostBug` are planted in each.
+  package init(bug: GlobalBug? = nil, hostBug: LeadershipBug? = nil) { (self.bug, self.hostBug) = (bug, hostBug) }
 
   /// Makes one run more.
   package mutating func run(seed: UInt64, isVerbose: Bool = false) -> Report {
-    let world = RegionWorld(seed: seed, bug: bug, isVerbose: isVerbose)
+    let world = RegionWorld(seed: seed, bug: bug, hostBug: hostBug, isVerbose: isVerbose)
     world.counts = counts
     world.run()
     counts = world.counts
@@ -84,7 +88,7 @@ package struct RegionCampaign {
   /// One line for people.
   package var description: String {
     "\(runs) runs, \(failed) failed; \(counts.switchovers) switchovers, \(counts.failovers) failovers,"
-      + " \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"
+      + " \(counts.hostFailovers) host failovers, \(counts.detachments) Regions detached, \(counts.comparisons) comparisons, \(counts.spools) spools,"
       + " \(counts.acknowledged) commits acknowledged, \(counts.statesCompared) states compared,"
       + " \(counts.recordsCompared) records compared, \(counts.repeats) mini-transactions issued again,"
       + " \(counts.crashesOnNodes) crashes on real nodes, \(counts.repeatsOnNodes) records sent to them again,"

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisGlobal
+import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
@@ -21,6 +22,7 @@ extension RegionWorld {
   func truth(of term: Term) -> Int? { terms.lastIndex { $0.term == term } }
   /// Has each mini-transaction of a Region's machine judged.
   func watch(_ region: SimulatedRegion) {
+    region.volume.ignoresOtherReaders = hostBug == .keepOpeningForOtherHosts
     region.volume.onCommit = { [unowned self, unowned region] transaction, isWhole in
       if let transaction { checkSize(of: transaction, region) }
       judge(region, isSaidWhole: isWhole)
@@ -58,7 +60,7 @@ extension RegionWorld {
       return checkLog(of: region, against: terms[i].volume, after: LSN(last.lsn))
     }
     if before?.unapplied == 0 { spoolBegins(in: region) }
-    if pages != region.pages, isSaidWhole || region.volume.hasReaders {
+    if pages != region.pages, isSaidWhole || region.volume.hasReaders || region.volume.hasOtherReaders {
       fail("incomplete: the pages of \(region.name) are read while its spool is applied")
     }
   }

@@ -14,12 +14,18 @@ extension RegionWorld {
     for _ in 0..<Self.episodes {
       guard violation == nil, let primary else { return }
       let secondary = regions.filter { $0 !== primary }[chance.index(regions.count - 1)]
-      switch chance.below(12) {
+      switch chance.below(14) {
       case 0: copyAnew(secondary, from: primary)
       case 1: rejoin(primary, with: secondary)
       case 2: switchOver(from: primary, to: secondary)
       case 3: lose(primary)
       case 4, 5: restart(secondary, following: primary)
+      case 6: loseHolder(of: secondary)
+      case 7:
+        // The next host must not acknowledge more than the recovery point allows.
+        if chance.chance(1, in: 2) { isolate(primary) }
+        pass(milliseconds: chance.below(300))
+        loseHolder(of: primary)
       default: storm()
       }
       settle()
@@ -70,6 +76,7 @@ extension RegionWorld {
     for region in regions {
       if isDetached(region) { wipe(region, milliseconds: 0) }
       (region.downUntil, region.volume.callsLeft, region.order) = (min(region.downUntil, now), nil, nil)
+      for host in region.hosts { (host.downUntil, host.cutOffUntil) = (.zero, .zero) }
     }
     // Packets that were delayed arrive before this instant.
     let start = now.advanced(byMilliseconds: 700)
@@ -158,7 +165,8 @@ extension RegionWorld {
     pass(milliseconds: 2000) { !old.isPrimary }
     guard !old.isPrimary else { return }
     new.volume.callsLeft = chance.index(8)
-    if !pass(milliseconds: 2000, until: { new.isPrimary }) {
+    for region in [old, new] where chance.chance(1, in: 3) { strike(region.holder, in: region, milliseconds: 10_000) }
+    if !pass(milliseconds: 5000, until: { new.isPrimary }) {
       fail("no progress: the new primary \(new.name) does not start")
     }
   }
@@ -198,7 +206,7 @@ extension RegionWorld {
   }
   private func strike(_ region: SimulatedRegion) {
     let other = regions.filter { $0 !== region }[chance.index(regions.count - 1)]
-    switch chance.below(24) {
+    switch chance.below(28) {
     case 0..<2: isolate(region)
     case 2:
       note("\(region.name) cannot reach \(other.name)")
@@ -212,11 +220,14 @@ extension RegionWorld {
       crash(region, milliseconds: chance.below(chance.chance(1, in: 3) ? 2000 : 50))
     case 14..<16:
       note("\(region.name) reopens its volume")
-      close(region)
+      if region.isOpen { close(region) }
     case 16: if canSpare(region) { wipe(region, milliseconds: chance.below(300)) }
     case 17..<20: order(.switchover(to: region.name), primary === region ? nil : primary)
     case 20..<22: order(.failover, region)
     case 22: for each in [region, other] { order(.failover, each) }
+    case 23..<27:
+      let host = chance.chance(2, in: 3) ? region.holder : region.hosts[chance.index(region.hosts.count)]
+      strike(host, in: region, milliseconds: chance.below(4000))
     default: order(.detach, region)
     }
   }

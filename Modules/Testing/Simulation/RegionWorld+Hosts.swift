@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisGlobal
+import BorealisLeadership
 import BorealisVolume
 import BorealisWire
 
@@ -12,6 +13,9 @@ extension RegionWorld {
   func turn(_ region: SimulatedRegion) {
     guard now >= region.downUntil else { return }
     region.volume.now = now
+    assignWriter(in: region)
+    for host in region.hosts where now >= host.downUntil { drive(host, in: region) }
+    guard let holder = region.holder, now >= holder.cutOffUntil else { return region.inbox = [] }
     do throws(VolumeError) {
       var machine = if let opened = region.machine.take() { opened } else { try open(region) }
       try obey(region, &machine)
@@ -19,9 +23,13 @@ extension RegionWorld {
       if machine.isPrimary { try lead(region, &machine) }
       if let state = machine.state {
         region.volume.hasReaders = state.isWhole
+        if region.hosts.count > 1, state.isWhole, !state.isPrimary, state.position?.term == state.record.term {
+          region.volume.hasOtherReaders = true
+        }
         if now.nanoseconds % 100_000_000 == 0 { tellOthers(.record(state.record), from: region) }
       }
-      region.machine = machine
+      // As in production, each opening gets a new machine.
+      region.machine = exchange(&region.volume.hasReopened, with: false) ? nil : machine
     } catch {
       if error.code != .unavailable { fail("error: \(region.name): \(error)") }
       counts.failedCalls += 1
@@ -36,6 +44,7 @@ extension RegionWorld {
   // MARK: Openings
 
   private func open(_ region: SimulatedRegion) throws(VolumeError) -> Machine {
+    region.isOpen = true
     var machine = try Machine(region.name, on: region.volume, limits: limits, seed: chance.next())
     if terms.isEmpty {
       try machine.found(at: region.name)
@@ -43,7 +52,11 @@ extension RegionWorld {
       identity = machine.state?.record.identity ?? 0
     }
     if region.gate == nil {
-      region.gate = (RecoveryGate(after: region.volume.vdl), machine.isPrimary ? machine.state?.record.term : nil)
+      let isOpen = hostBug == .startWithOpenGate && region.hosts.count > 1
+      region.gate = (
+        isOpen ? RecoveryGate() : RecoveryGate(after: region.volume.vdl),
+        machine.isPrimary ? machine.state?.record.term : nil
+      )
     }
     // That is only a hint, which nothing may depend on.
     if machine.isPrimary, chance.chance(1, in: 2) { tellOthers(.reopened, from: region) }
@@ -51,26 +64,26 @@ extension RegionWorld {
   }
   /// Ends the engine and the opening; the process goes on, and keeps what has arrived.
   func close(_ region: SimulatedRegion) {
-    (region.machine, region.waiters, region.switchover) = (nil, [], nil)
+    (region.machine, region.waiters, region.switchover, region.isOpen) = (nil, [], nil, false)
     region.volume.recover()
   }
-  /// Ends the process.
+  /// Ends the processes of all hosts.
   func crash(_ region: SimulatedRegion, milliseconds: UInt64) {
-    close(region)
-    (region.gate, region.inbox, region.order) = (nil, [], nil)
+    release(region)
+    for host in region.hosts { restart(host) }
+    region.order = nil
     region.downUntil = now.advanced(byMilliseconds: milliseconds)
   }
 
   // MARK: Roles
 
   private func obey(_ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
+    if region.holder?.role.state == .holding, let later = region.later.take() { try hear(later, region, &machine) }
     guard let order = region.order.take(), machine.state?.position != nil else { return }
     switch order {
     case .switchover(let target):
       guard machine.isPrimary else { return }
-      close(region)
-      machine = try open(region)
-      region.switchover = (target, region.volume.vdl, now.advanced(byMilliseconds: 1500))
+      region.switchover = (target, nil, now.advanced(byMilliseconds: 1500))
     case .reopen:
       close(region)
       machine = try open(region)
@@ -81,9 +94,8 @@ extension RegionWorld {
   private func hear(_ record: GlobalRecord, _ region: SimulatedRegion, _ machine: inout Machine) throws(VolumeError) {
     if let own = machine.state?.record {
       guard record.supersedes(own) else { return }
-      if machine.isPrimary, record.term > own.term {
-        close(region)
-        machine = try open(region)
+      if machine.isPrimary, record.term > own.term, region.holder?.role.state != .holding {
+        return region.later = record
       }
     } else if record.identity != identity || !record.members.contains(where: { $0.name == region.name }) {
       return
@@ -100,7 +112,10 @@ extension RegionWorld {
         }
       }
     }
-    guard let (target, lsn, deadline) = region.switchover else { return runEngine(region, machine) }
+    guard region.holder?.role.state == .holding else { return runEngine(region, machine) }
+    guard let (target, end, deadline) = region.switchover else { return }
+    let lsn = end ?? region.volume.vdl
+    region.switchover?.lsn = lsn
     if let position = machine.secondary(target).position, position.lsn >= lsn.value {
       region.switchover = nil
       try machine.handOver(to: target, after: lsn)

@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisGlobal
+import BorealisLeadership
 
 /// One run of two or three Regions of a global database: real machines on volumes in memory, in virtual time.
 ///
@@ -17,6 +18,7 @@ final class RegionWorld {
   private(set) var violation: String?
 
   let limits: ReplicationLimits
+  let hostBug: LeadershipBug?
   let pageSize: Int
   /// Whether gaps are wide enough for two starts of a secondary, and it takes mini-transactions of any size.
   let isRoomy: Bool
@@ -42,7 +44,8 @@ final class RegionWorld {
   /// Directions in which nothing arrives.
   var cuts: [(from: String, to: String)] = []
 
-  init(seed: UInt64, bug: GlobalBug?, isVerbose: Bool) {
+  init(seed: UInt64, bug: GlobalBug?, hostBug: LeadershipBug?, isVerbose: Bool) {
+    self.hostBug = hostBug
     var chance = DeterministicGenerator(seed: seed)
     var limits = ReplicationLimits()
     (limits.parcelBytes, limits.windowBytes) = (256 << chance.index(4), 4096 << chance.index(3))
@@ -58,7 +61,8 @@ final class RegionWorld {
     latency = chance.within(1_000_000...40_000_000)
     (self.chance, digest, story) = (chance, TraceDigest(seed: seed), Story(capacity: 40, isVerbose: isVerbose))
     for name in ["a", "b", "c"].prefix(2 + self.chance.index(2)) {
-      let region = SimulatedRegion(name, on: makeVolume())
+      let region = SimulatedRegion(name, on: makeVolume(), hosts: self.chance.chance(1, in: 2) ? 3 : 1)
+      for host in region.hosts { restart(host) }
       watch(region)
       regions.append(region)
     }
@@ -68,7 +72,7 @@ final class RegionWorld {
   }
   /// One line on what the seed has drawn.
   var summary: String {
-    "\(regions.count) Regions, pages of \(pageSize) bytes, replication batches of \(limits.parcelBytes), mini-transactions of"
+    "Regions of \(regions.map(\.hosts.count)) hosts, pages of \(pageSize) bytes, replication batches of \(limits.parcelBytes), mini-transactions of"
       + " \(limits.transactionBytes), latency \(latency / 1_000_000) ms, recovery point "
       + (recoveryPoint.map { "\($0 / 1_000_000) ms" } ?? "none")
   }

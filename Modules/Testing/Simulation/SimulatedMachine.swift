@@ -43,6 +43,7 @@ class SimulatedProcess {
 final class SimulatedHost: SimulatedProcess {
   var roll: FailureDetector
   var lease: WriterLease
+  var role: RoleController
   /// What it has told the others last.
   var state: HostState
   /// Whether it is of a release whose envelopes name no opening.
@@ -52,20 +53,16 @@ final class SimulatedHost: SimulatedProcess {
   /// Its writer, from the beginning of the opening.
   var writer: SimulatedWriter?
   var readers: [SimulatedReader] = []
-  /// Whether it reads the store in order to open the volume.
-  var isConfirming = false
-  /// The appointment under which it began its last opening, and when.
-  var attempt: (appointment: WriterAssignment?, at: Instant) = (nil, .zero)
-  /// Whether that opening has ended well.
+  /// When it began its last opening, and whether that has succeeded.
+  var attemptedAt = Instant.zero
   var hasOpened = false
-  /// The appointment under which an opening failed or its writer was fenced; nil `retryAt` waits for another one.
-  var failure: (appointment: WriterAssignment?, retryAt: Instant?)?
   /// When the last transactions of a handover are over.
   var drainedAt: Instant?
 
   init(on machine: SimulatedMachine, nodes: Int, speaksFirstVersion: Bool, now: Instant) {
     roll = FailureDetector(now: now)
     lease = WriterLease(host: machine.name, now: now)
+    role = RoleController(host: machine.name)
     state = HostState(name: machine.name)
     state.tier = machine.tier
     answers = Array(repeating: nil, count: nodes)

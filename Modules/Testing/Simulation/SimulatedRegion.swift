@@ -1,7 +1,20 @@
 import BorealisCore
 import BorealisGlobal
+import BorealisLeadership
 
-/// A Region: its volume, and the process that hosts its machine and, on the primary, an engine.
+/// One host of a Region.
+final class SimulatedRegionHost {
+  let name: String
+  var role: RoleController
+  /// The last writer assignment that it has learned.
+  var assignment: WriterAssignment?
+  /// Until when it does not run, and until when it reaches neither the store nor the storage nodes.
+  var (downUntil, cutOffUntil) = (Instant.zero, Instant.zero)
+
+  init(_ name: String) { (self.name, role) = (name, RoleController(host: name)) }
+}
+
+/// A Region: its volume, its hosts, and the machine and the engine of the host that holds the volume.
 final class SimulatedRegion {
   /// What one Region sends another.
   enum Packet {
@@ -18,13 +31,23 @@ final class SimulatedRegion {
   }
   let name: String
   var volume: SimulatedRegionVolume
+  let hosts: [SimulatedRegionHost]
+  /// The host that has opened the volume last, until it closes it.
+  var holder: SimulatedRegionHost?
+  /// The assignment in the Region's store, and its failover controller.
+  var assignment: WriterAssignment
+  var policy = FailoverPolicy(now: .zero)
+  /// Whether the current opening has been used.
+  var isOpen = false
+  /// A record of a later term, which waits until the writer has stopped.
+  var later: GlobalRecord?
   /// Nil while the volume is not open.
   var machine: RegionMachine<SimulatedRegionVolume>?
   var downUntil = Instant.zero
   var inbox: [(from: String, packet: Packet)] = []
   var order: Order?
-  /// The switchover for which its engine has ended.
-  var switchover: (target: String, lsn: LSN, deadline: Instant)?
+  /// The switchover in progress, with the last LSN once the engine has stopped.
+  var switchover: (target: String, lsn: LSN?, deadline: Instant)?
   /// The gate of the process, and the term for which it was made; nil until the process has opened the volume.
   var gate: (gate: RecoveryGate, term: Term?)?
   /// Commits of the engine that are not acknowledged yet, in order.
@@ -35,7 +58,10 @@ final class SimulatedRegion {
   /// Changes of pages that it was sent in sessions with a comparison.
   var pagesSent = 0
 
-  init(_ name: String, on volume: SimulatedRegionVolume) {
+  init(_ name: String, on volume: SimulatedRegionVolume, hosts count: Int) {
+    hosts = (1...count).map { SimulatedRegionHost("\(name)\($0)") }
+    assignment = WriterAssignment(term: 1, host: hosts[0].name)
+    hosts[0].assignment = assignment
     (self.name, self.volume, pages) = (name, volume, volume.head.pages)
   }
 

@@ -62,6 +62,7 @@ extension SimulatedRegionVolume {
     holdLog(after: [])
     leaveGapsAnew()
     (hasReaders, waitingWrite, isMirroring) = (false, nil, count != nil)
+    (hasOtherReaders, needsOpening) = (false, false)
     for (point, issued) in leftovers {
       points.append(point)
       records += issued

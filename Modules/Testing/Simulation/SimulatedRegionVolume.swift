@@ -74,6 +74,12 @@ final class SimulatedRegionVolume: RegionVolume {
   var onViolation: (String) -> Void = { _ in }
   /// Whether instances read it.
   var hasReaders = false
+  /// Whether instances on other hosts follow this opening; only a new opening stops them.
+  var hasOtherReaders = false
+  /// Whether the next commit needs a new opening, and whether one was made for that reason.
+  var (needsOpening, hasReopened) = (false, false)
+  /// The planted bug `keepOpeningForOtherHosts`.
+  var ignoresOtherReaders = false
   var counts = Counts()
   var chance: DeterministicGenerator
   var records: [Record] = []
@@ -215,11 +221,15 @@ final class SimulatedRegionVolume: RegionVolume {
   func holdLog(after lsns: [LSN]) {
     hold = lsns.map { lsn in firstPlace(records.count) { records[$0].lsn > lsn } }.filter { $0 >= floor }.min()
   }
-  func stopReaders() { hasReaders = false }
+  func stopReaders() { (hasReaders, needsOpening) = (false, hasOtherReaders && !ignoresOtherReaders) }
 
   func leaveGapsAnew() { hasRecords = hasRecords.map { _ in false } }
 
   func commit(_ transaction: borrowing MiniTransaction, afterGap gap: UInt64, isWhole: Bool) throws(VolumeError) {
+    if needsOpening {
+      try openAnew()
+      hasReopened = true
+    }
     if isMirroring { onViolation("conflicting logs: the secondary commits locally outside a gap") }
     try countCall()
     issue(Self.changes(of: transaction), afterGap: gap)

@@ -9,8 +9,9 @@ extension ClusterHost {
 
   /// Hands the writer over to another host if this host runs it, so that stopping causes no unplanned failover.
   package func handOverBeforeStopping() async {
-    let isPossible = state.withLock { $0.report.state.duty == .writes && $0.storeTrouble == nil }
-    guard isPossible, !link.desk.isClosed, (try? successor(nil)) != nil else { return }
+    guard await holdsVolume, state.withLock({ $0.storeTrouble == nil }), !link.desk.isClosed,
+      (try? successor(nil)) != nil
+    else { return }
     cluster.post("handoverBeforeStop", "host \(name) hands the writer over to another host before it stops")
     let failure = await withTimeLimit(milliseconds: Self.handingOver) { [self] () -> String in
       do { _ = try await handOver(to: nil, isStopping: true) } catch { return "\(error)" }
@@ -22,9 +23,14 @@ extension ClusterHost {
       .warning)
   }
 
+  /// Whether this host runs the writer, or replicates into the volume of a secondary Region.
+  private var holdsVolume: Bool {
+    get async { await cluster.standing.writer != nil || state.withLock { $0.report.state.duty == .writes } }
+  }
+
   /// What `status` and the event say while this host is cut off.
   var cutOffMessage: String {
-    let assigned = state.withLock { $0.roll.appointment?.host } ?? name
+    let assigned = assignment?.host ?? name
     let reason =
       assigned == name
       ? "it reaches neither the cluster store nor a write quorum of storage nodes, and may have been replaced"
@@ -35,7 +41,7 @@ extension ClusterHost {
   /// Assigns the writer to another host and waits until it runs there; nil if the successor is a local instance.
   func handOver(to target: String?, isStopping: Bool = false) async throws(ManagementError) -> FailoverReport? {
     guard let keys, let next = try successor(target) else { return nil }
-    guard await cluster.standing.writer != nil, let current = state.withLock({ $0.roll.appointment }),
+    guard await holdsVolume, let current = assignment,
       current.host == name
     else {
       throw ManagementError(
@@ -60,6 +66,7 @@ extension ClusterHost {
     })
     state.withLock { $0.roll.learn(new, now: SystemClock.now) }
     changed.raise()
+    driver.wake()
     let preparedAt = SystemClock.wallClock
     while !watch.hosts.contains(where: {
       $0.report.state.appointment == new && $0.report.state.duty == .writes && $0.peer == next.peer
@@ -72,7 +79,8 @@ extension ClusterHost {
           .failed, "host \(new.host) could not start the writer; a failover controller will choose another host")
       }
     }
-    guard case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000) else {
+    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000)
+    else {
       return nil
     }
     (report.failedAt, report.detectedAt) = (askedAt, preparedAt)

@@ -46,6 +46,10 @@ public final class ClusterHost: Sendable {
       get { failover }
       set { failover = newValue }
     }
+    /// The Region of a global database that the hosts of this cluster form, or nil if they form none.
+    ///
+    /// Give all hosts the same Region name, and each its own listening address. It requires `failover`.
+    public var region: RegionHost.Options?
     /// Is told of the storage nodes before any instance starts.
     package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
 
@@ -61,8 +65,6 @@ public final class ClusterHost: Sendable {
     var report: HostReport
     var lease: WriterLease
     var remotes: [RemoteInstance] = []
-    /// The writer of another host as it was heard last, for the report of a failover.
-    var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
     var storeTrouble: String?
     /// Why this host last failed to start the writer; nil once any host runs one.
     var writerFailure: String?
@@ -78,6 +80,9 @@ public final class ClusterHost: Sendable {
   public let cluster: Cluster
   /// The host's name.
   public let name: String
+  /// This host's part of its Region, for operations on the global database; nil if the cluster is not a Region.
+  public let region: RegionHost?
+  let driver: RoleDriver
   let link: NodeLink
   let watch: HostWatch
   let keys: ClusterKeys?
@@ -94,17 +99,31 @@ public final class ClusterHost: Sendable {
   let desk = Guarded<ManagementService?>(nil)
   private let sql: SQLService
 
-  private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?) {
+  private init(_ cluster: Cluster, _ options: Options, _ link: NodeLink, _ keys: ClusterKeys?, regionDesk: RPCEndpoint?)
+  {
     (self.cluster, name, self.link, self.keys) = (cluster, options.name, link, keys)
+    let driver = RoleDriver(cluster, name: options.name)
+    self.driver = driver
+    var part: HostReport.Region?
+    if let options = options.region, let regionDesk, let gate = cluster.configuration.storage.volume.gate {
+      region = RegionHost(driver, options, regionDesk, gate, hasOtherHosts: true)
+      part = HostReport.Region(name: options.name, address: regionDesk.transport.address?.description ?? "")
+    } else {
+      region = nil
+    }
     secrets = SecretReplica(of: cluster)
     monitor = FleetMonitor(options.failover?.store) { cluster.post($0, $1, level: $2) }
     var own = HostState(name: name)
     own.isCandidate = keys != nil
     let address = link.desk.transport.address?.description
-    let report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
+    var report = HostReport(state: own, startedAt: SystemClock.wallClock, address: address)
+    report.region = part
     state = Guarded(State(report: report, lease: WriterLease(host: name, now: SystemClock.now)))
     sql = SQLService(cluster)
-    watch = HostWatch(link) { [sql] sender, report in sql.claim(report.sessions, of: sender) }
+    watch = HostWatch(link) { [sql] sender, report, isNews in
+      sql.claim(report.sessions, of: sender)
+      if isNews { driver.wake() }
+    }
   }
 
   /// Starts a host.
@@ -131,6 +150,9 @@ public final class ClusterHost: Sendable {
       throw .refused(
         "other hosts cannot connect to the wildcard address \(listening); listen on a specific address of this machine")
     }
+    guard options.region == nil || options.failover != nil else {
+      throw .refused("a host of a Region must be able to run the writer; set its failover options")
+    }
     let identifier = configuration.identifier
     // The readers of a server need its secrets, which an application does not get.
     let needsSecrets = configuration.engine is any SecretKeepingEngine
@@ -142,14 +164,17 @@ public final class ClusterHost: Sendable {
       } catch { throw .storage(StorageBackendError(error)) }
     })
     let keys = options.failover.map { ClusterKeys($0.store, cluster: identifier) }
+    var regionDesk: RPCEndpoint?
     do throws(ClusterError) {
+      if let region = options.region { regionDesk = try await RegionHost.listen(region, cluster: identifier) }
       let cluster = try await Cluster.startAsHost(
         prepared(configuration, options, link, keys), defaultEngine: SQLiteEngine(), observedBy: start)
-      let host = ClusterHost(cluster, options, link, keys)
+      let host = ClusterHost(cluster, options, link, keys, regionDesk: regionDesk)
       try await host.begin()
       return host
     } catch {
       link.desk.close()
+      regionDesk?.close()
       throw error
     }
   }
@@ -160,10 +185,7 @@ public final class ClusterHost: Sendable {
   {
     var configuration = described
     configuration.hostName = options.name
-    // Roles are not the configuration's to give; without a writer in it one more instance would be added.
-    if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
-      configuration.instances[0].role = .writer
-    }
+    if options.region != nil { configuration.storage.volume.gate = CommitGate() }
     configuration.storage.place = StorageLocation(options.nodes.joined(separator: ",")) {
       storage throws(StorageBackendError) in
       do throws(MachinesError) {
@@ -196,9 +218,11 @@ public final class ClusterHost: Sendable {
       _ = WorkerThread("host store") { [self] in while !desk.isClosed { readAppointment(keys, thenWait: true) } }
     }
     startMonitoring()
-    let duty = Task { await HostRoleController(self).run() }
+    region?.serve()
+    let running = Task { await driver.run(host: self, region: region) }
     await cluster.setAtEnd { [self] in
-      duty.cancel()
+      running.cancel()
+      region?.end()
       self.desk.withLock { $0 = nil }
       sql.closeAll()
       for remote in state.withLock({ $0.remotes }) { remote.terminate() }
@@ -213,6 +237,8 @@ public final class ClusterHost: Sendable {
     await cluster.stop()
   }
 
+  /// The highest writer assignment that this host knows.
+  var assignment: WriterAssignment? { state.withLock { $0.roll.appointment } }
   /// Whether a process of the same name runs that has begun earlier.
   var hasTwin: Bool {
     let (now, own) = (SystemClock.now, state.withLock { $0.report.startedAt })
@@ -234,6 +260,7 @@ public final class ClusterHost: Sendable {
       state.toldReason = report.appointment
       return true
     }
+    if isNews { driver.wake() }
     guard isNews, let appointment = report.appointment, let reason = report.reason else { return }
     cluster.tell(
       "the writer is assigned to host \(appointment.host): \(reason)", appointment.term > 1 ? .warning : .info)
@@ -241,7 +268,7 @@ public final class ClusterHost: Sendable {
 
   /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.
   private func sendReports() {
-    var (next, rounds, awaitedEvidence) = (Instant.zero, 0, false)
+    var (next, rounds, awaitedEvidence, seen) = (Instant.zero, 0, false, [UInt64]())
     while !link.desk.isClosed {
       let now = SystemClock.now
       let (reachesQuorum, process) = (reachesQuorum(upTo: .max), link.desk.processReport)
@@ -265,6 +292,13 @@ public final class ClusterHost: Sendable {
       if lease.awaitsEvidence, !awaitedEvidence { storeWanted.raise() }
       awaitedEvidence = lease.awaitsEvidence
       link.desk.tell(.hostReport, report)
+      // These inputs of the driver change without a notification.
+      let heard = state.withLock { $0.roll.heard(now: now).count }
+      let inputs = [
+        report.state.appointment?.term ?? 0, lease.isExpired ? 1 : 0, UInt64(heard),
+        cluster.openedVolume?.vdl.value ?? 0,
+      ]
+      if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if now >= next {
         (next, rounds) = (now.advanced(byMilliseconds: Self.reporting), rounds + 1)
         sql.tick(isConnected: link.desk.transport.isListening)

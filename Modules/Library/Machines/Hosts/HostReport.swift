@@ -25,6 +25,13 @@ struct HostReport: Hashable, Sendable, Codable {
     var epoch: UInt32
     @Defaulted var vdl: UInt64
     var address: Address?
+    /// See `FollowedWriter.revision`.
+    var revision: UInt64?
+  }
+  /// The Region that a host is part of, and the address at which other Regions reach that host.
+  struct Region: Hashable, Sendable, Codable {
+    var name: String
+    var address: String
   }
   var state: HostState
   /// Counted up, since reports may overtake each other.
@@ -36,9 +43,36 @@ struct HostReport: Hashable, Sendable, Codable {
   /// An instance with a role that this release does not know is left out, so no endpoint routes to it.
   @TolerantList var instances: [Instance] = []
   var writer: Writer?
+  var region: Region?
+  /// What readers may follow while the host holds the volume of a secondary Region; the address is the primary's.
+  var replica: Writer?
+  /// See `Replicator.View.history`; set while the host holds the volume of a Region.
+  var history: UInt64?
   /// Its connections to instances of others, which those close when nobody names them any more.
   @Defaulted var sessions: [UInt64] = []
   var process: ProcessReport?
+}
+
+extension HostReport {
+  /// Whether the difference to an earlier report concerns roles or routing.
+  func changesRoles(since old: HostReport) -> Bool {
+    (state, writer?.epoch, history) != (old.state, old.writer?.epoch, old.history)
+      || (replica?.epoch, replica?.revision) != (old.replica?.epoch, old.replica?.revision)
+      || !instances.elementsEqual(old.instances) {
+        ($0.run, $0.role, $0.isAvailable, $0.isDraining) == ($1.run, $1.role, $1.isAvailable, $1.isDraining)
+      }
+  }
+}
+
+extension HostReport.Writer {
+  init(_ writer: FollowedWriter) {
+    self.init(
+      epoch: writer.epoch.value, vdl: writer.vdl.value, address: writer.address.map(HostReport.Address.init),
+      revision: writer.revision == 0 ? nil : writer.revision)
+  }
+  var followed: FollowedWriter {
+    FollowedWriter(epoch: VolumeEpoch(epoch), vdl: LSN(vdl), address: address?.value, revision: revision ?? 0)
+  }
 }
 
 extension HostReport.Instance {

@@ -19,15 +19,19 @@ final class HostWatch: Sendable {
   private let link: NodeLink
   private let heard = Guarded<[PeerID: Heard]>([:])
 
-  /// - Parameter onReport: called with each report, on a connection's thread; it must not block.
-  init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport) -> Void = { _, _ in }) {
+  /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
+  init(_ link: NodeLink, onReport: @escaping @Sendable (PeerID, HostReport, Bool) -> Void = { _, _, _ in }) {
     self.link = link
     link.desk.listen(to: .hostReport) { [heard] (sender, report: HostReport) in
-      heard.withLock { heard in
-        guard heard[sender].map({ $0.report.number < report.number }) ?? (heard.count < Self.hostsMax) else { return }
+      let isNews = heard.withLock { heard in
+        let old = heard[sender]?.report
+        guard old.map({ $0.number < report.number }) ?? (heard.count < Self.hostsMax) else { return false }
         heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
+        // The readers' lag is measured against the position of the volume.
+        return old.map { report.changesRoles(since: $0) || (report.writer, report.replica) != ($0.writer, $0.replica) }
+          ?? true
       }
-      onReport(sender, report)
+      onReport(sender, report, isNews)
     }
   }
 

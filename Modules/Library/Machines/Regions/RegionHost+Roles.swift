@@ -66,7 +66,7 @@ extension RegionHost {
   package func forward(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply? {
     switch request {
     case .global(let request): return try await handle(request)
-    case .failover where replicator.view.state?.isPrimary != true:
+    case .failover where record?.primary != name:
       throw ManagementError(
         .refused, "\(name) is a secondary Region; run `borealis global switchover` to make it the primary")
     default: return nil
@@ -75,7 +75,7 @@ extension RegionHost {
   /// Carries a request out, in the Region whose affair it is.
   private func handle(_ request: GlobalRequest) async throws(ManagementError) -> ManagementReply {
     if request == .status { return .global(status) }
-    let record = try joined().record
+    let record = if let record = holder?.report.record { record } else { try joined().record }
     switch request {
     case .switchover(let wanted):
       let target = try successor(wanted ?? (record.primary == name ? nil : name), record)
@@ -92,6 +92,9 @@ extension RegionHost {
   }
   private func joined() throws(ManagementError) -> RegionState {
     guard let state = replicator.view.state else {
+      guard record == nil else {
+        throw ManagementError(.refused, "the writer of \(name) is moving to another host; try again in a moment")
+      }
       throw ManagementError(.refused, "\(name) has not joined the global database yet")
     }
     return state
@@ -105,7 +108,7 @@ extension RegionHost {
   private func ask(_ region: String, _ request: GlobalRequest, _ record: GlobalRecord) async throws(ManagementError)
     -> ManagementReply
   {
-    guard region != name else { return try await carryOut(request) }
+    guard region != name || holder != nil else { return try await carryOut(request) }
     try check(region, isIn: record)
     guard let other = watch.member(region, of: record) else {
       let advice = region == record.primary ? "; if it is lost, run `borealis global failover`" : ""
@@ -158,13 +161,13 @@ extension RegionHost {
     case .detach(let region): return .done(try await leave(region ?? name, state))
     case .switchover(let target):
       (successor, loss) = (target ?? name, nil)
-      try await duty.serialized(self) { [successor] in try await handOver(to: successor) }
+      try await driver.serialized { [successor] in try await handOver(to: successor) }
     case .failover(_, let allowsLoss):
       (successor, loss) = (name, try describeLoss(state))
       guard allowsLoss else {
         throw ManagementError(.refused, "a failover to \(name) needs --allow-data-loss. \(loss ?? "")")
       }
-      try await duty.serialized(self) {
+      try await driver.serialized {
         try await replicator.perform { machine throws(VolumeError) in try machine.promote() }
       }
     }
@@ -208,8 +211,7 @@ extension RegionHost {
     // Clients go on for as long as the successor is far behind.
     try await awaitCommits(in: successor, upTo: replicator.view.vdl)
     let following = replicator.view.secondaries.filter { $0.value.isConnected && $0.value.position != nil }.keys
-    await duty.standDown(self, isOrderly: true)
-    try await cluster.openForFollowing()
+    try await driver.stopWriter()
     guard let end = cluster.openedVolume?.vdl else { throw ClusterError.stopped }
     try await awaitCommits(in: successor, upTo: end)
     // Any other secondary that lacks a commit now has to compare all its pages with the successor's.
@@ -241,7 +243,7 @@ extension RegionHost {
     }
     guard state.position != nil else { throw ManagementError(.refused, "\(name) has not finished its initial copy") }
     let address = report.address
-    try await duty.serialized(self) {
+    try await driver.serialized {
       try await replicator.perform { machine throws(VolumeError) in try machine.found(at: address) }
     }
     // It is asked once this Region no longer says that it is a member, which would have it taken in again.

@@ -13,7 +13,8 @@ import BorealisSystem
 ///     try await region.cluster.reader.rows("…")       // here, and it shows that commit
 ///
 /// The Region's volume records whether it is the primary or a secondary. There is no automatic failover between
-/// Regions: only `switchover(to:)` and `failover(to:allowingLoss:)` change the primary.
+/// Regions: only `switchover(to:)` and `failover(to:allowingLoss:)` change the primary. For a Region of several hosts,
+/// set `ClusterHost.Options.region` on each of them.
 public final class RegionHost: Sendable {
   /// The identity of a Region, and the addresses of the others.
   public struct Options: Sendable {
@@ -58,6 +59,10 @@ public final class RegionHost: Sendable {
     var refusal: String?
     /// Whether it is a primary that has started and waits for a secondary.
     var isWaiting = false
+    /// Whether this process holds the Region's volume or is opening it; always true if there are no other hosts.
+    var isHolder: Bool
+    /// The record as it was last known, for the time in which no host holds the volume.
+    var lastRecord: GlobalRecord?
   }
   /// Time between two reports, in milliseconds.
   private static let reporting: UInt64 = 100
@@ -75,22 +80,26 @@ public final class RegionHost: Sendable {
   /// Answers the peers that send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
   let state: Guarded<State>
-  let duty = RegionRoleController()
+  let driver: RoleDriver
   /// Has the next report go out at once.
   let changed = ThreadSignal()
   private let sql: SQLService
 
-  private init(_ cluster: Cluster, _ options: Options, _ desk: RPCEndpoint, _ gate: CommitGate) {
-    (self.cluster, self.options, self.desk, self.gate) = (cluster, options, desk, gate)
+  init(_ driver: RoleDriver, _ options: Options, _ desk: RPCEndpoint, _ gate: CommitGate, hasOtherHosts: Bool) {
+    let cluster = driver.cluster
+    (self.cluster, self.driver, self.options, self.desk, self.gate) = (cluster, driver, options, desk, gate)
     let engine = cluster.configuration.engine ?? SQLiteEngine()
     secrets = SecretReplica(of: cluster)
     let report = RegionReport(
       name: options.name, address: desk.transport.address?.description ?? "", cluster: cluster.identifier,
       engine: engine.name, pageSize: cluster.configuration.storage.nodes.pageSize)
-    state = Guarded(State(report: report))
+    state = Guarded(State(report: report, isHolder: !hasOtherHosts))
     sql = SQLService(cluster)
-    watch = RegionWatch(desk) { [sql] sender, report in sql.claim(report.sessions, of: sender) }
-    replicator = Replicator(options.name, cluster, gate, desk, watch)
+    watch = RegionWatch(desk) { [sql] sender, report, isNews in
+      sql.claim(report.sessions, of: sender)
+      if isNews { driver.wake() }
+    }
+    replicator = Replicator(options.name, driver, gate, desk, watch, hasOtherHosts: hasOtherHosts)
   }
 
   /// Starts a Region.
@@ -107,20 +116,27 @@ public final class RegionHost: Sendable {
   public static func start(
     _ configuration: ClusterConfiguration, _ options: Options, observedBy start: ClusterStart = ClusterStart()
   ) async throws(ClusterError) -> RegionHost {
+    let desk = try await listen(options, cluster: configuration.identifier)
+    let host = try await begin(configuration, options, on: desk, observedBy: start)
+    try await host.awaitRole(start)
+    return host
+  }
+  /// Checks the options, and opens the endpoint for other Regions.
+  static func listen(_ options: Options, cluster: String) async throws(ClusterError) -> RPCEndpoint {
+    if let problem = IdentifierRules.problem(of: options.name) {
+      throw .refused("'\(options.name)' is not a valid Region name: it \(problem)")
+    }
     if ["0.0.0.0", "::"].contains((try? TCPAddress(options.listening))?.host) {
       throw .refused(
         "other Regions cannot connect to the wildcard address \(options.listening); listen on a specific address of this machine"
       )
     }
-    let desk = try await onThread(throwing: { () throws(ClusterError) in
+    return try await onThread(throwing: { () throws(ClusterError) in
       do {
         _ = try options.following.map(TCPAddress.init)
-        return try RPCEndpoint(cluster: configuration.identifier, options.security, listening: options.listening)
+        return try RPCEndpoint(cluster: cluster, options.security, listening: options.listening)
       } catch { throw .refused("\(error)") }
     })
-    let host = try await begin(configuration, options, on: desk, observedBy: start)
-    try await host.awaitRole(start)
-    return host
   }
   /// Starts a Region on a desk, which ends with it; it returns before the Region has a role.
   static func begin(
@@ -131,36 +147,38 @@ public final class RegionHost: Sendable {
     var configuration = described
     let gate = CommitGate()
     configuration.storage.volume.gate = gate
-    // Roles are not the configuration's to give; without a writer in it one more instance would be added.
-    if !configuration.instances.isEmpty, !configuration.instances.contains(where: { $0.role == .writer }) {
-      configuration.instances[0].role = .writer
-    }
     do throws(ClusterError) {
       if let problem = IdentifierRules.problem(of: options.name) {
         throw .refused("'\(options.name)' is not a valid Region name: it \(problem)")
       }
       let cluster = try await Cluster.startAsHost(configuration, defaultEngine: SQLiteEngine(), observedBy: start)
-      let host = RegionHost(cluster, options, desk, gate)
-      await host.serve()
+      let host = RegionHost(RoleDriver(cluster, name: options.name), options, desk, gate, hasOtherHosts: false)
+      host.serve()
+      let running = Task { await host.driver.run(host: nil, region: host) }
+      await cluster.setAtEnd {
+        running.cancel()
+        host.end()
+      }
       return host
     } catch {
       desk.close()
       throw error
     }
   }
-  private func serve() async {
+  /// Starts to answer other Regions and to send reports.
+  func serve() {
     desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
     desk.serve(.region) { [self] (request: RegionRequest) in await answer(request) }
     cluster.setForwarded { [self] in await awaitForwarded(milliseconds: $0) }
     _ = WorkerThread("region report") { [self] in sendReports() }
-    let running = Task { await duty.run(self) }
-    await cluster.setAtEnd { [self] in
-      running.cancel()
-      sql.closeAll()
-      state.withLock { $0.remote.take() }?.terminate()
-      desk.close()
-      gate.forgetWaiting()
-    }
+  }
+  /// Closes all connections to other Regions, after the cluster has stopped.
+  func end() {
+    sql.closeAll()
+    state.withLock { $0.remote.take() }?.terminate()
+    desk.close()
+    replicator.wake()
+    gate.reset()
   }
   /// Waits until it has joined, or has a writer; ends the Region where that will not be.
   func awaitRole(_ start: ClusterStart) async throws(ClusterError) {
@@ -189,10 +207,28 @@ public final class RegionHost: Sendable {
 
   // MARK: Reports
 
-  /// What the others would be told now.
-  var report: RegionReport {
-    let (view, now) = (replicator.view, SystemClock.wallClock)
-    var report = state.withLock { $0.report }
+  /// The other host of this Region that holds its volume; nil if this process does, or no reachable host does.
+  var holder: RegionWatch.Heard? {
+    guard !state.withLock({ $0.isHolder }), let own = desk.transport.address?.description else { return nil }
+    return watch.present.filter {
+      $0.report.name == name && $0.report.record != nil && $0.report.address.split(separator: ",").contains(own[...])
+    }.max { $0.report.epoch < $1.report.epoch }
+  }
+  /// The latest report of this Region, from the process that holds its volume.
+  var report: RegionReport { holder?.report ?? ownReport }
+  /// The record of the global database, as far as this process knows it.
+  var record: GlobalRecord? {
+    holder?.report.record ?? replicator.view.state?.record ?? state.withLock { $0.lastRecord }
+  }
+  /// The primary, if it is another Region, is reachable, and is in the same term as this one.
+  var primary: RegionWatch.Heard? {
+    guard let record, record.primary != name, let other = watch.member(record.primary, of: record) else { return nil }
+    return other.report.record?.term == record.term ? other : nil
+  }
+  private var ownReport: RegionReport {
+    var (report, isHolder) = state.withLock { ($0.report, $0.isHolder) }
+    let (view, now) = (isHolder ? replicator.view : Replicator.View(), SystemClock.wallClock)
+    if !isHolder { report.joining = nil }
     (report.record, report.position) = (view.state?.record, view.state?.position)
     (report.epoch, report.vdl, report.extentPages) = (view.epoch?.value ?? 0, view.vdl.value, view.extentPages)
     report.secondaries = view.secondaries.reduce(into: [:]) { all, one in
@@ -209,10 +245,14 @@ public final class RegionHost: Sendable {
     return report
   }
   private func sendReports() {
-    var next = Instant.zero
+    var (next, seen) = (Instant.zero, [UInt64]())
     while !desk.isClosed {
       state.withLock { $0.report.number += 1 }
+      let report = ownReport
       desk.tell(.regionReport, report)
+      // These inputs of the driver change without a notification.
+      let inputs = [report.vdl, report.areCommitsWaiting ? 1 : 0] + watch.present.map(\.peer.value)
+      if Swift.exchange(&seen, with: inputs) != inputs { driver.wake() }
       if SystemClock.now >= next {
         next = SystemClock.now.advanced(byMilliseconds: Self.reporting)
         sql.tick(isConnected: desk.transport.isListening)
@@ -224,7 +264,7 @@ public final class RegionHost: Sendable {
   // MARK: Forwarded commits
 
   func noteForwarded(_ lsn: LSN, in term: Term) {
-    guard term == replicator.view.state?.record.term else { return }
+    guard term == record?.term else { return }
     state.withLock { state in
       if state.forwarded.map({ $0.term != term || $0.lsn < lsn }) ?? true { state.forwarded = (term, lsn, nil) }
     }
@@ -234,13 +274,13 @@ public final class RegionHost: Sendable {
     if let here { return here }
     let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     repeat {
-      let view = replicator.view
+      let (view, other) = (replicator.view, holder?.report)
+      let (position, current) = (other?.position ?? view.state?.position, (other?.record ?? view.state?.record)?.term)
       // A later term has all that is left of the one before.
-      if let position = view.state?.position, position.term != term || position.lsn >= lsn.value,
-        position.term == view.state?.record.term
-      {
-        state.withLock { if $0.forwarded?.term == term, $0.forwarded?.lsn == lsn { $0.forwarded?.here = view.vdl } }
-        return view.vdl
+      if let position, position.term != term || position.lsn >= lsn.value, position.term == current {
+        let vdl = other.map { LSN($0.vdl) } ?? view.vdl
+        state.withLock { if $0.forwarded?.term == term, $0.forwarded?.lsn == lsn { $0.forwarded?.here = vdl } }
+        return vdl
       }
       guard (try? await Task.sleep(for: .milliseconds(1))) != nil else { break }
     } while SystemClock.now < deadline

@@ -1,8 +1,11 @@
 import Borealis
 import BorealisGlobal
 import BorealisSystem
+import BorealisTCP
 
 /// What a Region tells all others, ten times a second and whenever its role changes.
+///
+/// Every host of a Region sends one, but only that of the host which holds the volume has a record.
 struct RegionReport: Sendable, Codable {
   /// A secondary, as its primary sees it.
   struct Secondary: Sendable, Codable {
@@ -12,7 +15,8 @@ struct RegionReport: Sendable, Codable {
     @Defaulted var bytesSent: UInt64
   }
   let name: String
-  let address: String
+  /// The addresses of its hosts, separated by commas.
+  var address: String
   /// These are alike in all Regions.
   let cluster: String
   let engine: String
@@ -38,6 +42,16 @@ struct RegionReport: Sendable, Codable {
   var process: ProcessReport?
 
   var isPrimary: Bool { record?.primary == name && position?.term == record?.term }
+
+  /// Parses a list of addresses such as `address`.
+  static func addresses(in list: String) -> [TCPAddress] {
+    list.split(separator: ",").compactMap { try? TCPAddress(String($0)) }
+  }
+  /// Whether the difference to an earlier report concerns roles or routing.
+  func changesRoles(since old: RegionReport) -> Bool {
+    (record, joining, epoch, address) != (old.record, old.joining, old.epoch, old.address)
+      || (writer?.isAvailable, writer?.run) != (old.writer?.isAvailable, old.writer?.run)
+  }
 }
 
 /// What a Region asks of another one; it is answered with a `HostReply`.
@@ -67,18 +81,20 @@ final class RegionWatch: Sendable {
   private let desk: RPCEndpoint
   private let heard = Guarded<[PeerID: Heard]>([:])
 
-  /// - Parameter onReport: called with each report, on a connection's thread; it must not block.
-  init(_ desk: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport) -> Void = { _, _ in }) {
+  /// - Parameter onReport: Called with each report and whether it concerns roles or routing; it must not block.
+  init(_ desk: RPCEndpoint, onReport: @escaping @Sendable (PeerID, RegionReport, Bool) -> Void = { _, _, _ in }) {
     self.desk = desk
     desk.listen(to: .regionReport) { [heard] (sender, report: RegionReport) in
-      heard.withLock { heard in
-        guard heard[sender].map({ $0.report.number < report.number }) ?? true else { return }
+      let isNews = heard.withLock { heard in
+        let old = heard[sender]?.report
+        guard old.map({ $0.number < report.number }) ?? true else { return false }
         heard[sender] = Heard(peer: sender, report: report, at: SystemClock.now)
         if heard.count > Self.peersMax, let oldest = heard.values.min(by: { $0.at < $1.at }) {
           heard[oldest.peer] = nil
         }
+        return old.map(report.changesRoles) ?? true
       }
-      onReport(sender, report)
+      onReport(sender, report, isNews)
     }
   }
 
@@ -89,9 +105,10 @@ final class RegionWatch: Sendable {
       .filter { now < $0.at.advanced(byNanoseconds: Self.silence) && desk.transport.isListening($0.peer) }
       .sorted { ($0.report.name, $0.peer.value) < ($1.report.name, $1.peer.value) }
   }
-  /// A member of a global database, where it is not silent.
+  /// The process that has opened the volume of a member last, if it is reachable.
   func member(_ name: String, of record: GlobalRecord) -> Heard? {
-    present.first { $0.report.name == name && $0.report.record?.identity == record.identity }
+    present.filter { $0.report.name == name && $0.report.record?.identity == record.identity }
+      .max { $0.report.epoch < $1.report.epoch }
   }
   /// What a member has said last, however long ago.
   func last(_ name: String, of record: GlobalRecord) -> Heard? {

@@ -21,13 +21,18 @@ final class Replicator: Sendable {
     /// When each of them was last seen to have all that was durable, in nanoseconds since 1970.
     var caughtUpAt: [String: UInt64] = [:]
     var trouble: String?
+    /// Changes whenever the pages of a secondary are about to leave the history that readers have cached.
+    fileprivate var interruptions = UInt64.random(in: 0...UInt64.max)
+
+    /// Identifies the sequence of states that the pages go through; readers restart when it changes.
+    var history: UInt64? { state.map { $0.isPrimary ? $0.record.term.nonce : interruptions } }
   }
   /// A change of the machine; it is given nil where there is none, and returns what it has failed with.
   private typealias Job = @Sendable (inout Machine?) -> VolumeError?
   private struct Mail: Sendable {
     var messages: [(sender: PeerID, bytes: [UInt8])] = []
     var jobs: [Job] = []
-    var isOver = false
+    var (isOver, forgets) = (false, false)
   }
   /// Milliseconds between two steps of a primary that sends, between two of anybody else, and after a failure.
   private static let (sending, idling, resting): (UInt64, UInt64, UInt64) = (5, 20, 500)
@@ -42,9 +47,18 @@ final class Replicator: Sendable {
   private let mail = Guarded(Mail())
   private let published = Guarded(View())
   private let changed = ThreadSignal()
+  private let driver: RoleDriver
+  private let hasOtherHosts: Bool
+  /// The last opening that the readers of other hosts were invited to follow.
+  private let shared = Guarded<VolumeEpoch?>(nil)
+  private let reopening = Guarded(false)
 
-  init(_ name: String, _ cluster: Cluster, _ gate: CommitGate, _ desk: RPCEndpoint, _ watch: RegionWatch) {
-    (self.name, self.cluster, self.gate, self.desk, self.watch) = (name, cluster, gate, desk, watch)
+  init(
+    _ name: String, _ driver: RoleDriver, _ gate: CommitGate, _ desk: RPCEndpoint, _ watch: RegionWatch,
+    hasOtherHosts: Bool
+  ) {
+    (self.name, cluster, self.gate, self.desk, self.watch) = (name, driver.cluster, gate, desk, watch)
+    (self.driver, self.hasOtherHosts) = (driver, hasOtherHosts)
     desk.listen(to: .replication) { [mail, changed] sender, bytes in
       mail.withLock { if $0.messages.count < Self.messagesMax { $0.messages.append((sender, bytes)) } }
       changed.raise()
@@ -52,6 +66,26 @@ final class Replicator: Sendable {
     _ = WorkerThread("replication") { [self] in run() }
   }
   var view: View { published.withLock { $0 } }
+  /// Whether replication itself is opening the volume again.
+  var isReopening: Bool { reopening.withLock { $0 } }
+  /// Has the thread look for a new opening of the volume at once.
+  func wake() { changed.raise() }
+  /// Discards what was read from the volume, after it has been closed.
+  func forget() {
+    mail.withLock { $0.forgets = true }
+    published.withLock { $0 = View() }
+    changed.raise()
+  }
+  /// Returns the view, and if it is readable, guarantees that its opening will only show states of the database.
+  ///
+  /// The readers of other hosts cannot be stopped reliably, because their hosts may be unreachable. But a reader gets
+  /// the log of one opening only, so the volume is opened again before its pages become inconsistent.
+  func shareWithOtherHosts() -> View {
+    published.withLock { view in
+      if view.isReadable, let epoch = view.epoch { shared.withLock { $0 = epoch } }
+      return view
+    }
+  }
 
   /// Has the thread call the machine between two steps; the view shows the change on return.
   func perform(_ body: @escaping @Sendable (inout Machine) throws(VolumeError) -> Void) async throws(VolumeError) {
@@ -85,6 +119,10 @@ final class Replicator: Sendable {
     while !desk.isClosed {
       if pause > 0 { changed.wait(milliseconds: pause) }
       pause = Self.idling
+      if mail.withLock({ exchange(&$0.forgets, with: false) }) {
+        (opened, replicated, machine, retryAt) = (nil, nil, nil, .zero)
+        published.withLock { $0 = View() }
+      }
       let current = cluster.openedVolume.flatMap { $0.hasEnded ? nil : $0 }
       do throws(VolumeError) {
         if current !== opened || machine == nil && SystemClock.now >= retryAt {
@@ -95,6 +133,7 @@ final class Replicator: Sendable {
         try runJobs(&machine)
         guard let replicated, machine != nil else {
           mail.withLock { $0.messages = [] }
+          if current == nil { pause = Self.resting }
           continue
         }
         pause = try step(&machine!, replicated)
@@ -112,12 +151,16 @@ final class Replicator: Sendable {
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
     desk.transport.raiseFormatLevel(to: volume.metadata.formatLevel)
-    let replicated = ReplicatedVolume(volume) { [self] in
-      published.withLock { $0.isReadable = false }
+    let replicated = ReplicatedVolume(volume) { [self] epoch in
+      published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
+      driver.wake()
       blocking { [cluster] in await cluster.stopReaders() }
-    } openingAnewBy: { [cluster] () throws(VolumeError) in
+      return shared.withLock { $0 } == epoch
+    } openingAnewBy: { [cluster, reopening] () throws(VolumeError) in
+      reopening.withLock { $0 = true }
+      defer { reopening.withLock { $0 = false } }
       // The machine ends its step on the new opening, and `run` makes another one for that.
-      try blocking { () async throws(VolumeError) in
+      return try blocking { () async throws(VolumeError) in
         do throws(ClusterError) { return try await cluster.openAnew() } catch {
           throw VolumeError(.unavailable, operation: "open", detail: "\(error)")
         }
@@ -147,9 +190,10 @@ final class Replicator: Sendable {
       return mail.messages[...]
     }
     while !machine.isFull, let (peer, bytes) = messages.popFirst() {
-      guard let report = watch.report(of: peer), report.record?.identity == machine.state?.record.identity else {
-        continue
-      }
+      // A host that has lost its Region's volume may keep sending for some seconds.
+      guard let report = watch.report(of: peer), let record = machine.state?.record,
+        report.record?.identity == record.identity, watch.member(report.name, of: record)?.peer ?? peer == peer
+      else { continue }
       guard let message = RegionMessage(bytes) else {
         desk.countDropped(from: peer)
         continue
@@ -182,10 +226,10 @@ final class Replicator: Sendable {
   }
   private func publish(_ machine: Machine, _ epoch: VolumeEpoch? = nil) {
     var next = view
-    let (state, before) = (machine.state, next.state)
+    let (state, before, wasReadable) = (machine.state, next.state, next.isReadable)
     gate.update { gate in
-      // What was acknowledged before this process began is not known; in a new term nothing has been.
-      if before == nil, machine.isPrimary, epoch != nil {
+      // What another process has acknowledged is not known, and in a new term nothing has been.
+      if before == nil || hasOtherHosts, machine.isPrimary, epoch != nil {
         gate = RecoveryGate(after: next.vdl)
       } else if state?.record.term != before?.record.term {
         gate = RecoveryGate()
@@ -201,5 +245,6 @@ final class Replicator: Sendable {
       if secondary.position?.lsn ?? 0 >= next.vdl.value { next.caughtUpAt[member.name] = SystemClock.wallClock }
     }
     published.withLock { [next] in $0 = next }
+    if epoch != nil || state?.record != before?.record || next.isReadable != wasReadable { driver.wake() }
   }
 }

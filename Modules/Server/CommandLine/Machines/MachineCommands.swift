@@ -65,6 +65,7 @@ struct HostCommand: AsyncParsableCommand {
 
   @Argument(help: "This host's directory.") var directory: String
   @OptionGroup(title: "Host options") var host: Options
+  @OptionGroup(title: "Global database options") var region: HostRegionOptions
   @OptionGroup var options: ServiceOptions
 
   func run() async throws { try await options.run(in: directory, asHost: apply) }
@@ -89,6 +90,7 @@ struct HostCommand: AsyncParsableCommand {
       if file.zones.contains(name) { file.instances[i].zone = name }
     }
     file.host = ClusterFile.Host(name: name, listen: try TCPAddress(listen).description, etcd: etcd)
+    try region.apply(to: &file, hostAddress: try TCPAddress(listen))
   }
 }
 

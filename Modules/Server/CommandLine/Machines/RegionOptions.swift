@@ -7,7 +7,7 @@ import Foundation
 /// What makes a cluster a Region of a global database; these options stay.
 struct RegionOptions: ParsableArguments {
   /// The port of a Region that is given none.
-  private static let port = 7500
+  fileprivate static let port = 7500
 
   @Option(
     help: ArgumentHelp("Run the cluster as a Region with this name, which other Regions can follow.", valueName: "name")
@@ -31,7 +31,7 @@ struct RegionOptions: ParsableArguments {
   /// Gives a cluster that is to be made the name and the engine of the one that it follows; blocks.
   func ask(for first: inout FirstStartOptions, in directory: String) throws {
     guard let follow, try ClusterFile.load(from: directory).map({ $0.isBegun == true }) ?? true else { return }
-    let other = try RegionHost.describe(at: follow, security: first.machines.security.security)
+    let other = try RegionHost.describe(at: listed(follow).first ?? follow, security: first.machines.security.security)
     guard first.name ?? other.cluster == other.cluster, first.engine ?? other.engine == other.engine else {
       throw ControlError(
         "the database at \(follow) is '\(other.cluster)' with engine \(other.engine); omit --name and --engine")
@@ -59,6 +59,7 @@ struct RegionOptions: ParsableArguments {
     }
     let address = try listen.map { try TCPAddress($0).description } ?? known?.listen ?? Self.freeAddress()
     file.region = ClusterFile.Region(name: name, listen: address, follow: follow ?? known?.follow)
+    file.region?.bundle = known?.bundle
     file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }
   /// Others keep the address, so it is not left to chance at each start.
@@ -71,5 +72,53 @@ struct RegionOptions: ParsableArguments {
       return "127.0.0.1:\(port)"
     }
     throw ValidationError("no port from \(port) to \(port + 99) is free; pass --listen")
+  }
+}
+
+/// The options that make the hosts of a cluster a Region of a global database; they are saved.
+struct HostRegionOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp("The name of the Region that the hosts form. Use the same on all of them.", valueName: "name"))
+  var region: String?
+  @Option(
+    help: ArgumentHelp(
+      "The address at which other Regions reach this host. Default: that of --listen, with port \(RegionOptions.port).",
+      valueName: "address"))
+  var regionListen: String?
+  @Option(
+    help: ArgumentHelp(
+      "The key and certificates for connections to other Regions, from `borealis certs --host`. Default: those of --bundle.",
+      valueName: "file"))
+  var regionBundle: String?
+  @Option(
+    help: ArgumentHelp(
+      "Join the global database at these addresses, comma-separated, as a secondary Region. The storage nodes must be empty.",
+      valueName: "addresses"))
+  var follow: String?
+  @Flag(
+    inversion: .prefixedNo,
+    help: "When this Region starts as the primary, accept no writes until a secondary confirms that it still is.")
+  var waitForSecondary: Bool?
+
+  func apply(to file: inout ClusterFile, hostAddress: TCPAddress) throws {
+    let known = file.region
+    guard let name = region ?? known?.name else {
+      guard regionListen == nil, regionBundle == nil, follow == nil, waitForSecondary == nil else {
+        throw ValidationError("--follow, --region-listen, --region-bundle and --wait-for-secondary require --region")
+      }
+      return
+    }
+    if let known, known.name != name, file.isBegun != true {
+      throw ControlError("this host is part of Region '\(known.name)', which cannot be renamed")
+    }
+    if let problem = IdentifierRules.problem(of: name) {
+      throw ValidationError("'\(name)' is not a valid Region name: it \(problem)")
+    }
+    let standard = TCPAddress(host: hostAddress.host, port: UInt16(RegionOptions.port))
+    let address = try regionListen.map { try TCPAddress($0).description } ?? known?.listen ?? standard.description
+    let followed = try follow.map { try listed($0).map { try TCPAddress($0).description }.joined(separator: ",") }
+    file.region = ClusterFile.Region(name: name, listen: address, follow: followed ?? known?.follow)
+    file.region?.bundle = regionBundle.map { URL(fileURLWithPath: $0).standardizedFileURL.path } ?? known?.bundle
+    file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }
 }

@@ -1,0 +1,204 @@
+import BorealisCore
+
+/// Decides what one process does with the volume: follow another host, hold it for replication, or run the writer.
+///
+/// The writer assignment says which host holds the volume. In a Region of a global database, the volume then says
+/// whether that host writes or replicates. A Region in a single process is a host that is always assigned.
+///
+///     following ──▶ opening ──▶ holding ──▶ promoting ──▶ writing
+///         ▲                        │                         │
+///         └──────── demoting ◀─────┴─────────────────────────┘
+///
+/// Outside a global database, a host goes directly from `following` to `promoting`. An action that fails leads back to
+/// `following`. The caller performs each action, calls `step` meanwhile, and calls `finish` when the action has ended.
+package struct RoleController: Sendable {
+  package enum State: Sendable {
+    /// The volume is closed, and the readers follow another host.
+    case following
+    case opening
+    /// The volume is open without an engine, and replication reads or writes it.
+    case holding
+    case promoting
+    case writing
+    case demoting
+  }
+  package enum Action: Equatable, Sendable {
+    /// Open the volume without an engine.
+    case open
+    /// Open the volume and make an instance the writer.
+    case promote
+    /// Make the action in progress end soon; this is repeated until it has, and needs no `finish` of its own.
+    case cancel
+    /// Stop the writer, if there is one, and close the volume. If it is graceful, open transactions may finish.
+    case demote(isGraceful: Bool)
+  }
+  /// What an action has failed on.
+  package enum Failure: Sendable { case store, engine, other }
+  /// What a process knows of its Region, from the volume or from the host that holds it.
+  package struct Region: Sendable {
+    package enum Role: Sendable { case unknown, secondary, primary }
+    package enum Reach: Sendable { case noRegion, someRegions, allRegions }
+
+    /// What the current opening of the volume says; a volume that has not joined counts as a secondary's.
+    package var role = Role.unknown
+    /// Identifies the term of the global database, if it is known.
+    package var term: UInt64?
+    /// Whether another Region reports a later term.
+    package var isSuperseded = false
+    /// Whether a change of the Region's record is in progress, and whether that is a switchover.
+    package var (isChanging, isSwitchingOver) = (false, false)
+    /// Which of the other Regions are reachable.
+    package var reach = Reach.allRegions
+    /// Whether a primary that starts needs another Region to confirm its role.
+    package var waitsForSecondary = false
+
+    package init() {}
+  }
+  package struct Inputs: Sendable {
+    /// The highest writer assignment that the process knows.
+    package var assignment: WriterAssignment?
+    /// Whether the predecessor in a planned failover has finished, or is no longer waited for.
+    package var mayBegin = true
+    /// Whether the host must not hold the volume: its lease has expired, or an older process has its name.
+    package var isExcluded = false
+    /// Whether the writer accepts connections on this host, or on another host of the cluster.
+    package var (hasWriter, hasWriterElsewhere) = (false, false)
+    /// Whether another process has opened the volume, or no instance of this host could replace a failed writer.
+    package var hasFailed = false
+    /// Whether the volume is open; it is only considered in the state `holding`.
+    package var isOpen = true
+    /// Nil outside a global database.
+    package var region: Region?
+
+    package init(_ assignment: WriterAssignment?) { self.assignment = assignment }
+  }
+  /// The delay after a failure, which doubles up to 32 times this value while the engine fails, in milliseconds.
+  private static let retrying: UInt64 = 500
+
+  package private(set) var state = State.following
+  /// The assignment under which the process holds the volume or is opening it.
+  package private(set) var served: WriterAssignment?
+  /// How long a primary that starts waits to hear of a later term from Regions that are unreachable, in milliseconds.
+  package var listening: UInt64 = 3000
+  package var plantedBug: LeadershipBug?
+  private let host: String
+  private var inputs = Inputs(nil)
+  /// Whether the process has begun to give the volume up, which it completes even if it is assigned again.
+  private var isCanceled = false
+  private var failure: (kind: Failure, assignment: WriterAssignment?, wasPromoting: Bool, at: Instant)?
+  private var engineFailures = 0
+  /// The Region's term, since when it is known, whether another Region has confirmed it, and whether it has a history
+  /// of writes or role changes that this process has witnessed.
+  private var term: (value: UInt64, since: Instant, isConfirmed: Bool, isWitnessed: Bool)?
+
+  package init(host: String) { self.host = host }
+
+  // MARK: Transitions
+
+  /// Takes in the current situation, and returns the action that it requires.
+  package mutating func step(_ inputs: Inputs, now: Instant) -> Action? {
+    self.inputs = inputs
+    observe(now)
+    if state != .following, state != .demoting {
+      // A writer that has failed starts over under a new assignment, and a healthy one carries on.
+      if mayHold(under: inputs.assignment), !inputs.isExcluded, served == inputs.assignment || !inputs.hasFailed {
+        served = inputs.assignment
+      } else {
+        isCanceled = true
+      }
+    }
+    let isReplaced = inputs.region?.isSuperseded == true && plantedBug != .ignoreLaterTerm
+    let isSwitchingOver = inputs.region?.isSwitchingOver == true
+    switch state {
+    case .following:
+      guard isAssigned, inputs.mayBegin, isDue(backingOff: inputs.region == nil, now) else { return nil }
+      served = inputs.assignment
+      return begin(inputs.region == nil ? .promote : .open)
+    case .opening: return isCanceled ? .cancel : nil
+    case .holding:
+      if isCanceled || !inputs.isOpen { return begin(.demote(isGraceful: false)) }
+      return mayPromote(now) ? begin(.promote) : nil
+    case .promoting:
+      // The start of the writer may be waiting for a secondary that will never follow this term again.
+      if isReplaced { isCanceled = true }
+      return isCanceled ? .cancel : nil
+    case .writing:
+      guard isCanceled || isReplaced || isSwitchingOver else { return nil }
+      let isHandover = inputs.assignment?.predecessor == host && inputs.assignment?.host != host
+      return begin(.demote(isGraceful: !isReplaced && (isCanceled ? isHandover : true)))
+    case .demoting: return nil
+    }
+  }
+  /// Records the end of an action; after a failure, the caller has closed the volume.
+  package mutating func finish(failing kind: Failure? = nil, now: Instant) {
+    if let kind, !isCanceled {
+      engineFailures = kind == .engine ? engineFailures + 1 : 0
+      failure = (kind, served, state == .promoting, now)
+    } else if kind == nil, state == .promoting || state == .opening && failure?.wasPromoting == false {
+      (failure, engineFailures) = (nil, 0)
+    }
+    state = kind != nil || state == .demoting ? .following : state == .opening ? .holding : .writing
+    if state == .following { (served, isCanceled) = (nil, false) }
+  }
+  /// Forgets a failure of the cluster store, so that the failover controllers do not cut the next recovery short.
+  package mutating func noteStoreResponded() { if failure?.kind == .store { failure = nil } }
+
+  private mutating func begin(_ action: Action) -> Action {
+    state = action == .open ? .opening : action == .promote ? .promoting : .demoting
+    return action
+  }
+  private mutating func observe(_ now: Instant) {
+    let isSecondary = inputs.region?.role == .secondary
+    if failure?.assignment != inputs.assignment || inputs.hasWriter || isSecondary { failure = nil }
+    if inputs.hasWriterElsewhere || isSecondary { engineFailures = 0 }
+    guard let region = inputs.region, let value = region.term else { return }
+    if term?.value != value { term = (value, now, isConfirmed: term != nil, isWitnessed: term != nil) }
+    if region.reach != .noRegion { term?.isConfirmed = true }
+    if inputs.hasWriter || inputs.hasWriterElsewhere { term?.isWitnessed = true }
+  }
+  private func isDue(backingOff: Bool, _ now: Instant) -> Bool {
+    let delay = Self.retrying << (backingOff ? min(max(engineFailures - 1, 0), 5) : 0)
+    return failure.map { now >= $0.at.advanced(byMilliseconds: delay) } ?? true
+  }
+  private func mayPromote(_ now: Instant) -> Bool {
+    guard let region = inputs.region, let term, region.role == .primary, !region.isSuperseded, !region.isChanging,
+      !inputs.hasFailed, isDue(backingOff: true, now)
+    else { return false }
+    if term.isWitnessed || region.reach == .allRegions { return true }
+    return now >= term.since.advanced(byMilliseconds: listening) && (term.isConfirmed || !region.waitsForSecondary)
+  }
+
+  // MARK: Queries
+
+  private var isAssigned: Bool { inputs.assignment?.host == host && !inputs.isExcluded }
+  /// Whether the process may open the volume, which would fence any other host, if this is the latest assignment.
+  package func mayHold(under assignment: WriterAssignment?) -> Bool {
+    guard let served, let assignment, !isCanceled, state != .demoting else { return false }
+    // Another host may have written in a term that this one has missed.
+    return assignment.host == host && assignment.term <= served.term + 1
+  }
+  /// What the host reports to the failover controllers.
+  package var duty: HostState.Duty {
+    // It stays failed while it tries again, or no failover controller would see the failure last.
+    let isHidden = failure?.kind == .store && plantedBug == .waitSilently
+    let hasFailed = inputs.assignment?.host == host && (failure != nil && !isHidden || inputs.isExcluded)
+    switch state {
+    case .following: return hasFailed ? .failed : .follows
+    case .opening, .promoting, .demoting: return hasFailed ? .failed : .changes
+    case .holding:
+      return hasFailed || inputs.hasFailed ? .failed : inputs.region?.role == .secondary ? .writes : .changes
+    case .writing: return inputs.hasWriter ? .writes : inputs.hasFailed ? .failed : .changes
+    }
+  }
+  /// Whether the last attempt opened the volume but could not start the engine.
+  package var hasEngineFailed: Bool { failure?.kind == .engine }
+  /// Whether the process runs a primary Region that has reached no other Region, and so may have been replaced.
+  package func isUnconfirmed(now: Instant) -> Bool {
+    guard let term, inputs.region?.role == .primary || state == .promoting || state == .writing else { return false }
+    return !term.isConfirmed && now >= term.since.advanced(byMilliseconds: listening)
+  }
+  /// Whether only a change of the inputs can lead to an action, so that the caller needs no timer.
+  package var isSettled: Bool {
+    state == .following ? !isAssigned : state == .writing || state == .holding && inputs.region?.role == .secondary
+  }
+}

@@ -1,0 +1,259 @@
+import Borealis
+import BorealisGlobal
+import BorealisLeadership
+import BorealisSystem
+import BorealisTCP
+
+/// What a process keeps about the changes of its Region's record.
+struct RegionMembership: Sendable {
+  /// Whether the Region has its role, and nothing has to be tried again.
+  var isSettled = true
+  /// What the events have said last.
+  var told = (role: "", problem: String?.none, isHolding: false)
+  fileprivate var (isChanging, isSwitchingOver) = (false, false)
+  fileprivate var retryAt = Instant.zero
+  /// Until when a Region that may create the global database waits for the Regions that it follows.
+  fileprivate let foundsAt = SystemClock.now.advanced(byMilliseconds: 3000)
+  /// The highest record of another Region that supersedes this one's.
+  fileprivate var later: GlobalRecord?
+  /// The opening of the primary that this secondary knows of.
+  fileprivate var primaryOpening: (term: Term, epoch: UInt32)?
+  /// What keeps the Region from its role.
+  fileprivate var problem: String?
+
+  /// Whether a change has failed and is being tried again.
+  var isRetrying: Bool { isChanging || SystemClock.now < retryAt.advanced(byMilliseconds: 1000) }
+}
+
+// Joining a global database, and following the changes of its record. Only the holder of the volume does this.
+extension RoleDriver {
+  /// Dials the other Regions, and returns what the role controller needs to know.
+  func observe(_ region: RegionHost) -> RoleController.Region {
+    let (view, others, record) = (region.replicator.view, region.watch.present, region.record)
+    let isHolder = controller.state != .following
+    region.state.withLock { state in
+      (state.isHolder, state.lastRecord) = (isHolder || host == nil, record)
+      if let host { state.report.address = host.regionAddresses.joined(separator: ",") }
+    }
+    let own = region.state.withLock { $0.report.address }
+    let known = region.options.following + (record?.members.map(\.address) ?? [])
+    for address in (known + [own]).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    var inputs = RoleController.Region()
+    (inputs.isChanging, inputs.isSwitchingOver) = (membership.isChanging, membership.isSwitchingOver)
+    inputs.waitsForSecondary = region.options.waitsForSecondary
+    if view.epoch != nil, view.epoch == cluster.openedVolume?.epoch {
+      inputs.role = view.state?.isPrimary == true ? .primary : .secondary
+    }
+    membership.later = others.compactMap(\.report.record).filter { other in record.map(other.supersedes) ?? false }
+      .max { ($0.term, $0.revision) < ($1.term, $1.revision) }
+    guard let record else { return inputs }
+    (inputs.term, inputs.isSuperseded) = (record.term.nonce, membership.later.map { $0.term != record.term } ?? false)
+    let reached = record.members.filter { $0.name != region.name }.map {
+      region.watch.member($0.name, of: record) != nil
+    }
+    inputs.reach = !reached.contains(false) ? .allRegions : reached.contains(true) ? .someRegions : .noRegion
+    // The record may have changed since `view` was read.
+    if view.state?.record.term != record.term, inputs.role == .primary { inputs.role = .unknown }
+    return inputs
+  }
+
+  /// Starts the next change of the Region's record, if one is due.
+  func maintain(_ region: RegionHost, isFenced: Bool) {
+    let view = region.replicator.view
+    let isCurrent = view.epoch != nil && view.epoch == cluster.openedVolume?.epoch
+    membership.problem = isFenced ? "another process has opened this Region's volume; restart the Region" : nil
+    membership.isSettled = controller.state == .following || isCurrent && view.state != nil && !membership.isRetrying
+    if !isCurrent, view.state == nil, let problem = view.trouble { region.state.withLock { $0.refusal = problem } }
+    if let report = region.primary?.report, let term = report.record?.term, report.isPrimary, report.epoch > 0,
+      membership.primaryOpening.map({ $0 != (term, report.epoch) }) ?? true
+    {
+      // The session with the first opening that it hears of may already be sending pages.
+      if membership.primaryOpening != nil { Task { try? await region.replicator.perform { $0.beginSessionAnew() } } }
+      membership.primaryOpening = (term, report.epoch)
+    }
+    guard isCurrent, controller.state == .holding || controller.state == .writing, !membership.isChanging,
+      SystemClock.now >= membership.retryAt
+    else { return }
+    guard let state = view.state else { return membership.problem = join(region, view) }
+    if let later = membership.later, later.supersedes(state.record), !state.isPrimary || later.term != state.record.term
+    {
+      if controller.state == .holding { change { try await region.adopt(later) } }
+    } else if state.isPrimary {
+      admit(region, state.record)
+    } else if state.record.primary == region.name {
+      membership.problem = "this Region is the primary but has lost its volume; fail over to another Region"
+    }
+  }
+  private func change(_ body: @escaping @Sendable () async throws -> Void) {
+    membership.isChanging = true
+    Task {
+      do {
+        try await body()
+        if controller.duty != .failed { note(failure: nil) }
+      } catch {
+        note(failure: "\(error)")
+        membership.retryAt = SystemClock.now.advanced(byMilliseconds: 500)
+      }
+      endChange()
+    }
+  }
+  private func endChange() {
+    (membership.isChanging, membership.isSwitchingOver) = (false, false)
+    region?.changed.raise()
+    wake()
+  }
+  /// Runs an operator's change of the Region alone, after waiting up to ten seconds for other changes to end.
+  func serialized<T: Sendable>(_ body: @Sendable () async throws -> T) async throws(ManagementError) -> T {
+    let deadline = SystemClock.now.advanced(byMilliseconds: 10_000)
+    while membership.isChanging || controller.state != .holding && controller.state != .writing {
+      guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(5))) != nil else {
+        throw ManagementError(
+          .refused,
+          "another role change is in progress in \(region?.name ?? "the Region"); see `borealis global status`")
+      }
+    }
+    membership.isChanging = true
+    defer { endChange() }
+    do { return try await body() } catch { throw ManagementError(error) }
+  }
+  /// Stops the writer for the rest of a `serialized` change, and returns when the volume is open without an engine.
+  func stopWriter() async throws {
+    let assignment = controller.served
+    membership.isSwitchingOver = true
+    wake()
+    while controller.state != .holding {
+      guard region != nil, failure == nil, host.map(\.assignment) ?? assignment == assignment else {
+        throw ManagementError(.failed, "the switchover was interrupted: \(failure ?? "the writer's host has changed")")
+      }
+      try await Task.sleep(for: .milliseconds(2))
+    }
+  }
+
+  // MARK: Joining
+
+  private func join(_ region: RegionHost, _ view: Replicator.View) -> String? {
+    let (own, others) = (region.state.withLock { $0.report }, region.watch.present)
+    let addresses = region.options.following.flatMap(RegionReport.addresses)
+    // An address may belong to a host that does not hold the volume of its Region.
+    let dialed = others.filter { other in addresses.contains { region.desk.others(at: $0).contains(other.peer) } }
+    for address in dialed.map(\.report.address).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    let followed = others.filter { other in dialed.contains { $0.report.name == other.report.name } }
+    guard let first = followed.first(where: { $0.report.record != nil })?.report, let record = first.record else {
+      let isSure = dialed.count >= addresses.count && dialed.allSatisfy { $0.report.epoch > 0 }
+      if region.options.mayFound ?? addresses.isEmpty, isSure || SystemClock.now >= membership.foundsAt {
+        let bound = cluster.configuration.recoveryPoint?.bound.nanoseconds
+        change {
+          try await region.replicator.perform { machine throws(VolumeError) in
+            try machine.found(at: own.address)
+            try machine.change { $0.recoveryPoint = bound }
+          }
+        }
+        return nil
+      }
+      return addresses.compactMap(region.desk.transport.trouble).first.map { "the Region cannot join: \($0)" }
+    }
+    if let refusal = whyNot(own, view, joining: first, others) {
+      region.state.withLock { $0.refusal = refusal }
+      return refusal
+    }
+    for address in record.members.map(\.address).flatMap(RegionReport.addresses) { region.desk.transport.dial(address) }
+    region.state.withLock { $0.report.joining = record.identity }
+    if record.members.contains(where: { $0.name == own.name && $0.address == own.address }) {
+      change { try await region.adopt(record) }
+    }
+    return region.watch.member(record.primary, of: record) == nil
+      ? "the Region cannot join: \(record.primary) is unreachable" : nil
+  }
+  private func whyNot(
+    _ own: RegionReport, _ view: Replicator.View, joining other: RegionReport, _ all: [RegionWatch.Heard]
+  )
+    -> String?
+  {
+    guard view.isEmpty else {
+      return "the Region's volume has data that replication would overwrite; use empty storage"
+    }
+    guard (own.engine, own.pageSize) == (other.engine, other.pageSize) else {
+      return
+        "\(other.name) uses \(other.engine) with pages of \(other.pageSize) bytes; use the same settings in this Region"
+    }
+    if let pages = other.extentPages, pages != view.extentPages, let first = pages.first, let full = pages.last {
+      return
+        "\(other.name) has firstExtentPages \(first) and extentPages \(full); recreate this Region with the same values"
+    }
+    guard !all.contains(where: { $0.report.name == own.name && $0.report.record?.identity == other.record?.identity })
+    else {
+      return "another Region is already named '\(own.name)'; choose a different name"
+    }
+    guard let members = other.record?.members, members.count >= GlobalRecord.membersMax,
+      !members.contains(where: { $0.name == own.name })
+    else { return nil }
+    return "the database already has the maximum of \(members.count) Regions; detach one first"
+  }
+  /// Admits Regions that ask to join, and records new addresses.
+  private func admit(_ region: RegionHost, _ record: GlobalRecord) {
+    let own = region.state.withLock { $0.report }
+    let asking = region.watch.present.map(\.report).filter {
+      $0.name != own.name && $0.record?.identity ?? $0.joining == record.identity
+    }
+    var members = record.members
+    for other in [own] + asking where asking.count(where: { $0.name == other.name }) <= 1 {
+      if let i = members.firstIndex(where: { $0.name == other.name }) {
+        members[i].address = other.address
+      } else if members.count < GlobalRecord.membersMax {
+        members.append(GlobalRecord.Member(name: other.name, address: other.address))
+      }
+    }
+    guard members != record.members else { return }
+    change { [members] in
+      try await region.replicator.perform { machine throws(VolumeError) in
+        try machine.change { if $0.members == record.members { $0.members = members } }
+      }
+    }
+  }
+
+  // MARK: Reports
+
+  /// Updates the Region's next report, and posts events for what has changed.
+  func report(_ region: RegionHost) {
+    let (view, isUnconfirmed) = (region.replicator.view, controller.isUnconfirmed(now: SystemClock.now))
+    let writer = cluster.offered.first { $0.member.role == .writer && ($0.member.isAvailable || $0.isDraining) }
+    let problem = membership.problem ?? (isUnconfirmed ? region.unconfirmedMessage : nil)
+    let isWaiting = isUnconfirmed && region.options.waitsForSecondary
+    let isNews = region.state.withLock { [failure] state in
+      defer { state.report.writer = writer.map(HostReport.Instance.init) }
+      (state.report.trouble, state.isWaiting) = (membership.problem ?? failure ?? problem, isWaiting)
+      return state.report.writer?.isAvailable != writer?.member.isAvailable
+    }
+    if let problem, problem != membership.told.problem {
+      if membership.problem == nil {
+        cluster.post("primaryUnconfirmed", problem, level: .warning)
+      } else if host != nil {
+        // A Region in one process reports this by failing to start.
+        cluster.tell("Region \(region.name): \(problem)", .warning)
+      }
+    }
+    membership.told.problem = problem ?? (membership.isChanging ? membership.told.problem : nil)
+    if isNews { region.changed.raise() }
+    guard let state = view.state, writer != nil || !state.isPrimary else { return }
+    let (primary, others) = (state.record.primary, state.record.members.map(\.name).filter { $0 != region.name })
+    let role =
+      state.isPrimary
+      ? "is the primary"
+      : state.position == nil ? "is making its initial copy from \(primary)" : "replicates from \(primary)"
+    if role != membership.told.role {
+      region.changed.raise()
+      cluster.tell("Region \(region.name) \(role)", .info)
+    }
+    membership.told.role = role
+    for other in others where region.watch.last(other, of: state.record) != nil {
+      tell("Region \(other)", isReachable: region.watch.member(other, of: state.record) != nil)
+    }
+    let isHolding = region.gate.isHolding && !others.contains { region.watch.member($0, of: state.record) != nil }
+    if isHolding, !membership.told.isHolding {
+      cluster.tell(
+        "commits are waiting for a secondary; to release them, run `borealis global recovery-point DIRECTORY none`",
+        .warning)
+    }
+    membership.told.isHolding = isHolding
+  }
+}

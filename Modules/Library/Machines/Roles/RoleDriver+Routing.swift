@@ -1,0 +1,192 @@
+import Borealis
+import BorealisGlobal
+import BorealisLeadership
+import BorealisSystem
+
+/// What a process keeps about the instances of other hosts and Regions.
+struct Routing: Sendable {
+  /// The writer of another host as it last reported, for the report of a failover.
+  var lastWriter: (name: String, epoch: UInt32, heardAt: UInt64, peer: PeerID)?
+  /// The history of the pages that the readers have cached; see `Replicator.View.history`.
+  var history: UInt64?
+  /// What the readers of other hosts may follow, while this host holds the volume of a secondary Region.
+  var replica: FollowedWriter?
+  /// Identifies the writer whose secrets were copied last, and when they are copied again.
+  fileprivate var copied: (source: UInt64, until: Instant)?
+  fileprivate var (isCopying, hasSoughtSecrets) = (false, false)
+  /// What the events have said last: the writer on another host, and the hosts and Regions that are unreachable.
+  fileprivate var told: (writer: InstanceIdentifier?, silent: Set<String>) = (nil, [])
+}
+
+// Where the endpoints route to, and what the readers follow.
+extension RoleDriver {
+  /// The readers of a host that has been silent for this many nanoseconds are taken out of the endpoints.
+  private static let readerSilence = 2 * FailureDetector.silence
+  /// The time between two copies of the secrets, and for which a host without any waits for them, in milliseconds.
+  private static let copying: UInt64 = 10_000
+
+  /// Routes the endpoints to the instances of other hosts and of the primary Region, and closes other connections.
+  func offer(_ others: [HostWatch.Heard], _ assignment: WriterAssignment?, isCutOff: Bool, _ now: Instant) {
+    let known = (host?.state.withLock { $0.remotes } ?? []) + [region?.state.withLock { $0.remote }].compactMap(\.self)
+    var offered: [OfferedInstance] = []
+    func add(
+      _ instance: HostReport.Instance, as name: String, of peer: PeerID, _ desk: RPCEndpoint,
+      onPosition: (@Sendable (LSN) -> Void)? = nil
+    ) -> RemoteInstance {
+      let remote =
+        known.first {
+          ($0.host, $0.name.name, $0.run, $0.role, $0.address)
+            == (peer, instance.name, instance.run, instance.role, instance.address?.value)
+        } ?? RemoteInstance(instance, of: peer, desk, onPosition: onPosition)
+      remote.note(connections: instance.connections)
+      let member = EndpointMember(
+        InstanceIdentifier(name), role: remote.role, zone: ZoneID(instance.zone), isAvailable: instance.isAvailable)
+      offered.append(OfferedInstance(member, isDraining: instance.isDraining, run: instance.run, engine: remote))
+      return remote
+    }
+    if let host {
+      let desk = host.link.desk
+      let remotes = others.filter { $0.report.address != nil && desk.transport.isListening($0.peer) }.flatMap { other in
+        Self.usable(other, assignment, now).map { add($0, as: $0.name, of: other.peer, desk) }
+      }
+      host.state.withLock { $0.remotes = remotes }
+    }
+    let writer = offered.first { $0.member.role == .writer && $0.member.isAvailable }?.member.instance
+    if let region {
+      var remote: RemoteInstance?
+      if let primary = region.primary, let instance = primary.report.writer, let term = primary.report.record?.term {
+        remote = add(instance, as: "\(instance.name)@\(primary.report.name)", of: primary.peer, region.desk) {
+          [weak region] in region?.noteForwarded($0, in: term)
+        }
+      }
+      region.state.withLock { [remote] in $0.remote = remote }
+    }
+    cluster.setElsewhere(offered)
+    for old in known where !offered.contains(where: { $0.engine === old }) { old.terminate() }
+    if let writer, writer != routing.told.writer { cluster.tell("the endpoints route to writer \(writer)", .info) }
+    routing.told.writer = writer
+    for other in others where other.report.state.isCandidate {
+      tell("host \(other.report.state.name)", isReachable: now.nanoseconds(since: other.at) < Self.readerSilence)
+    }
+    guard let host, isCutOff != cluster.isCutOff else { return }
+    cluster.setCutOff(isCutOff)
+    if isCutOff { return cluster.post("hostCutOff", host.cutOffMessage, level: .warning) }
+    cluster.post("hostReconnected", "host \(host.name) accepts clients of the writer endpoint again")
+  }
+  /// The instances of another host that clients may use.
+  private static func usable(_ other: HostWatch.Heard, _ assignment: WriterAssignment?, _ now: Instant)
+    -> [HostReport.Instance]
+  {
+    other.report.instances.filter { $0.run != 0 }.compactMap { reported in
+      var instance = reported
+      if instance.role == .reader { return now.nanoseconds(since: other.at) < readerSilence ? instance : nil }
+      guard instance.isAvailable || instance.isDraining else { return nil }
+      if other.report.state.name == assignment?.host { return instance }
+      (instance.isAvailable, instance.isDraining) = (false, true)
+      return other.report.state.name == assignment?.predecessor ? instance : nil
+    }
+  }
+  /// Posts an event when another host or Region becomes unreachable, or reachable again.
+  func tell(_ peer: String, isReachable: Bool) {
+    if !isReachable, routing.told.silent.insert(peer).inserted { cluster.tell("\(peer) is unreachable", .warning) }
+    if isReachable, routing.told.silent.remove(peer) != nil { cluster.tell("\(peer) is reachable again", .info) }
+  }
+
+  // MARK: Readers
+
+  /// Has the readers follow the host that holds the volume, or the replication of this one.
+  func follow(_ holder: HostWatch.Heard?, _ now: Instant) async {
+    routing.replica = nil
+    if let region, controller.state == .holding { return await followPrimary(of: region) }
+    guard let host, let holder, controller.state == .following else { return await cluster.follow(nil) }
+    await adopt(history: holder.report.history)
+    guard let source = holder.report.writer ?? holder.report.replica else { return await cluster.follow(nil) }
+    let name = holder.report.instances.first { $0.role == .writer }?.name
+    let heardAt = SystemClock.wallClock - now.nanoseconds(since: holder.at)
+    routing.lastWriter = name.map { ($0, source.epoch, heardAt, holder.peer) }
+    note(failure: nil)
+    let key = UInt64(source.epoch) &+ (source.revision ?? 0)
+    let hasSecrets = copySecrets(key, from: holder.peer, host.link.desk, .host, writer: source.address?.value)
+    await cluster.follow(hasSecrets ? source.followed : nil)
+  }
+  private func followPrimary(of region: RegionHost) async {
+    let (view, primary) = (region.replicator.view, region.primary)
+    await adopt(history: view.history)
+    guard let term = view.state?.record.term else { return }
+    routing.lastWriter = view.state?.isPrimary == true ? routing.lastWriter : nil
+    // The readers of a server engine take its log from the writer itself.
+    let writer = primary?.report.writer.flatMap { $0.isAvailable ? $0 : nil }
+    let isServer = region.secrets != nil
+    var isReady = !isServer
+    if let primary, let writer {
+      isReady = copySecrets(term.nonce, from: primary.peer, region.desk, .region, writer: writer.address?.value)
+    }
+    let revision = isServer ? term.nonce &+ UInt64(primary?.report.epoch ?? 0) : 0
+    let source: @Sendable (Replicator.View) -> FollowedWriter? = { [isReady, history = view.history] view in
+      guard isReady, view.isReadable, view.history == history, view.state?.record.term == term, let epoch = view.epoch
+      else { return nil }
+      return FollowedWriter(epoch: epoch, vdl: view.vdl, address: writer?.address?.value, revision: revision)
+    }
+    await cluster.follow { source(region.replicator.view) }
+    if host != nil { routing.replica = source(region.replicator.shareWithOtherHosts()) }
+  }
+  /// Restarts the readers if the pages that they have cached may belong to another history.
+  func adopt(history: UInt64?) async {
+    guard let history, history != routing.history else { return }
+    let isFirst = routing.history == nil
+    routing.history = history
+    if !isFirst { await cluster.stopReaders() }
+  }
+
+  // MARK: Secrets
+
+  /// Copies the passwords and the certificate authority of a writer regularly; returns whether this process has them.
+  private func copySecrets(
+    _ source: UInt64, from peer: PeerID, _ desk: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?
+  ) -> Bool {
+    guard host?.secrets ?? region?.secrets != nil else { return true }
+    if !routing.isCopying, routing.copied.map({ $0.source != source || SystemClock.now >= $0.until }) ?? true {
+      routing.isCopying = true
+      Task {
+        defer { routing.isCopying = false }
+        guard await fetchSecrets(from: peer, desk, topic, writer: writer) else { return }
+        routing.copied = (source, SystemClock.now.advanced(byMilliseconds: Self.copying))
+        wake()
+      }
+    }
+    return routing.copied?.source == source
+  }
+  /// Copies the secrets of another host or Region, and returns false if it does not reply or has none.
+  private func fetchSecrets(from peer: PeerID, _ desk: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
+    async -> Bool
+  {
+    // `RegionRequest` encodes this case in the same way.
+    let reply: HostReply? = await desk.call(peer, topic, HostRequest.secrets, patience: topic == .host ? 1000 : 5000)
+    guard case .secrets(let texts)? = reply, !texts.isEmpty else { return false }
+    await (host?.secrets ?? region?.secrets)?.adopt(texts, writer: writer) { [region] password in
+      // Only the process that runs the writer can check a password.
+      if let region, let primary = region.primary {
+        _ = await region.desk.call(primary.peer, .region, RegionRequest.password(password)) as HostReply?
+      } else {
+        _ = await desk.call(peer, topic, HostRequest.password(password)) as HostReply?
+      }
+    }
+    return true
+  }
+  /// Waits for another host's secrets, because a host that has lost its directory would generate a new password.
+  func findSecrets() async {
+    guard let host, let secrets = host.secrets, host.link.roster?.metadata != nil, !routing.hasSoughtSecrets,
+      await onThread({ secrets.read().isEmpty })
+    else { return }
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.copying)
+    while SystemClock.now < deadline, !host.link.desk.isClosed {
+      for other in host.watch.hosts where other.report.state.name != host.name {
+        let writer = other.report.writer?.address?.value
+        if await fetchSecrets(from: other.peer, host.link.desk, .host, writer: writer) { return }
+      }
+      try? await Task.sleep(for: .milliseconds(500))
+    }
+    routing.hasSoughtSecrets = true
+    cluster.tell("no other host has the database credentials, so a new superuser password is generated", .warning)
+  }
+}

@@ -1,0 +1,202 @@
+import Borealis
+import BorealisGlobal
+import BorealisLeadership
+import BorealisSystem
+
+/// Runs the `RoleController` of a host, of a Region, or of a host that is part of a Region, and performs its actions.
+actor RoleDriver {
+  /// The time between two rounds while a role changes, and otherwise, in milliseconds; `wake` starts one at once.
+  private static let (changing, idle): (UInt64, UInt64) = (25, 1000)
+
+  let cluster: Cluster
+  private(set) var host: ClusterHost?
+  private(set) var region: RegionHost?
+  private(set) var controller: RoleController
+  /// Why the last action or change of the Region has failed.
+  var failure: String?
+  var routing = Routing()
+  var membership = RegionMembership()
+  private var lacksStore = false
+  private let rounds = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+
+  /// - Parameter name: The name of the host, or of the Region if that runs in one process.
+  init(_ cluster: Cluster, name: String) { (self.cluster, controller) = (cluster, RoleController(host: name)) }
+
+  /// Starts a round soon, because an input has changed; it does not block.
+  nonisolated func wake() { rounds.continuation.yield() }
+  /// Runs until its task is canceled.
+  func run(host: ClusterHost?, region: RegionHost?) async {
+    (self.host, self.region) = (host, region)
+    await cluster.setRoleCheck { [weak self] isOpen in
+      guard let self else { return "the cluster has stopped" }
+      return await self.objection(isOpen: isOpen)
+    }
+    let events = Task { [events = cluster.events] in for await _ in events { wake() } }
+    var timer: Task<Void, Never>?
+    wake()
+    for await _ in rounds.stream where !Task.isCancelled {
+      timer?.cancel()
+      await reconcile()
+      let pause = controller.isSettled && membership.isSettled ? Self.idle : Self.changing
+      timer = Task { if (try? await Task.sleep(for: .milliseconds(pause))) != nil { wake() } }
+    }
+    events.cancel()
+    timer?.cancel()
+    (self.host, self.region) = (nil, nil)
+  }
+
+  private func reconcile() async {
+    let standing = await cluster.standing
+    let (now, hasTwin) = (SystemClock.now, host?.hasTwin == true)
+    var inputs = RoleController.Inputs(region.map { WriterAssignment(term: 1, host: $0.name) })
+    var isCutOff = false
+    if let host {
+      let (roll, isExpired) = host.state.withLock { state in
+        host.watch.feed(&state.roll, except: host.name, now: now)
+        return (state.roll, state.lease.isExpired)
+      }
+      (inputs.assignment, isCutOff) = (roll.appointment, isExpired)
+      (inputs.mayBegin, inputs.isExcluded) = (
+        roll.isToWrite(host.name, now: now), isCutOff || hasTwin || host.keys == nil
+      )
+    }
+    let others = host.map { host in host.watch.hosts.filter { $0.report.state.name != host.name } } ?? []
+    let holder = others.first { other in
+      other.report.state.name == inputs.assignment?.host && now.nanoseconds(since: other.at) < FailureDetector.silence
+        && host?.link.desk.transport.isListening(other.peer) == true
+    }
+    (inputs.hasWriter, inputs.hasFailed) = (standing.writer != nil, standing.hasFailed)
+    inputs.hasWriterElsewhere = holder?.report.writer != nil
+    var isFenced = false
+    if let region {
+      inputs.region = observe(region)
+      // Replication sometimes opens the volume again by itself, which fences the previous opening.
+      if controller.state == .holding, !region.replicator.isReopening {
+        let (volume, view) = (cluster.openedVolume, region.replicator.view)
+        isFenced = volume?.isFenced == true && !region.replicator.isReopening && volume === cluster.openedVolume
+        inputs.hasFailed = isFenced || view.epoch == nil && view.trouble != nil
+        inputs.isOpen = volume?.hasEnded == false || isFenced
+      }
+    }
+    if let action = controller.step(inputs, now: now) { await begin(action) }
+    if let region { maintain(region, isFenced: isFenced) }
+    if controller.duty == .writes, !membership.isRetrying { note(failure: nil) }
+    offer(others, isCutOff ? nil : inputs.assignment, isCutOff: isCutOff, now)
+    await follow(holder, now)
+    report(standing.writer, tier: standing.tier)
+  }
+
+  // MARK: Actions
+
+  private func begin(_ action: RoleController.Action) async {
+    switch action {
+    case .cancel: await cluster.dismiss(isOrderly: false)
+    case .demote(let isGraceful):
+      // Another change of the cluster may delay the demotion, but clients must leave at once.
+      await cluster.dismiss(isOrderly: isGraceful)
+      Task { await close(isGraceful: isGraceful, after: nil) }
+    case .open, .promote:
+      Task {
+        do throws(ClusterError) {
+          if action == .open { try await open() } else { try await promote() }
+        } catch { return await close(isGraceful: false, after: error) }
+        controller.finish(now: SystemClock.now)
+        wake()
+      }
+    }
+  }
+  private func open() async throws(ClusterError) {
+    await findSecrets()
+    try await cluster.openForFollowing()
+    region?.replicator.wake()
+  }
+  private func promote() async throws(ClusterError) {
+    let (assignment, detectedAt) = (controller.served, SystemClock.wallClock)
+    let last = routing.lastWriter
+    let hasEnded = last.map { host?.link.desk.transport.isListening($0.peer) != true } ?? true
+    if let region { await adopt(history: region.replicator.view.history) } else { await findSecrets() }
+    let (writer, fencedAt) = try await cluster.takeOver(assignment?.instance.map { InstanceIdentifier($0) })
+    routing.lastWriter = nil
+    guard let last, let epoch = await cluster.standing.writer?.epoch else { return }
+    let cause: FailoverReport.Cause =
+      assignment?.predecessor != nil ? .planned : hasEnded ? .writerEnded : .writerUnresponsive
+    let now = SystemClock.wallClock
+    await cluster.note(
+      FailoverReport(
+        cause: cause, oldWriter: last.name, newWriter: writer.name, oldEpoch: UInt64(last.epoch),
+        newEpoch: UInt64(epoch.value), failedAt: last.heardAt,
+        detectedAt: cause == .planned ? last.heardAt : detectedAt,
+        fencedAt: fencedAt, promotedAt: now, endpointMovedAt: now))
+  }
+  /// Stops the writer and closes the volume, for a demotion or after an action has failed.
+  private func close(isGraceful: Bool, after error: ClusterError?) async {
+    var kind: RoleController.Failure?
+    if let error {
+      if case .engine = error { kind = .engine } else { kind = lacksStore ? .store : .other }
+      if controller.mayHold(under: controller.served) { note(failure: "\(error)") }
+    }
+    await cluster.standDown(isOrderly: isGraceful)
+    region?.gate.reset()
+    // Until it holds the volume again, another host may change the Region's role.
+    if host != nil { region?.replicator.forget() }
+    // A Region that gives up its writer for a role change must not keep serving the state that it leaves.
+    if region != nil, host == nil || host?.assignment?.host == host?.name { await cluster.stopReaders() }
+    controller.finish(failing: kind, now: SystemClock.now)
+    wake()
+  }
+  /// Records why the last action or change has failed, or that none has, and reports a new reason as an event.
+  func note(failure new: String?) {
+    if let new, new != failure, region?.desk.isClosed != true {
+      cluster.tell(
+        region.map { "Region \($0.name): \(new)" } ?? "this host cannot start the writer yet: \(new)", .error)
+    }
+    failure = new
+    host?.state.withLock { $0.writerFailure = new }
+    if membership.told.role.isEmpty, let new { region?.state.withLock { $0.refusal = new } }
+  }
+
+  /// Returns why the cluster must not open the volume, or start a writer on the volume that it has just opened.
+  private func objection(isOpen: Bool) async -> String? {
+    if let host, let keys = host.keys, !isOpen {
+      let problem = await onThread { host.readAppointment(keys) }
+      lacksStore = problem != nil
+      if let problem { return problem }
+      controller.noteStoreResponded()
+      if let mismatch = host.regionMismatch { return mismatch }
+    }
+    // Only this opening tells whether the Region is still the primary, and which recovery point applies to its commits.
+    let deadline = SystemClock.now.advanced(byMilliseconds: 30_000)
+    while controller.mayHold(under: host.map(\.assignment) ?? controller.served) {
+      guard isOpen, let region else { return nil }
+      let view = region.replicator.view
+      if view.epoch == cluster.openedVolume?.epoch {
+        return view.state?.isPrimary == true ? nil : "another Region is the primary"
+      }
+      region.replicator.wake()
+      guard SystemClock.now < deadline, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
+        return view.trouble ?? "the Region's role could not be read from the volume"
+      }
+    }
+    return host == nil ? "another Region is the primary" : "the writer is assigned to another host"
+  }
+
+  // MARK: Reports
+
+  /// Updates what the next reports to other hosts and Regions say.
+  private func report(_ writer: FollowedWriter?, tier: Int) {
+    if let region { report(region) }
+    guard let host else { return }
+    let (duty, instances) = (controller.duty, cluster.offered.map(HostReport.Instance.init))
+    let (engineFailed, replica) = (controller.hasEngineFailed, routing.replica)
+    let history = controller.state == .following ? nil : routing.history
+    let isNews = host.state.withLock { state in
+      let before = state.report
+      (state.report.state.duty, state.report.state.tier) = (duty, tier)
+      state.report.state.engineFailed = engineFailed ? true : nil
+      (state.report.instances, state.report.writer) = (instances, writer.map(HostReport.Writer.init))
+      (state.report.replica, state.report.history) = (replica.map(HostReport.Writer.init), history)
+      return state.report.changesRoles(since: before)
+    }
+    if isNews { host.changed.raise() }
+  }
+}

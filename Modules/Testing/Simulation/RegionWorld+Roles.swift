@@ -1,0 +1,85 @@
+import BorealisCore
+import BorealisGlobal
+import BorealisLeadership
+
+// The hosts of a Region, each with the production `RoleController`, and their faults.
+extension RegionWorld {
+  /// Lets the failover controller hear the hosts that it reaches, and the hosts learn its assignment.
+  func assignWriter(in region: SimulatedRegion) {
+    guard region.hosts.count > 1, now.nanoseconds % 100_000_000 == 0 else { return }
+    let reachable = region.hosts.filter { now >= max($0.downUntil, $0.cutOffUntil) }
+    for host in reachable {
+      var state = HostState(name: host.name)
+      (state.appointment, state.duty, state.reachesQuorum) = (host.assignment, host.role.duty, true)
+      region.policy.roll.hear(state, now: now)
+    }
+    region.policy.read(region.assignment, now: now)
+    if let proposal = region.policy.decide(now: now) {
+      note("\(proposal.appointment.host) is assigned the volume: \(proposal.reason.message)")
+      (region.assignment, counts.hostFailovers) = (proposal.appointment, counts.hostFailovers + 1)
+    }
+    for host in reachable { host.assignment = region.assignment }
+  }
+
+  /// Steps the role controller of a host, and performs its action at once.
+  func drive(_ host: SimulatedRegionHost, in region: SimulatedRegion) {
+    let (holds, state) = (region.holder === host, host.role.state)
+    var known = RoleController.Region()
+    if holds, let machine = region.machine { known.role = machine.isPrimary ? .primary : .secondary }
+    (known.term, known.reach) = (region.stored?.record.term.nonce, .someRegions)
+    known.isSuperseded = holds && region.later != nil
+    known.isSwitchingOver = region.switchover != nil
+    known.isChanging = known.isSwitchingOver
+    var inputs = RoleController.Inputs(host.assignment)
+    (inputs.region, inputs.hasWriter, inputs.hasFailed) = (
+      known, holds && state == .writing, !holds && state != .following
+    )
+    guard let action = host.role.step(inputs, now: now) else { return }
+    if action == .open || action == .promote {
+      guard now >= host.cutOffUntil, host.role.mayHold(under: region.assignment) else {
+        if holds { release(region) }
+        return host.role.finish(failing: .store, now: now)
+      }
+      if !holds, region.holder != nil { release(region) }
+      if region.hosts.count > 1 { region.gate = nil }
+    } else if !holds {
+      return host.role.finish(now: now)
+    }
+    // A switchover lasts from the demotion to the next opening by the same host.
+    let switchover = host.assignment?.host == host.name ? region.switchover : nil
+    if region.isOpen { close(region) }
+    (region.holder, region.switchover) = (action == .open || action == .promote ? host : nil, switchover)
+    host.role.finish(now: now)
+  }
+  /// Ends the opening of the host that holds the volume, together with everything in that host's memory.
+  func release(_ region: SimulatedRegion) {
+    if region.isOpen { close(region) }
+    (region.holder, region.gate, region.inbox, region.later, region.switchover) = (nil, nil, [], nil, nil)
+  }
+  func restart(_ host: SimulatedRegionHost) {
+    host.role = RoleController(host: host.name)
+    (host.role.listening, host.role.plantedBug) = (50, hostBug)
+  }
+
+  /// Kills a host of a Region that has several, or cuts it off from the others.
+  func strike(_ host: SimulatedRegionHost?, in region: SimulatedRegion, milliseconds: UInt64) {
+    guard let host, region.hosts.count > 1 else { return }
+    let end = now.advanced(byMilliseconds: milliseconds)
+    guard chance.chance(1, in: 2) else {
+      note("\(host.name) is cut off for \(milliseconds) ms")
+      return host.cutOffUntil = end
+    }
+    note("\(host.name) is down for \(milliseconds) ms")
+    if region.holder === host { release(region) }
+    host.downUntil = end
+    restart(host)
+  }
+  /// A Region loses the host that holds its volume, and another host has to take over without an operator.
+  func loseHolder(of region: SimulatedRegion) {
+    guard let lost = region.holder, region.hosts.count > 1 else { return }
+    strike(lost, in: region, milliseconds: 10_000)
+    let isReplaced = pass(milliseconds: 3000) { region.holder.map { $0 !== lost && $0.role.duty == .writes } ?? false }
+    if !isReplaced { fail("no failover: no other host of \(region.name) takes over within 3 s") }
+    pass(milliseconds: chance.below(300))
+  }
+}
