@@ -143,6 +143,7 @@ PARTS = [
     Part("backup-destination", LONG, 90, 1200, 'unshare --mount Tests/Time/destination.py "$BOREALIS"',
          needs_root=True, sources=(*BACKUP, "Plugins/BackupSink/Directory/", "Tests/Time/")),
     Part("capacity", QUICK, 35, 900, 'Tests/Capacity/use.py "$BOREALIS" 1; Tests/Capacity/predict.py "$BOREALIS"'),
+    Part("idle", CI, 15, 1200, 'Tests/Capacity/idle.py "$BOREALIS" sqlite paused postgresql'),
     Part("capacity-long", LONG, 50, 900, 'Tests/Capacity/use.py "$BOREALIS"',
          sources=("Modules/ControlPlane/Cluster/", "Modules/Protocols/CapacityScaler/", "Plugins/Frontends/Router/")),
     Part("large-transactions", QUICK, 5, 600, 'Tests/Large/kills.py "$BOREALIS" 32 1'),

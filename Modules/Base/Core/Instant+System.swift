@@ -5,6 +5,8 @@ package import BorealisSystem
 extension SystemClock {
   /// Monotonic time.
   package static var now: Instant { Instant(nanoseconds: monotonic) }
+  /// The time until the next whole second of the monotonic clock, at which the slow timers of the process expire.
+  package static var untilNextSecond: Duration { .nanoseconds(1_000_000_000 - monotonic % 1_000_000_000) }
 }
 
 extension ThreadSignal {

@@ -13,12 +13,12 @@ import BorealisVolume
 
 // Measuring instances, giving them the sizes that their scalers say, and counting what would be billed.
 extension Cluster {
-  /// Time between two measurements, in milliseconds.
-  private static let measuringMilliseconds = 250
+  /// The time between two measurements of a cluster that is in use, in nanoseconds.
+  private static let measuringInterval: UInt64 = 250_000_000
   /// Scalers see the processor time of so many intervals: one alone would take each checkpoint for a step of load.
   private static let scalerIntervals = 2
-  /// Every so many measurements make a moment of the trace, and the storage nodes are asked for their size.
-  private static let (perMoment, perStorage) = (4, 20)
+  /// The nanoseconds between two moments of the trace, and between two measurements of the storage nodes.
+  private static let (momentInterval, storageInterval): (UInt64, UInt64) = (1_000_000_000, 5_000_000_000)
 
   /// The billable resources that the cluster has used since it started.
   public var usage: Usage { meter.usage }
@@ -41,13 +41,34 @@ extension Cluster {
   /// Measures and scales until the cluster ends, apart from the health checks, which must wait for nothing.
   func beginMeasuring() -> Task<Void, Never> {
     (meter.countedAt, meter.history) = (SystemClock.now, configuration.loadHistory)
-    return Task { [weak self] in
-      for round in 1... {
-        guard (try? await Task.sleep(for: .milliseconds(Self.measuringMilliseconds))) != nil, let self else { return }
-        if round % Self.perStorage == 1 { await measureStorage() }
-        await measure(isMoment: round % Self.perMoment == 0)
+    return Task { [weak self, measuringAlarm] in
+      var (last, interval, nextStorage) = (SystemClock.now, Self.measuringInterval, Instant.zero)
+      while !Task.isCancelled {
+        // Rates over a very short time would be mostly noise.
+        let due = last.advanced(byNanoseconds: Self.measuringInterval / 2).next(multipleOf: interval)
+        await measuringAlarm.sleep(until: due)
+        let now = SystemClock.now
+        guard !Task.isCancelled, let self else { return }
+        interval = Self.measuringInterval
+        guard now >= due else { continue }
+        if now >= nextStorage {
+          nextStorage = now.next(multipleOf: Self.storageInterval)
+          await measureStorage()
+        }
+        await measure(isMoment: now >= last.next(multipleOf: Self.momentInterval))
+        (last, interval) = (now, await nextMeasuringInterval)
       }
     }
+  }
+  /// An idle cluster is measured once per second, unless a scaler may have to react to a client.
+  private var nextMeasuringInterval: UInt64 {
+    guard idleness.isIdle, members.allSatisfy({ $0.state == .paused || $0.meter.processors() < 0.02 }) else {
+      return Self.measuringInterval
+    }
+    guard !isPaused, members.contains(where: { $0.capacity < $0.scaler.bounds.upperBound }) else {
+      return Self.momentInterval
+    }
+    return members.contains { clients(of: $0) > 0 } ? Self.measuringInterval : Self.momentInterval / 2
   }
 
   private func measure(isMoment: Bool) async {

@@ -26,8 +26,10 @@ extension Cluster {
       let (generation, timeout) = (members[i].generation, configuration.healthChecks.timeoutMilliseconds)
       // The check ends within its time limit (contract 5 of ComputeEngine).
       Task { [weak self, host] in
+        let begin = SystemClock.now
         let failure = await host.checkHealth(of: run, timeoutMilliseconds: timeout)
         await self?.checked(run.instance, generation, failure)
+        if failure != nil { await self?.noteFailedCheck(begunAt: begin) }
       }
     }
     noteLag()
@@ -91,6 +93,7 @@ extension Cluster {
     guard let i = members.firstIndex(where: { $0.identifier == name }), members[i].state != .failed else { return }
     members[i].become(.failed)
     members[i].retryAt = .zero
+    endIdleness()
     directory.setAvailable(name, false)
     log.add(.instanceFailed(name, members[i].role, reason: reason))
     guard members[i].role == .writer else { return }

@@ -56,6 +56,9 @@ public actor Cluster {
   var lastOrder: UInt64 = 0
   var lastEpoch: UInt64 = 0
   var monitor: Task<Void, Never>?
+  var idleness = Idleness()
+  nonisolated let checkAlarm = Alarm()
+  nonisolated let measuringAlarm = Alarm()
   private var measuring: Task<Void, Never>?
   var meter = UsageMeter()
   var readerScaling = ReaderScalingState()
@@ -189,12 +192,13 @@ public actor Cluster {
     directory.whenWanted { [weak self] in Task { [self] in try? await self?.resume() } }
     await readMeters()
     measuring = beginMeasuring()
-    let interval = configuration.healthChecks.intervalMilliseconds
-    monitor = Task { [weak self] in
-      var tidied = SystemClock.now
+    let first = SystemClock.now.advanced(byMilliseconds: configuration.healthChecks.intervalMilliseconds)
+    monitor = Task { [weak self, checkAlarm] in
+      var (tidied, next) = (SystemClock.now, first)
       while !Task.isCancelled {
-        try? await Task.sleep(for: .milliseconds(interval))
-        guard let self, await self.tick() else { return }
+        await checkAlarm.sleep(until: next)
+        guard let self, let following = await self.checkAndSchedule() else { return }
+        next = following
         guard SystemClock.now.nanoseconds(since: tidied) >= Self.tidyInterval else { continue }
         tidied = SystemClock.now
         await onThread { HeapMemory.giveBack() }
@@ -325,6 +329,7 @@ public actor Cluster {
     }
     isBusy = true
     activities.change = what
+    endIdleness()
     defer {
       activities.change = nil
       if queue.isEmpty { isBusy = false } else { queue.removeFirst().resume() }

@@ -206,6 +206,8 @@ public struct StorageLocation: Sendable {
 /// How the cluster detects failed instances.
 public struct HealthChecks: Hashable, Sendable {
   /// The time between two checks of an instance, at least 10 ms.
+  ///
+  /// While nothing is committed, healthy instances of the built-in engines are checked up to five times less often.
   public var intervalMilliseconds: UInt64 = 100
   /// The timeout of one check, at least 10 ms.
   public var timeoutMilliseconds: UInt64 = 500

@@ -20,6 +20,8 @@ struct LoadMeter: Sendable {
     if last?.order != new.order { readings = [] }
     let (writes, reads) = (last?.cache.writeIOs ?? 0, last?.cache.readIOs ?? 0)
     readings = readings.suffix(Self.kept - 1) + [(now, new)]
+    // An idle cluster is measured less often.
+    while readings.count > 2, now.nanoseconds(since: readings[1].at) >= 900_000_000 { readings.removeFirst() }
     return (new.cache.writeIOs - min(writes, new.cache.writeIOs), new.cache.readIOs - min(reads, new.cache.readIOs))
   }
   /// By how much a counter has risen each second, over so many of the last intervals.

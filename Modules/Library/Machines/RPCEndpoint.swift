@@ -61,6 +61,8 @@ final class RPCEndpoint: MessageReceiver {
   let peer = PeerID(rawValue: .random(in: 3 << 62 ... .max))
   let transport: any RPCChannel
   private let state = Guarded(State())
+  /// Raised when a call begins, and when the endpoint is closed.
+  private let called = ThreadSignal()
 
   /// Takes the transport over, which ends with `close`.
   init(_ transport: any RPCChannel) {
@@ -68,7 +70,9 @@ final class RPCEndpoint: MessageReceiver {
     transport.register(peer, self)
     _ = WorkerThread("rpc") { [self] in
       while !isClosed {
-        ThreadSignal().wait(milliseconds: Self.round)
+        // Without calls only the replies that were kept have to expire.
+        if state.withLock({ $0.calls.isEmpty }) { called.wait(milliseconds: 1000) }
+        if !state.withLock({ $0.calls.isEmpty }) { ThreadSignal().wait(milliseconds: Self.round) }
         askAfterCalls()
       }
     }
@@ -80,6 +84,7 @@ final class RPCEndpoint: MessageReceiver {
       defer { state = State(isClosed: true) }
       return state
     }
+    called.raise()
     transport.unregister(peer)
     transport.stop()
     for call in last.calls.values { call.end.resume(returning: .failure(.lost)) }
@@ -185,6 +190,7 @@ final class RPCEndpoint: MessageReceiver {
         }
         guard isOpen else { return end.resume(returning: .failure(.notSent)) }
         offer(request, to: other)
+        called.raise()
       }
     } onCancel: {
       state.withLock { $0.calls[number]?.isCancelled = true }

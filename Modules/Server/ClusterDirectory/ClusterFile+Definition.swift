@@ -63,7 +63,9 @@ extension ClusterFile {
   func has(_ key: String) -> Bool { parameter(of: key) != nil || Self.table.contains { self.key(of: $0.name) == key } }
 
   /// The values of the settings that are present, by key.
-  package var settings: [String: String] {
+  package var settings: [String: String] { Self.lastSettings.value(for: self) { listSettings() } }
+  private static let lastSettings = LastResult<ClusterFile, [String: String]>()
+  private func listSettings() -> [String: String] {
     var values: [String: String] = [:]
     for setting in Self.table { values[key(of: setting.name)] = setting.get(self) }
     for (name, value) in parameters ?? [:] { values[Self.parameterPrefix + name] = value }

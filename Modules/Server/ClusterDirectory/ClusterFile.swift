@@ -139,7 +139,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       guard FileManager.default.fileExists(atPath: path) else { return nil }
       throw ControlError("cannot read \(path); check its owner and permissions")
     }
-    var file = try read(data, path: path)
+    var file = try lastRead.value(for: data) { () throws(ControlError) in try read(data, path: path) }
     guard file.format == 1 else {
       throw ControlError(
         "\(path) has format \(file.format), but this version supports only format 1; use the version that wrote it")
@@ -151,6 +151,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     return file
   }
+  private static let lastRead = LastResult<Data, ClusterFile>()
   /// Writes the file: whole, or as it was before, whatever happens meanwhile.
   public func save(in directory: String) throws(ControlError) {
     let path = ClusterFile.path(in: directory)

@@ -83,7 +83,7 @@ final class DefinitionService: Sendable {
     [launcher.host?.definitionReceiver, launcher.region?.definitionReceiver].compactMap(\.self)
   }
   private func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-    Task { repeat { await body() } while (try? await Task.sleep(for: .seconds(1))) != nil }
+    Task { repeat { await body() } while (try? await Task.sleep(for: SystemClock.untilNextSecond)) != nil }
   }
   func snapshot() async -> DefinitionStore.Snapshot { await onThread { [store] in store.snapshot } }
 

@@ -23,7 +23,8 @@ extension LogArchiverHost {
         try await writeBase(in: run)
         return true
       }
-      if isWritten { last = SystemClock.now } else { await nap("base", for: .milliseconds(500)) }
+      let pause = isRestorable ? SystemClock.untilNextSecond : .milliseconds(500)
+      if isWritten { last = SystemClock.now } else { await nap("base", for: pause) }
     }
   }
   private func writeBase(in run: Run) async throws(BackupError) {

@@ -363,7 +363,13 @@ package actor LogArchiverHost {
       machine.pull(upTo: vdl, from: machine.reached < vdl ? volume.configurations : [], now: now, into: &out)
       // A node in this process may read its disk on the sender's thread.
       if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
-      await nap("log", for: .milliseconds(out.isEmpty && wanted <= current.archived.lsn ? 50 : 1))
+      let isCalm = out.isEmpty && wanted <= current.archived.lsn
+      if isCalm, current.archived.lsn >= vdl {
+        volume.whenVDLPasses(vdl, owner: "archiver") { [weak self] in Task { [self] in await self?.wake("log") } }
+        await nap("log", for: SystemClock.untilNextSecond)
+      } else {
+        await nap("log", for: .milliseconds(isCalm ? 50 : 1))
+      }
     }
   }
   /// Writes a layer, however long that takes; false where the run was abandoned meanwhile.
@@ -428,7 +434,7 @@ package actor LogArchiverHost {
   /// Reports calls to the destination that neither return nor fail, as on an NFS mount whose server is down.
   private func watchCalls() async {
     while !Task.isCancelled {
-      await nap("watch", for: min(.seconds(2), settings.callTimeout))
+      await nap("watch", for: min(SystemClock.untilNextSecond + .seconds(1), settings.callTimeout))
       for (job, begin) in calls where SystemClock.now.nanoseconds(since: begin) > callTimeout.nanoseconds {
         let seconds = callTimeout.components.seconds
         note("\(settings.place.address) has not answered a request within \(seconds) s; check the destination", of: job)

@@ -11,7 +11,6 @@ final class FleetKeeper: Sendable {
     /// Troubles that were told and are not over.
     var told: [String] = []
   }
-  private static let milliseconds: UInt64 = 1000
   /// Held during a look.
   private let state = Guarded(State())
 
@@ -40,7 +39,7 @@ final class FleetKeeper: Sendable {
   static func run(for fleet: StorageFleet) {
     _ = WorkerThread("volume files") { [weak fleet] in
       while fleet != nil {
-        ThreadSignal().wait(milliseconds: milliseconds)
+        ThreadSignal().wait(until: SystemClock.now.next(multipleOf: 1_000_000_000))
         guard let fleet else { return }
         fleet.keeper.look(isWanted: { fleet.isRunning }) { fleet.news.tell($0) }
       }

@@ -42,6 +42,8 @@ public final class VolumeWriterHost: MessageReceiver {
   private let isClosed = Atomic<Bool>(false)
   private let isOpen = ThreadSignal()
   private let ticker = Ticker()
+  /// The functions to call once the VDL has passed an LSN, by the name of their owner.
+  private let observers = Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]>([:])
   private let eventHandler = Mutex<(@Sendable (VolumeEvent) -> Void)?>(nil)
   private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
   private let cacheSurvives: Bool
@@ -423,6 +425,13 @@ public final class VolumeWriterHost: MessageReceiver {
   /// The volume durable LSN (VDL), at or below which everything is durable and visible.
   public var vdl: LSN { writer.withLock { $0.vdl } }
 
+  /// Calls `body` once, from the next tick after the VDL has passed `lsn` or the writer was fenced.
+  ///
+  /// It replaces the earlier function of the same owner, and must not block.
+  package func whenVDLPasses(_ lsn: LSN, owner: String, _ body: @escaping @Sendable () -> Void) {
+    observers.withLock { $0[owner] = (lsn, body) }
+  }
+
   /// The configurations of all protection groups.
   public var configurations: [GroupConfiguration] { writer.withLock { $0.configurations } }
 
@@ -565,9 +574,13 @@ public final class VolumeWriterHost: MessageReceiver {
       writer.keepLostZones(zonesAreMachines)
       writer.tick(now: SystemClock.now, into: &effects)
     }
-    let rest = writer.withLock { ticker.rest(until: $0.restsUntil) }
+    let (rest, vdl) = writer.withLock { (ticker.rest(until: $0.restsUntil), $0.isFenced ? LSN.max : $0.vdl) }
     // A caller may have queued up for room just after the wake-up that was meant for it: each tick lets all try again.
     wakeRoom()
+    let due = observers.withLock { observers in
+      observers.filter { $0.value.lsn < vdl }.keys.compactMap { observers.removeValue(forKey: $0)?.body }
+    }
+    for body in due { body() }
     return rest
   }
 }

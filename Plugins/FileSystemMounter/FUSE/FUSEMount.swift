@@ -50,7 +50,7 @@ final class FUSEMount: MountedFileSystem {
   private let session: FUSESession
   private let state = Mutex(State())
   private let hasBegun = ThreadSignal()
-  private let watch = ThreadSignal()
+  private let watch = RequestWatch()
 
   init(_ files: VolumeFileSystem, at point: MountPoint, options: MountOptions) throws(MountError) {
     self.files = files
@@ -155,7 +155,7 @@ final class FUSEMount: MountedFileSystem {
     state.withLock { state in
       guard !state.isEnded else { return }
       for _ in 0..<max(0, min(count, options.threadsMax - state.running)) {
-        let thread = ServingThread()
+        let thread = ServingThread(watch)
         state.serving.append(thread)
         state.running += 1
         state.workers.append(WorkerThread("mount") { [self] in serve(thread) })
@@ -184,7 +184,7 @@ final class FUSEMount: MountedFileSystem {
     for file in handles.withLock({ $0.removeAll() }).map(\.file) + removed.forgetAll() { try? files.close(file) }
     localFiles?.removeAll()
     state.withLock { $0.isOver = true }
-    watch.raise()
+    watch.signal.raise()
     hasBegun.raise()
   }
   private func joinThreads() {
@@ -217,7 +217,7 @@ final class FUSEMount: MountedFileSystem {
   private func watchThreads() {
     var before: [UInt64] = []
     while true {
-      watch.wait(milliseconds: FUSEMount.watchMilliseconds)
+      watch.signal.wait(milliseconds: FUSEMount.watchMilliseconds)
       let (serving, isEnded) = state.withLock { ($0.serving, $0.isEnded) }
       if isEnded { return }
       for thread in serving { letGo(thread) }
@@ -225,6 +225,10 @@ final class FUSEMount: MountedFileSystem {
       // All are busy, and none with another request than before: they wait for the volume.
       let now = serving.map { $0.progress.load(ordering: .relaxed) }
       if now == before, now.allSatisfy({ $0 % 2 == 1 }) { addThreads(options.threads) }
+      if now == before, now.allSatisfy({ $0 % 2 == 0 }), !pending.hasEntries {
+        watch.sleep { serving.map { $0.progress.load(ordering: .sequentiallyConsistent) } == now }
+        if state.withLock({ $0.isEnded }) { return }
+      }
       before = now
     }
   }

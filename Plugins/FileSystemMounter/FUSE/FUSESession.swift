@@ -78,7 +78,8 @@ final class FUSESession: Sendable {
       if count == -EINTR || count == -EAGAIN { continue }
       // 0: unmounted. Anything else: the connection is of no use any more.
       guard count > 0 else { break }
-      thread.progress.wrappingAdd(1, ordering: .relaxed)
+      thread.progress.wrappingAdd(1, ordering: .sequentiallyConsistent)
+      thread.watch.noteRequest()
       fuse_session_process_buf(session, &buffer)
       thread.progress.wrappingAdd(1, ordering: .relaxed)
     }

@@ -65,6 +65,8 @@ final class PendingRequests: Sendable {
       }
     }
   }
+  /// Whether any request waits for its answer.
+  var hasEntries: Bool { state.withLock { !$0.isEmpty } }
   /// Blocks until all are answered.
   func waitUntilEmpty() {
     while !state.withLock({ $0.isEmpty }) { isEmpty.wait() }

@@ -18,6 +18,9 @@ final class ServingThread: Sendable {
   let number = Atomic<Int32>(0)
   /// Counts up twice for each request: odd while it is served.
   let progress = Atomic<UInt64>(0)
+  let watch: RequestWatch
+
+  init(_ watch: RequestWatch) { self.watch = watch }
 }
 
 /// What belongs to a serving thread alone: found by the C callbacks that run on it.

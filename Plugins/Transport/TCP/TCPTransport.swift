@@ -45,7 +45,7 @@ public final class TCPTransport: Transport {
   /// Where it listens, with the port that it was given; nil where it does not.
   public let address: TCPAddress?
   private let exchange: Exchange
-  private let acceptor = Mutex<WorkerThread?>(nil)
+  private let acceptor = Mutex<(listener: Int32, thread: WorkerThread)?>(nil)
   private let messages = Atomic<UInt64>(0)
   private let bytesSent = Atomic<UInt64>(0)
   private let dropped = Atomic<UInt64>(0)
@@ -60,7 +60,7 @@ public final class TCPTransport: Transport {
     if let wanted = options.listening {
       let listener = try wanted.open(listening: true, options.security)
       address = TCPAddress(host: wanted.host, port: borealis_tcp_port(listener))
-      acceptor.withLock { $0 = WorkerThread("tcp listener") { Self.accept(on: listener, exchange) } }
+      acceptor.withLock { $0 = (listener, WorkerThread("tcp listener") { Self.accept(on: listener, exchange) }) }
     } else {
       address = nil
     }
@@ -73,7 +73,11 @@ public final class TCPTransport: Transport {
   /// What waits in an outbox is lost.
   public func stop() {
     exchange.stop()
-    acceptor.withLock { $0.take() }?.join()
+    guard let (listener, thread) = acceptor.withLock({ $0.take() }) else { return }
+    // On Linux this ends the thread's `poll`; elsewhere its timeout does.
+    shutdown(listener, Int32(SHUT_RDWR))
+    thread.join()
+    close(listener)
   }
 
   /// Why there is no connection to an address of its routes; nil where there is one, or the first try is under way.
@@ -188,10 +192,9 @@ public final class TCPTransport: Transport {
   // MARK: Threads
 
   private static func accept(on listener: Int32, _ exchange: Exchange) {
-    defer { close(listener) }
     var wait = pollfd(fd: listener, events: Int16(POLLIN), revents: 0)
     while !exchange.isStopped {
-      guard poll(&wait, 1, 100) == 1 else { continue }
+      guard poll(&wait, 1, 5000) == 1, !exchange.isStopped else { continue }
       let socket = borealis_tcp_accept(listener)
       if socket >= 0 { _ = WorkerThread("tcp peer") { _ = Connection.run(socket, dialled: nil, exchange) } }
       // A flood of connections must not make threads faster than they end; and without open files nothing helps but

@@ -263,3 +263,9 @@ extension PostgreSQLEngineInstance {
     return true
   }
 }
+
+extension PostgreSQLEngineInstance: EndReportingEngineInstance {
+  package func whenEnded(_ body: @escaping @Sendable () -> Void) {
+    state.attachment?.database.server.onExit.withLock { $0 = body }
+  }
+}

@@ -28,6 +28,8 @@ package final class PostgreSQLServer: Sendable {
 
   /// Whether the process is there.
   package var isRunning: Bool { process.ending == nil }
+  /// Is called when the server has exited, just before `isRunning` shows that.
+  let onExit = Guarded<(@Sendable () -> Void)?>(nil)
   /// The postmaster's number.
   package var pid: Int32 { process.pid }
   /// The last lines of its log, the newest last.
@@ -97,12 +99,13 @@ package final class PostgreSQLServer: Sendable {
         log.add(line)
         onLog(line)
       },
-      onEnd: { _, _ in
+      onEnd: { [onExit] _, _ in
         // Somebody may have killed it alone.
         ProcessTree.killOrphans(below: data)
         leftovers.remove()
         unlink(files.leftovers)
         files.removeElsewhere()
+        onExit.withLock { $0 }?()
       })
     try waitForConnections(startMilliseconds, isWanted)
   }

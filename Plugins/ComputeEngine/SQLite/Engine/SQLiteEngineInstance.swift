@@ -22,6 +22,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   let state: InstanceState<Attachment, Void>
   /// The threads of its connections.
   let threads = ThreadAccount()
+  private let onEnd = Guarded<(@Sendable () -> Void)?>(nil)
 
   init(engine: SQLiteEngine, _ start: InstanceStart) {
     self.engine = engine
@@ -163,6 +164,7 @@ public final class SQLiteEngineInstance: EngineInstance {
       return state.isTerminated ? nil : state.attachment?.storage
     }
     storage?.close()
+    onEnd.withLock { $0.take() }?()
   }
   /// Plays a fault.
   public func inject(_ fault: EngineFault) {
@@ -196,4 +198,8 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
   }
   var isTerminated: Bool { state.isTerminated }
+}
+
+extension SQLiteEngineInstance: EndReportingEngineInstance {
+  package func whenEnded(_ body: @escaping @Sendable () -> Void) { onEnd.withLock { $0 = body } }
 }

@@ -1,0 +1,83 @@
+import BorealisComputeEngine
+import BorealisCore
+import BorealisInstanceHost
+import BorealisSystem
+import BorealisVolumeHost
+
+/// Whether a cluster has been without commits, changes and failed health checks for a while.
+struct Idleness: Sendable {
+  /// The rounds of health checks after which a calm cluster is idle.
+  private static let calmRoundsMin = 20
+
+  fileprivate var calmRounds = 0
+  fileprivate var vdl: LSN?
+  /// Whether a check has failed while the cluster was idle, and has not succeeded since.
+  fileprivate var hasFailedCheck = false
+
+  var isIdle: Bool { calmRounds >= Self.calmRoundsMin }
+}
+
+// An idle cluster checks its instances up to five times less often, without detecting a failure later.
+//
+// The end of an instance is an event. An instance that hangs is checked later, but its checks then follow each other
+// without the usual interval between them.
+extension Cluster {
+  /// Runs one round of health checks, and returns the time of the next one, or nil if the cluster has stopped.
+  func checkAndSchedule() -> Instant? {
+    let vdl = volume?.vdl ?? hosts?.writer?.vdl
+    if idleness.isIdle, let before = idleness.vdl, vdl != before { noteFirstCommit(after: before) }
+    let isCalm = vdl == idleness.vdl && !isChanging && abandoned.isEmpty && members.allSatisfy { watchIfCalm($0) }
+    if !isCalm { leaveIdleness() }
+    if !hasUnansweredCheck { idleness.hasFailedCheck = false }
+    (idleness.calmRounds, idleness.vdl) = (isCalm ? idleness.calmRounds + 1 : 0, vdl)
+    guard tick() else { return nil }
+    let checks = configuration.healthChecks
+    guard idleness.isIdle else { return SystemClock.now.advanced(byMilliseconds: checks.intervalMilliseconds) }
+    if let vdl { openedVolume?.whenVDLPasses(vdl, owner: "cluster") { [checkAlarm] in checkAlarm.ring() } }
+    let interval = min(checks.intervalMilliseconds, 3_600_000)
+    let longer = isPaused ? 1000 : min(5 * interval, checks.timeoutMilliseconds)
+    return SystemClock.now.next(multipleOf: max(interval, longer) * 1_000_000)
+  }
+  /// Returns whether an instance needs no frequent checks, and if so, subscribes to its end.
+  private func watchIfCalm(_ member: Member) -> Bool {
+    guard member.state != .paused else { return true }
+    guard member.state == .available, member.silence == 0, !member.isBeingChecked,
+      let engine = member.run.flatMap(host.engine) as? any EndReportingEngineInstance
+    else { return false }
+    engine.whenEnded { [weak self] in Task { [self] in await self?.endIdleness() } }
+    return true
+  }
+  /// Keeps the time since the last check out of the lag of the readers that were up to date until now.
+  private func noteFirstCommit(after vdl: LSN) {
+    for i in members.indices {
+      guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }
+      members[i].caughtUpAt = SystemClock.wallClock
+    }
+  }
+
+  /// Returns to the configured intervals at once.
+  func endIdleness() {
+    if idleness.isIdle { checkAlarm.ring() }
+    leaveIdleness()
+  }
+  private var hasUnansweredCheck: Bool { members.contains { $0.isBeingChecked || $0.silence > 0 } }
+  private func leaveIdleness() {
+    if idleness.isIdle {
+      measuringAlarm.ring()
+      idleness.hasFailedCheck = hasUnansweredCheck
+    }
+    idleness.calmRounds = 0
+  }
+  /// Starts the next check at once if idleness has delayed the first one that failed.
+  ///
+  /// A check that fails quickly is not repeated before the configured interval has passed.
+  func noteFailedCheck(begunAt begin: Instant) {
+    leaveIdleness()
+    guard idleness.hasFailedCheck else { return }
+    let due = begin.advanced(byMilliseconds: configuration.healthChecks.intervalMilliseconds)
+    Task { [checkAlarm] in
+      try? await Task.sleep(for: .nanoseconds(due.nanoseconds(since: SystemClock.now)))
+      checkAlarm.ring()
+    }
+  }
+}

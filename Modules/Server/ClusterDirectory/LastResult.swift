@@ -1,0 +1,16 @@
+import Synchronization
+
+/// Remembers the last result of a pure function.
+///
+/// A running cluster compares `cluster.json` with its definition every second, and nearly always finds the same file.
+final class LastResult<Input: Equatable & Sendable, Output: Sendable>: Sendable {
+  private let last = Mutex<(input: Input, output: Output)?>(nil)
+
+  /// Returns the remembered result if it is for `input`, and otherwise the result of `compute`.
+  func value<Failure>(for input: Input, _ compute: () throws(Failure) -> Output) throws(Failure) -> Output {
+    if let last = last.withLock({ $0 }), last.input == input { return last.output }
+    let output = try compute()
+    last.withLock { $0 = (input, output) }
+    return output
+  }
+}
