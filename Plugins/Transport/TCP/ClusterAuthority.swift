@@ -56,6 +56,16 @@ public struct ClusterAuthority: Sendable {
     try write(CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle)
   }
 
+  /// Returns a signed revocation list as PEM, which names the certificates with these hexadecimal serial numbers.
+  package func revocationList(of serials: [String]) throws(TCPError) -> String {
+    guard let text = borealis_tls_revocations(Files.text(of: path) ?? "", serials.map { $0 + " " }.joined()) else {
+      throw TCPError(
+        .certificates, path, "the revocation list cannot be signed (\(String(cString: borealis_tls_reason(nil))))")
+    }
+    defer { free(text) }
+    return String(cString: text)
+  }
+
   private func write(_ name: String, _ names: [String], to bundle: String) throws(TCPError) {
     guard bundle != path else {
       throw TCPError(.certificates, path, "this file is the certificate authority; write the bundle to another path")

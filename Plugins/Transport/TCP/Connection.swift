@@ -25,6 +25,8 @@ struct Connection {
   private var isReady = false
   /// The name in the other end's certificate; nil without TLS.
   private var certificate: CertificateName?
+  /// The context against which that certificate was verified last.
+  private var verifiedBy: TLSContext?
   private var isApplication = false
   private var bytesOfStranger = 0
 
@@ -33,8 +35,9 @@ struct Connection {
     -> (reason: TCPError, wasReady: Bool)
   {
     let subject = dialled?.address.description ?? "a peer"
-    let tls = exchange.tls.flatMap { TLSSession($0, isServer: dialled == nil) }
-    guard (tls == nil) == (exchange.tls == nil),
+    let context = exchange.bundle?.refreshed()
+    let tls = context.flatMap { TLSSession($0, isServer: dialled == nil) }
+    guard (tls == nil) == (context == nil),
       let outlet = Outlet(socket, tls: tls, limit: exchange.options.outboxBytes)
     else {
       close(socket)
@@ -45,6 +48,7 @@ struct Connection {
       return (TCPError(.unreachable, subject, "the transport is stopped or has too many connections"), false)
     }
     var connection = Connection(socket: socket, outlet: outlet, exchange: exchange, dialled: dialled)
+    connection.verifiedBy = context
     do throws(FrameError) {
       let reason = try connection.serve()
       exchange.leave(outlet)
@@ -94,7 +98,16 @@ struct Connection {
         return "the peer sent no heartbeat for \(Self.patience * interval) ms"
       }
       if isGreeted { outlet.add(Frame(kind: .ping)) }
+      try verifyAgain()
     }
+  }
+
+  /// Ends the connection if a new bundle revokes the other end's certificate, or no longer has its authority.
+  private mutating func verifyAgain() throws(FrameError) {
+    guard isGreeted, let context = exchange.bundle?.refreshed(), context !== verifiedBy else { return }
+    verifiedBy = context
+    guard let objection = outlet.tls?.objection(of: context) else { return }
+    throw FrameError(reason: "the certificate of this connection is no longer accepted (\(objection))")
   }
 
   private mutating func take(_ bytes: UnsafeRawBufferPointer) throws(FrameError) {

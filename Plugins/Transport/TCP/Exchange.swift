@@ -32,6 +32,9 @@ final class Exchange: Sendable {
     var lines: [Line] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
+    /// The number of the threads that dial each address, and the last number that was given out.
+    var diallers: [TCPAddress: UInt64] = [:]
+    var lastDialler: UInt64 = 0
     var cluster = ""
     var isStopped = false
     var reserved = ReservedPeers()
@@ -52,7 +55,8 @@ final class Exchange: Sendable {
   private static let applicationLinesMax = 768
 
   let options: TCPOptions
-  let tls: TLSContext?
+  let bundle: TLSBundle?
+  var tls: TLSContext? { bundle?.context }
   /// Delivers to the peers of this process.
   let local = InProcessTransport()
   /// Flushes the logs of this process's storage nodes on the thread that asks; nil where there are none.
@@ -62,7 +66,7 @@ final class Exchange: Sendable {
 
   init(_ options: TCPOptions) throws(TCPError) {
     self.options = options
-    if case .mutualTLS(let bundle) = options.security { tls = try TLSContext(bundle: bundle) } else { tls = nil }
+    if case .mutualTLS(let path) = options.security { bundle = try TLSBundle(at: path) } else { bundle = nil }
     if let tls, tls.name.application != nil, options.listening != nil || !options.allowsApplicationBundle,
       case .mutualTLS(let bundle) = options.security
     {
@@ -167,16 +171,28 @@ final class Exchange: Sendable {
     }
   }
 
-  /// Whether an address is not dialled yet; it is from now on.
-  func beginDialling(_ address: TCPAddress) -> Bool {
+  /// Registers an address as dialled, and returns a number for its threads, or nil if it is dialled already.
+  func beginDialling(_ address: TCPAddress) -> UInt64? {
     state.withLock { state in
-      guard state.diallings[address] == nil else { return false }
-      state.diallings[address] = [:]
-      return true
+      guard state.diallers[address] == nil else { return nil }
+      state.lastDialler += 1
+      (state.diallers[address], state.diallings[address]) = (state.lastDialler, [:])
+      return state.lastDialler
+    }
+  }
+  /// Whether the threads with this number are still to dial an address.
+  func isDialling(_ address: TCPAddress, as dialler: UInt64) -> Bool {
+    state.withLock { !$0.isStopped && $0.diallers[address] == dialler }
+  }
+  /// Closes the connections that were made to an address, and ends the threads that dial it.
+  func endDialling(_ address: TCPAddress) {
+    state.withLock { state in
+      (state.diallers[address], state.diallings[address]) = (nil, nil)
+      for line in state.lines where line.dialled == address { line.outlet.cut() }
     }
   }
   func note(_ dialling: Dialling, of address: TCPAddress, _ lane: Lane) {
-    state.withLock { $0.diallings[address, default: [:]][lane] = dialling }
+    state.withLock { $0.diallings[address]?[lane] = dialling }
   }
   /// Connected where both lanes are; nil while a first try is under way, and none has failed.
   func dialling(of address: TCPAddress) -> Dialling? {

@@ -38,16 +38,27 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   /// `host:port`, with brackets around an IPv6 address.
   public var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
+  /// The loopback address that the host stands for if it is this machine's own name; blocks while it is looked up.
+  package var ownLoopback: String? {
+    var text = [CChar](repeating: 0, count: 128)
+    return borealis_tcp_own_loopback(host, &text, 128) != 0 ? String(terminated: text) : nil
+  }
+  /// Whether a process of this machine can listen on the host; blocks while it is looked up.
+  package var isLocal: Bool {
+    let socket = borealis_tcp_open(host, "0", 1, 0, 0)
+    if socket >= 0 { close(socket) }
+    return socket >= 0
+  }
   /// The host as other machines reach it, for a server that listens on one address; blocks while names are looked up.
   ///
   /// A machine's own name may mean the loopback here. Then it is the address from which the first other machine among
   /// `others` is reached, or else that of the default route.
   package func outwardHost(to others: [TCPAddress]) -> String {
-    guard borealis_tcp_is_own_name(host) != 0 else { return host }
+    guard ownLoopback != nil else { return host }
     var text = [CChar](repeating: 0, count: 128)
     // The last one is set aside for documentation (RFC 5737), so only a default route leads there.
     for other in others.map(\.host) + ["203.0.113.1"] where borealis_tcp_source(other, &text, 128) != 0 {
-      return String(decoding: text.prefix { $0 != 0 }.map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+      return String(terminated: text)
     }
     return host
   }
@@ -55,7 +66,7 @@ public struct TCPAddress: Hashable, Sendable, CustomStringConvertible {
   ///
   /// Where certificates protect it, the machine's own name stands for all its addresses if it means the loopback here.
   func open(listening: Bool, _ security: TCPOptions.Security) throws(TCPError) -> Int32 {
-    if listening, case .mutualTLS = security, borealis_tcp_is_own_name(host) != 0 {
+    if listening, case .mutualTLS = security, ownLoopback != nil {
       if let both = try? TCPAddress(host: "::", port: port).open(listening: true, security) { return both }
       return try TCPAddress(host: "0.0.0.0", port: port).open(listening: true, security)
     }
@@ -85,6 +96,8 @@ public struct TCPOptions: Sendable {
     /// No authentication or encryption, on any address. Any client that reaches the port can read and change all data.
     case insecure
     /// Mutual TLS 1.3. `bundle` is the path of a file from `ClusterAuthority`; peers need one from the same authority.
+    ///
+    /// A running process reads the file again within a few seconds after it has changed.
     case mutualTLS(bundle: String)
   }
   /// The cluster's name, of which the first 255 bytes are compared.
@@ -97,7 +110,8 @@ public struct TCPOptions: Sendable {
   public var security: Security
   /// The address to listen on, or nil for a transport that only makes outgoing connections.
   ///
-  /// With `.mutualTLS`, a name that resolves to 127.0.1.1, as a machine's own name does on Debian, means all addresses.
+  /// With `.mutualTLS`, a name other than `localhost` that resolves to a loopback address means all addresses, because
+  /// many systems map a machine's own name that way.
   public var listening: TCPAddress?
   /// The addresses of peers in other processes.
   ///

@@ -87,9 +87,13 @@ public final class TCPTransport: Transport {
 
   /// Dials an address from now on, as those of its routes; it does not wait.
   public func dial(_ other: TCPAddress) {
-    guard other != address, exchange.beginDialling(other) else { return }
-    for lane in Lane.allCases { _ = WorkerThread("tcp \(lane)") { [exchange] in Self.dial(other, lane, exchange) } }
+    guard other != address, let dialler = exchange.beginDialling(other) else { return }
+    for lane in Lane.allCases {
+      _ = WorkerThread("tcp \(lane)") { [exchange] in Self.dial(other, lane, exchange, as: dialler) }
+    }
   }
+  /// Stops dialling an address, and closes the connections that were made to it.
+  package func hangUp(_ other: TCPAddress) { exchange.endDialling(other) }
   /// Belongs to a cluster from now on, and ends the connections of others.
   package func adopt(cluster: String) { exchange.adopt(cluster) }
   /// The active format level.
@@ -202,9 +206,9 @@ public final class TCPTransport: Transport {
       usleep(socket >= 0 ? 1000 : 50_000)
     }
   }
-  private static func dial(_ address: TCPAddress, _ lane: Lane, _ exchange: Exchange) {
+  private static func dial(_ address: TCPAddress, _ lane: Lane, _ exchange: Exchange, as dialler: UInt64) {
     var pause = pauseMin
-    while !exchange.isStopped {
+    while exchange.isDialling(address, as: dialler) {
       do throws(TCPError) {
         let socket = try address.open(listening: false, exchange.options.security)
         let (reason, wasReady) = Connection.run(socket, dialled: (address, lane), exchange)

@@ -1,3 +1,4 @@
+import BorealisCore
 import BorealisSystem
 import CBorealisTCP
 
@@ -24,7 +25,43 @@ struct CertificateName: Sendable {
   }
 }
 
-/// A process's key and certificate, and the authority whose certificates it accepts.
+/// The bundle of a process, which is read again when its file changes.
+final class TLSBundle: Sendable {
+  private struct State: Sendable {
+    var context: TLSContext
+    var version: Files.Version?
+    var nextCheck = Instant.zero
+  }
+  private let path: String
+  private let state: Guarded<State>
+
+  init(at path: String) throws(TCPError) {
+    let version = Files.version(of: path)
+    (self.path, state) = (path, Guarded(State(context: try TLSContext(bundle: path), version: version)))
+  }
+
+  /// The context that was read last.
+  var context: TLSContext { state.withLock { $0.context } }
+
+  /// Returns the context after looking for a new file, which it does at most once a second.
+  ///
+  /// A file that is incomplete, invalid or of another role leaves the context as it is.
+  func refreshed() -> TLSContext {
+    let now = SystemClock.now
+    let (old, known, isDue) = state.withLock { state in
+      let isDue = now >= state.nextCheck
+      if isDue { state.nextCheck = now.advanced(byMilliseconds: 1000) }
+      return (state.context, state.version, isDue)
+    }
+    guard isDue, let version = Files.version(of: path), version != known, let new = try? TLSContext(bundle: path),
+      new.name.isNode || !old.name.isNode, (new.name.application == nil) == (old.name.application == nil)
+    else { return old }
+    state.withLock { ($0.context, $0.version) = (new, version) }
+    return new
+  }
+}
+
+/// A process's key and certificate, the authorities whose certificates it accepts, and their revocation lists.
 final class TLSContext: @unchecked Sendable {
   // @unchecked: OpenSSL lets any thread make sessions of a context that nobody changes.
   fileprivate let context: OpaquePointer
@@ -56,18 +93,12 @@ final class TLSContext: @unchecked Sendable {
   private static func problem(from start: Int64, until end: Int64) -> String? {
     let now = Int64(SystemClock.wallClock / 1_000_000_000)
     if now < start {
-      return "the certificate is not valid before \(text(of: start)), and this machine's clock shows "
-        + "\(text(of: now)); correct the clock here, or on the machine that issued the certificate"
+      return "the certificate is not valid before \(Certificate.date(start)), and this machine's clock shows "
+        + "\(Certificate.date(now)); correct the clock here, or on the machine that issued the certificate"
     }
     guard now > end else { return nil }
-    return "the certificate or its authority expired on \(text(of: end)), and this machine's clock shows "
-      + "\(text(of: now)); run `borealis certs` with a new directory, and replace all bundles of the cluster"
-  }
-  private static func text(of seconds: Int64) -> String {
-    var (moment, parts, text) = (time_t(seconds), tm(), [CChar](repeating: 0, count: 64))
-    gmtime_r(&moment, &parts)
-    let count = strftime(&text, 64, "%Y-%m-%d %H:%M:%S UTC", &parts)
-    return String(decoding: text.prefix(count).map { UInt8(truncatingIfNeeded: $0) }, as: UTF8.self)
+    return "the certificate or its authority expired on \(Certificate.date(end)), and this machine's clock shows "
+      + "\(Certificate.date(now)); correct the clock, or issue a new bundle with `borealis certs`"
   }
 }
 
@@ -92,6 +123,11 @@ final class TLSSession: @unchecked Sendable {
   /// The name in the other end's certificate; nil before the handshake has ended.
   var peerName: CertificateName? {
     SSL_is_init_finished(session) == 1 ? CertificateName(of: SSL_get0_peer_certificate(session)) : nil
+  }
+
+  /// Returns why another context rejects the other end's certificate, or nil; call it after the handshake.
+  func objection(of context: TLSContext) -> String? {
+    borealis_tls_objection(context.context, SSL_get0_peer_certificate(session)).map { String(cString: $0) }
   }
 
   /// Takes bytes of the socket, goes on with the handshake, and gives `reader` what they say.

@@ -8,6 +8,7 @@
 #include <netinet/tcp.h>
 #include <poll.h>
 #include <stdint.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -71,12 +72,17 @@ static inline int borealis_tcp_open(const char *host, const char *port, int list
   return result;
 }
 
-/// Whether a name stands for 127.0.1.1, which Debian and Ubuntu give to a machine's own name in its /etc/hosts.
-static inline int borealis_tcp_is_own_name(const char *host) {
-  struct addrinfo wanted = {.ai_family = AF_INET, .ai_socktype = SOCK_STREAM}, *found;
-  struct in_addr number;
-  if (inet_pton(AF_INET, host, &number) == 1 || getaddrinfo(host, 0, &wanted, &found) != 0) return 0;
-  int is_own = ntohl(((const struct sockaddr_in *)found->ai_addr)->sin_addr.s_addr) == 0x7F000101;
+/// Writes the loopback address to which a host name resolves, as /etc/hosts does for a machine's own name on many
+/// systems. Returns 0 for any other name, for a numeric address, and for names such as "localhost".
+static inline int borealis_tcp_own_loopback(const char *host, char *text, socklen_t room) {
+  struct addrinfo wanted = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICHOST}, *found;
+  if (getaddrinfo(host, 0, &wanted, &found) == 0) return freeaddrinfo(found), 0;
+  wanted.ai_flags = 0;
+  if (strstr(host, "localhost") || strcmp(host, "ip6-loopback") == 0 || getaddrinfo(host, 0, &wanted, &found) != 0) return 0;
+  const struct addrinfo *own = 0;
+  for (const struct addrinfo *one = found; one; one = one->ai_next)
+    if (borealis_tcp_is_loopback(one->ai_addr) && (!own || own->ai_family != AF_INET)) own = one;
+  int is_own = own && getnameinfo(own->ai_addr, own->ai_addrlen, text, room, 0, 0, NI_NUMERICHOST) == 0;
   freeaddrinfo(found);
   return is_own;
 }

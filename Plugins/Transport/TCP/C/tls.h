@@ -4,6 +4,7 @@
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
@@ -26,21 +27,38 @@ static inline int borealis_tls_name(X509 *certificate, char *name, int size) {
   return certificate ? X509_NAME_get_text_by_NID(X509_get_subject_name(certificate), NID_commonName, name, size) : -1;
 }
 
-/// Makes one exception to OpenSSL's verification: an application's certificate may be used by a client.
+/// Makes three exceptions to OpenSSL's verification.
+///
+/// An application's certificate may be used by a client. An authority that has revoked nothing needs no revocation
+/// list. An authority of release 0.2.0 may sign such a list, although its key usage does not name that.
 static inline int borealis_tls_verify(int is_valid, X509_STORE_CTX *chain) {
   if (is_valid) return 1;
   SSL *session = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
   char name[128] = "";
   borealis_tls_name(X509_STORE_CTX_get0_cert(chain), name, sizeof name);
-  if (X509_STORE_CTX_get_error(chain) != X509_V_ERR_INVALID_PURPOSE || X509_STORE_CTX_get_error_depth(chain) != 0 ||
-      !SSL_is_server(session) || strncmp(name, "application ", strlen("application ")) != 0)
-    return 0;
+  int error = X509_STORE_CTX_get_error(chain);
+  int is_application = error == X509_V_ERR_INVALID_PURPOSE && X509_STORE_CTX_get_error_depth(chain) == 0 && session &&
+                       SSL_is_server(session) && strncmp(name, "application ", strlen("application ")) == 0;
+  if (!is_application && error != X509_V_ERR_UNABLE_TO_GET_CRL && error != X509_V_ERR_KEYUSAGE_NO_CRL_SIGN) return 0;
   X509_STORE_CTX_set_error(chain, X509_V_OK);
   return 1;
 }
 
+/// Verifies a certificate against the authorities and revocation lists of a context. Returns null, or why it is invalid.
+static inline const char *borealis_tls_objection(SSL_CTX *context, X509 *certificate) {
+  X509_STORE_CTX *chain = X509_STORE_CTX_new();
+  const char *objection = "out of memory";
+  if (chain && X509_STORE_CTX_init(chain, SSL_CTX_get_cert_store(context), certificate, 0) == 1) {
+    X509_STORE_CTX_set_verify_cb(chain, borealis_tls_verify);
+    objection = X509_verify_cert(chain) == 1 ? 0 : X509_verify_cert_error_string(X509_STORE_CTX_get_error(chain));
+  }
+  X509_STORE_CTX_free(chain);
+  ERR_clear_error();
+  return objection;
+}
+
 /// A context for both ends, of TLS 1.3 alone. It shows the first certificate of a PEM file, with the key there, and demands
-/// one of the authority there. Null where that fails.
+/// one of an authority there that no revocation list there names. Null where that fails.
 static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   // OpenSSL would free its state at exit, under the hands of threads that still read.
   OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
@@ -53,7 +71,8 @@ static inline SSL_CTX *borealis_tls_context(const char *bundle) {
   if (SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1 &&
       SSL_CTX_use_certificate_file(context, bundle, SSL_FILETYPE_PEM) == 1 &&
       SSL_CTX_use_PrivateKey_file(context, bundle, SSL_FILETYPE_PEM) == 1 && SSL_CTX_check_private_key(context) == 1 &&
-      SSL_CTX_load_verify_locations(context, bundle, 0) == 1)
+      SSL_CTX_load_verify_locations(context, bundle, 0) == 1 &&
+      X509_STORE_set_flags(SSL_CTX_get_cert_store(context), X509_V_FLAG_CRL_CHECK) == 1)
     return context;
   SSL_CTX_free(context);
   return 0;
@@ -108,7 +127,7 @@ static inline int borealis_tls_sign(
          borealis_tls_extend(made, issuer, NID_subject_key_identifier, "hash") &&
          (is_authority || borealis_tls_extend(made, issuer, NID_authority_key_identifier, "keyid")) &&
          borealis_tls_extend(made, issuer, NID_basic_constraints, is_authority ? "critical,CA:TRUE,pathlen:0" : "critical,CA:FALSE") &&
-         borealis_tls_extend(made, issuer, NID_key_usage, is_authority ? "critical,keyCertSign" : "critical,digitalSignature") &&
+         borealis_tls_extend(made, issuer, NID_key_usage, is_authority ? "critical,keyCertSign,cRLSign" : "critical,digitalSignature") &&
          (!is_application || borealis_tls_extend(made, issuer, NID_ext_key_usage, "critical," BOREALIS_TLS_APPLICATION_USAGE)) &&
          (!names || borealis_tls_extend(made, issuer, NID_subject_alt_name, names)) &&
          X509_sign(made, signer, EVP_sha256());
@@ -132,6 +151,64 @@ static inline char *borealis_tls_issue(const char *authority, const char *name, 
     text = strndup(text, count);
   }
   X509_free(made), X509_free(issuer), EVP_PKEY_free(key), EVP_PKEY_free(signer), BIO_free(in), BIO_free(out);
+  return text;
+}
+
+/// Reads the first certificate of a PEM text: the common names of its subject and its issuer and its serial number in
+/// hexadecimal, each into 128 bytes, and the period in which it is valid. Returns 0 if there is none.
+static inline int borealis_tls_describe(const char *text, char *name, char *issuer, char *serial, int64_t *from, int64_t *until) {
+  BIO *in = BIO_new_mem_buf(text, -1);
+  X509 *certificate = in ? PEM_read_bio_X509(in, 0, 0, "") : 0;
+  BIGNUM *number = certificate ? ASN1_INTEGER_to_BN(X509_get0_serialNumber(certificate), 0) : 0;
+  char *digits = number ? BN_bn2hex(number) : 0;
+  int is_read = digits != 0;
+  if (is_read) {
+    borealis_tls_name(certificate, name, 128);
+    X509_NAME_get_text_by_NID(X509_get_issuer_name(certificate), NID_commonName, issuer, 128);
+    snprintf(serial, 128, "%s", digits);
+    borealis_tls_narrow(certificate, from, until);
+  }
+  OPENSSL_free(digits), BN_free(number), X509_free(certificate), BIO_free(in), ERR_clear_error();
+  return is_read;
+}
+
+/// The number of entries in the first revocation list of a PEM text; 0 if there is none.
+static inline int borealis_tls_revoked_count(const char *text) {
+  BIO *in = BIO_new_mem_buf(text, -1);
+  X509_CRL *list = in ? PEM_read_bio_X509_CRL(in, 0, 0, "") : 0;
+  int count = list ? sk_X509_REVOKED_num(X509_CRL_get_REVOKED(list)) : 0;
+  X509_CRL_free(list), BIO_free(in), ERR_clear_error();
+  return count > 0 ? count : 0;
+}
+
+/// Makes the revocation list of an authority, as PEM that the caller frees; null where that fails.
+///
+/// `serials` are hexadecimal numbers, each followed by a space. The list is valid for as long as the authority is.
+static inline char *borealis_tls_revocations(const char *authority, const char *serials) {
+  BIO *in = BIO_new_mem_buf(authority, -1), *out = BIO_new(BIO_s_mem());
+  EVP_PKEY *signer = in ? PEM_read_bio_PrivateKey(in, 0, 0, "") : 0;
+  X509 *issuer = signer ? PEM_read_bio_X509(in, 0, 0, 0) : 0;
+  X509_CRL *list = X509_CRL_new();
+  ASN1_TIME *since = issuer ? ASN1_TIME_dup(X509_get0_notBefore(issuer)) : 0;
+  int is_able = out && list && since && X509_CRL_set_version(list, 1) &&
+                X509_CRL_set_issuer_name(list, X509_get_subject_name(issuer)) && X509_CRL_set1_lastUpdate(list, since) &&
+                X509_CRL_set1_nextUpdate(list, X509_get0_notAfter(issuer));
+  while (is_able && *serials) {
+    BIGNUM *number = 0;
+    int digits = BN_hex2bn(&number, serials);
+    ASN1_INTEGER *serial = digits > 0 && serials[digits] == ' ' ? BN_to_ASN1_INTEGER(number, 0) : 0;
+    X509_REVOKED *entry = X509_REVOKED_new();
+    is_able = serial && entry && X509_REVOKED_set_serialNumber(entry, serial) &&
+              X509_REVOKED_set_revocationDate(entry, since) && X509_CRL_add0_revoked(list, entry);
+    if (is_able) serials += digits + 1; else X509_REVOKED_free(entry);
+    ASN1_INTEGER_free(serial), BN_free(number);
+  }
+  char *text = 0;
+  if (is_able && X509_CRL_sort(list) && X509_CRL_sign(list, signer, EVP_sha256()) && PEM_write_bio_X509_CRL(out, list)) {
+    long count = BIO_get_mem_data(out, &text);
+    text = strndup(text, count);
+  }
+  ASN1_TIME_free(since), X509_CRL_free(list), X509_free(issuer), EVP_PKEY_free(signer), BIO_free(in), BIO_free(out);
   return text;
 }
 
