@@ -4,9 +4,9 @@
   import Foundation
 
   /// Where the members of an etcd are, and how they and the client know each other.
-  struct EtcdAccess: Sendable {
+  struct EtcdAccess: Equatable, Sendable {
     /// The parts of a bundle, each as PEM.
-    struct Credentials: Sendable {
+    struct Credentials: Equatable, Sendable {
       let key: String
       let certificate: String
       let authority: String

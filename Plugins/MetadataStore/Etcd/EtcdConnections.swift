@@ -7,6 +7,7 @@
     // @unchecked: the store lends it to one thread at a time.
     typealias Outcome = (member: Int, result: Result<EtcdAnswer, EtcdFailure>)
 
+    let access: EtcdAccess
     private let multi: UnsafeMutableRawPointer
     private let transfers: [Transfer]
 
@@ -19,7 +20,7 @@
       guard Self.isReady else { return nil }
       transfers = access.addresses.compactMap { Transfer(to: $0, access.credentials) }
       guard transfers.count == access.addresses.count, let multi = curl_multi_init() else { return nil }
-      self.multi = multi
+      (self.access, self.multi) = (access, multi)
     }
 
     deinit { curl_multi_cleanup(multi) }

@@ -33,12 +33,18 @@
   /// What etcd answers to a read or a swap; it leaves out whatever is empty or false.
   struct EtcdAnswer: Decodable {
     struct Entry: Decodable { let value: Data? }
-    struct Header: Decodable { let revision: String }
+    struct Header: Decodable {
+      private enum CodingKeys: String, CodingKey { case revision, member = "member_id" }
+      /// Responses about members have no revision.
+      let revision: String?
+      let member: String?
+    }
 
     /// Without it, any server's `{}` would pass for a key that is missing.
     let header: Header
     let kvs: [Entry]?
     let succeeded: Bool?
+    let members: [EtcdMembership.Member]?
 
     /// Reads the body that came with an HTTP status.
     static func of(status: Int, body: Data) -> Result<EtcdAnswer, EtcdFailure> {
@@ -47,7 +53,7 @@
         let message: String
       }
       if status == 200, let answer = try? JSONDecoder().decode(EtcdAnswer.self, from: body),
-        Int64(answer.header.revision) != nil
+        UInt64(answer.header.revision ?? answer.header.member ?? "") != nil
       {
         return .success(answer)
       }

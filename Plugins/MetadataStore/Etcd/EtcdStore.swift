@@ -1,5 +1,6 @@
 #if Etcd
   public import BorealisMetadataStore
+  import BorealisSystem
   import Foundation
   import Synchronization
 
@@ -15,7 +16,9 @@
     private static let rest = Duration.milliseconds(50)
     private static let idleMax = 8
 
-    let access: EtcdAccess
+    private let bundle: String?
+    /// The members and the credentials, and the version of the bundle's file from which those were read.
+    private let loaded: Guarded<(access: EtcdAccess, version: Files.Version?)>
     private let lastMember = Atomic(0)
     /// The index of the endpoint that the next call tries first.
     package var preferredMember: Int { lastMember.load(ordering: .relaxed) }
@@ -29,12 +32,29 @@
     ///   - endpoints: The members, each as `http://host:port`, `https://host:port` or `host:port`. The last form uses
     ///     HTTPS if there is a bundle, and HTTP otherwise.
     ///   - bundle: The path of a PEM file with the client key, the client certificate and the CA certificate, in that
-    ///     order. The file is read once, by this initializer. Only that CA is trusted, and each member's certificate
+    ///     order. The file is read again whenever it changes. Only its CAs are trusted, and each member's certificate
     ///     must include the name in its endpoint.
     /// - Throws: `.unavailable` if `endpoints` is empty, or if an endpoint or the bundle is malformed.
     public init(endpoints: [String], bundle: String? = nil) throws(MetadataStoreError) {
-      access = try EtcdAccess(endpoints: endpoints, bundle: bundle)
+      let version = bundle.flatMap(Files.version)
+      (self.bundle, loaded) = (bundle, Guarded((try EtcdAccess(endpoints: endpoints, bundle: bundle), version)))
       _ = EtcdConnections.isReady
+    }
+
+    /// The members and the credentials of now; a bundle that has become unreadable leaves the earlier credentials.
+    var access: EtcdAccess {
+      let version = bundle.flatMap(Files.version)
+      return loaded.withLock { loaded in
+        if version != loaded.version, let new = try? EtcdAccess(endpoints: loaded.access.addresses, bundle: bundle) {
+          loaded = (new, version)
+        }
+        return loaded.access
+      }
+    }
+    /// Sends later calls to other members; a list with an invalid endpoint is ignored.
+    package func use(endpoints: [String]) {
+      guard let new = try? EtcdAccess(endpoints: endpoints, bundle: bundle) else { return }
+      loaded.withLock { $0.access = new }
     }
 
     /// Returns the value of a key, or nil if the key does not exist.
@@ -57,8 +77,10 @@
       try call(.swap(key, from: old, to: new), about: key).succeeded ?? false
     }
 
-    private func call(_ request: EtcdRequest, about key: String) throws(MetadataStoreError) -> EtcdAnswer {
-      guard let connections = idle.withLock({ $0.popLast() }) ?? EtcdConnections(access) else {
+    func call(_ request: EtcdRequest, about key: String) throws(MetadataStoreError) -> EtcdAnswer {
+      let access = access
+      let reusable = idle.withLock { $0.popLast() }
+      guard let connections = reusable?.access == access ? reusable : EtcdConnections(access) else {
         throw MetadataStoreError(.unavailable, "could not initialize libcurl for etcd")
       }
       defer {
@@ -68,7 +90,7 @@
       connections.isPatient = hasFailed.load(ordering: .relaxed)
       let end = ContinuousClock.now + Self.callLimit
       var reasons = access.addresses.map { _ in "no response" }
-      var next: Int? = preferredMember
+      var next: Int? = preferredMember % reasons.count
       if connections.isPatient, let failed = next {
         next = firstToServe(.probe(key), on: connections, after: failed, before: end, &reasons)
       }
