@@ -72,7 +72,10 @@ extension VolumeWriter {
     if let nodes = repair?.nodes {
       func isMember(_ node: NodeID) -> Bool { memberNodes.group(of: node, from: 0) != nil }
       let known = topology.filter { isMember($0.node) || nodes.wasHeard($0.node) && nodes.isUp($0.node, now: now) }
-      for some in [known.filter { nodes.isUp($0.node, now: now) }, known] {
+      let up = known.filter { nodes.isUp($0.node, now: now) }
+      // Machines that are full or being drained are the last choice.
+      let avoided = machines.filter { !$0.acceptsSegments }.flatMap(\.nodes)
+      for some in [up.filter { !avoided.contains($0) }, up, known] {
         if let found = try? policy.firstConfiguration(group: group, over: some, proposedBy: epoch) { return found }
       }
     }
@@ -153,6 +156,7 @@ extension VolumeWriter {
     activeGroups.append(groups.count - 1)
     memberNodes.update(groups.count - 1, from: nil, to: proposal)
     repair?.reviewAllGroups()
+    if !machines.isEmpty { repair?.reviewAllGroups() }
     e.events.append(.grown(proposal.group))
     tellReaders([groups[0].configuration, proposal], into: &e)
     if isBlocked {

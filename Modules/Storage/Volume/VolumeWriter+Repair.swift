@@ -12,6 +12,7 @@ extension VolumeWriter {
     guard isOpen, repair?.needsReview(groups, active: activeGroups, now: now) == true else { return }
     guard let actions = repair?.actions(for: &groups, now: now) else { return }
     for action in actions { perform(action, now: now, into: &e) }
+    if actions.isEmpty { rebalance(now: now, into: &e) }
   }
 
   private mutating func perform(_ action: RepairPlanner.Action, now: Instant, into e: inout VolumeEffects) {

@@ -86,6 +86,10 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var troubles: [NodeTrouble] = []
   /// nil where the volume does not heal by itself.
   var repair: VolumeRepair?
+  /// The machines between which segments are balanced; empty if the segments stay where they were placed.
+  package var machines: [StorageMachine] = [] {
+    didSet { if machines != oldValue { repair?.reviewAllGroups() } }
+  }
   var waiters = WaiterQueue()
   var wakeCount: UInt64 = 0
   var hold = CommitHold()

@@ -31,6 +31,8 @@ public struct VolumeAccess: Sendable {
   package var changingTopology: (@Sendable () -> [NodePlacement])?
   /// Whether all nodes of each zone run on one machine.
   package var zonesAreMachines: @Sendable () -> Bool = { false }
+  /// Returns the machines between which the writer balances segments, without waiting.
+  package var machines: @Sendable () -> [StorageMachine] = { [] }
   /// How messages travel.
   public let transport: any Transport
   /// Where the volume's metadata lives.

@@ -569,7 +569,9 @@ public final class VolumeWriterHost: MessageReceiver {
   private func tick() -> Instant? {
     guard !hasEnded else { return nil }
     let (topology, zonesAreMachines) = (access.changingTopology?(), access.zonesAreMachines())
+    let machines = access.machines()
     step { writer, effects in
+      writer.machines = machines
       if let topology { writer.setTopology(topology, now: SystemClock.now) }
       writer.keepLostZones(zonesAreMachines)
       writer.tick(now: SystemClock.now, into: &effects)
