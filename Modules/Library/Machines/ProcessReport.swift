@@ -1,5 +1,5 @@
 import Borealis
-import BorealisSystem
+import BorealisTCP
 
 /// The part of every report that describes the sending process.
 ///
@@ -21,9 +21,6 @@ struct ProcessReport: Hashable, Sendable, Codable {
 
 /// A process that has reported, as a status lists it.
 struct KnownProcess {
-  /// The number of days before a bundle's expiry from which the status reports it.
-  private static let expiryWarningDays = 90.0
-
   let peer: PeerID
   let status: ProcessStatus
   private let dropped: [ProcessReport.Dropped]
@@ -47,10 +44,7 @@ struct KnownProcess {
       return "\(title) (release \(status.release)) dropped \(one.count) unreadable message\(one.count == 1 ? "" : "s") "
         + "from \(sender) (release \(one.release)); install the same release on both"
     }
-    guard let bundleExpiry else { return unreadable }
-    let days = ((Double(bundleExpiry) - Double(SystemClock.wallClock) / 1e9) / 86_400).rounded(.up)
-    guard days <= Self.expiryWarningDays else { return unreadable }
-    let when = days > 0 ? "expires within \(Int(days)) day\(days == 1 ? "" : "s")" : "has expired"
-    return unreadable + ["the certificate bundle of \(title) \(when); replace the bundles of the cluster"]
+    guard let warning = bundleExpiry.flatMap(Certificate.warning) else { return unreadable }
+    return unreadable + ["the certificate bundle of \(title) \(warning); renew it with `borealis certs`"]
   }
 }

@@ -7,6 +7,8 @@ protocol RPCChannel: Transport {
   var address: TCPAddress? { get }
   /// Keeps a connection to an address from now on.
   func dial(_ other: TCPAddress)
+  /// Stops keeping a connection to an address.
+  func hangUp(_ other: TCPAddress)
   /// Why there is no connection to an address that it dials.
   func trouble(with address: TCPAddress) -> TCPError?
   /// The peers of all processes that it is connected to, or of the one at an address.

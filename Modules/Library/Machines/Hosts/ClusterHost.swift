@@ -163,6 +163,7 @@ public final class ClusterHost: Sendable {
           allowsApplicationBundle: !needsSecrets)
       } catch { throw .storage(StorageBackendError(error)) }
     })
+    link.relocate(options.failover?.store)
     let keys = options.failover.map { ClusterKeys($0.store, cluster: identifier) }
     var regionDesk: RPCEndpoint?
     do throws(ClusterError) {

@@ -45,6 +45,7 @@ public final class FailoverController: Sendable {
       throw MachinesError(.invalidArgument, "'\(cluster)' is not a valid cluster name: it \(problem)")
     }
     link = try NodeLink(cluster: cluster, nodes, security)
+    link.relocate(store)
     (watch, keys, self.onEvent) = (HostWatch(link), ClusterKeys(store, cluster: cluster), onEvent)
     _ = WorkerThread("control") { [self] in decide() }
     _ = WorkerThread("control store") { [self] in useStore() }

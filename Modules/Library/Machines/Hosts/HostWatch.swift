@@ -63,8 +63,9 @@ final class HostWatch: Sendable {
       for host in hosts where heard[host.peer]?.at == host.at { heard[host.peer]?.isFed = true }
       heard = heard.filter { _, one in
         let isLast = hosts.contains { $0.peer == one.peer }
-        // An application that has left is no trouble to be told of.
-        let memory = isLast && one.report.state.isCandidate ? Self.memory : 10_000
+        // The absence of an application or of a removed machine is not a problem to report.
+        let isExpected = one.report.state.isCandidate && !link.hasRemoved(one.report.address)
+        let memory = isLast && isExpected ? Self.memory : 10_000
         return now < one.at.advanced(byMilliseconds: memory) || isLast && one.report.state.name == appointed
       }
     }

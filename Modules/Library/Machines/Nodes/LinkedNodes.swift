@@ -13,7 +13,8 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
       volume: roster.volumeID, topology: roster.topology, transport: link.desk.transport, metadataStore: store,
       limits: .init(pageSize: settings.pageSize, logBytes: settings.logLimit, stagedBytes: settings.stagedLimit))
     access.changingTopology = { link.topology }
-    access.zonesAreMachines = { link.roster.map { $0.machines.count == $0.zones } ?? false }
+    access.zonesAreMachines = { link.roster.map { $0.members.count == $0.zones } ?? false }
+    access.machines = { link.machines }
     access.whyDown = { link.whyDown($0) }
     access.freeBytes = { link.room?.free.value }
   }
@@ -81,6 +82,6 @@ extension NodeLink {
     guard let state = heard()[address]?.state else { return silence(of: address) }
     let what =
       state.membership == nil ? "restarted with an empty directory and has lost its data" : "has a different disk"
-    return "\(address) \(what): mount its disk, or start `borealis node --replace` there on an empty directory"
+    return "\(address) \(what): mount its disk, or run `borealis machine replace` there"
   }
 }

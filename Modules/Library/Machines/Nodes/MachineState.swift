@@ -15,6 +15,7 @@ struct Membership: Hashable, Sendable, Codable {
     roster.isSound && roster.machines.indices.contains(machine)
       && (0...roster.machines[machine].generation).contains(generation)
   }
+  var isRemoved: Bool { roster.machines[machine].state == .removed }
   /// Whether another disk has taken this one's place.
   var isReplaced: Bool { generation < roster.machines[machine].generation }
 }
@@ -67,6 +68,8 @@ enum MachineRequest: Sendable, Codable {
   case learn(Roster)
   /// It grants another machine a generation, which it does once for each.
   case grant(volume: String, machine: Int, generation: Int)
+  /// It lists the members of the protection groups of its nodes. Release 0.2.0 sends an empty reply.
+  case listGroups
   /// It starts a node, or stops it as kill -9 would.
   case run(node: UInt32, isRunning: Bool)
   /// It raises the active format level of its volume. Release 0.2.0 sends an empty reply.
@@ -75,6 +78,17 @@ enum MachineRequest: Sendable, Codable {
 
 /// Its state afterwards, which is durable.
 struct MachineReply: Sendable, Codable {
+  /// The configuration of a protection group, as one node has it.
+  struct Group: Sendable, Codable {
+    var number: UInt32
+    var holder: UInt32
+    /// The volume epoch of the writer that proposed it, and its membership epoch.
+    var proposedBy: UInt32
+    var epoch: UInt32
+    var members: [UInt32]
+  }
   var state: MachineState
   var failure: MachinesError?
+  /// The reply to `listGroups`; nil if a node does not run or does not respond.
+  var groups: [Group]?
 }

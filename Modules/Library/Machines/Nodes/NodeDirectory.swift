@@ -35,9 +35,12 @@ final class NodeDirectory: Sendable {
   func release() { if let descriptor = lock.withLock({ $0.take() }) { close(descriptor) } }
 
   /// What the machine is; nil where it is empty.
-  func load() throws(MachinesError) -> Membership? {
+  func load() throws(MachinesError) -> Membership? { try Self.load(from: path) }
+  /// The same for a directory that another process may have taken.
+  static func load(from path: String) throws(MachinesError) -> Membership? {
+    let file = path + "/node.json"
     struct Head: Decodable { var format: Int }
-    let advice = "if the disk is lost, start with an empty directory and --replace"
+    let advice = "if the disk is lost, empty the directory, and run `borealis machine replace` or start with --replace"
     guard Files.exists(file) else {
       guard let name = Files.names(in: path).first(where: { $0.hasPrefix("node-") || $0 == "cluster.json" }) else {
         return nil
@@ -67,6 +70,17 @@ final class NodeDirectory: Sendable {
   /// Whether somebody has deleted `node.json` alone.
   var hasLostFile: Bool { !Files.exists(file) && Files.names(in: path).contains { $0.hasPrefix("node-") } }
 
+  /// Saves a membership and formats its nodes, unless that was done before; durable on return.
+  func format(_ membership: Membership) throws(MachinesError) -> Membership {
+    guard !membership.isFormatted else { return membership }
+    var formatted = membership
+    try save(membership)
+    // A node must not answer anything while the next start would format it again.
+    try start(membership, on: InProcessTransport()).stop()
+    formatted.isFormatted = true
+    try save(formatted)
+    return formatted
+  }
   /// Starts the machine's nodes, and formats them the first time.
   func start(_ membership: Membership, on network: any Transport) throws(MachinesError) -> StorageFleet {
     let (roster, isFormatted) = (membership.roster, membership.isFormatted)

@@ -85,7 +85,7 @@ extension NodeLink {
       }
       roster.merge(other)
     }
-    guard roster.machines.count == addresses.count else {
+    guard roster.hasChanged || roster.machines.count == addresses.count else {
       throw MachinesError(
         .invalidArgument, "the volume is on \(roster.machines.map(\.address).joined(separator: ", "))",
         advice: "list all of these machines")

@@ -2,6 +2,12 @@ import Borealis
 import BorealisSystem
 import BorealisTCP
 
+/// A cluster store whose members can move to other machines.
+package protocol RelocatableStore: ClusterStore {
+  /// Sends later calls to these members.
+  func use(endpoints: [String])
+}
+
 /// A process's connections to the machines of a volume's storage nodes, and what those have told last.
 final class NodeLink: Sendable {
   struct Heard: Sendable {
@@ -14,13 +20,24 @@ final class NodeLink: Sendable {
     /// Nil until the volume is found.
     var roster: Roster?
     var topology: [NodePlacement] = []
+    /// The machines that are dialled.
+    var addresses: [TCPAddress] = []
+    /// Everything that the machines have reported of their roster, also in a process that does not open the volume.
+    var reported: Roster?
+    /// The machines between which segments are balanced; empty while the volume has only its founders.
+    var machines: [StorageMachine] = []
+    var stores: [any RelocatableStore] = []
   }
   /// After so many milliseconds without a report the nodes of a machine are shown as down.
   private static let silence: UInt64 = 3000
 
   let desk: RPCEndpoint
-  let addresses: [TCPAddress]
+  /// The addresses that the user has listed, through which the other machines are found.
+  private let seeds: [TCPAddress]
   private let state = Guarded(State())
+
+  /// The machines with storage nodes, which can be added and removed while the process runs.
+  var addresses: [TCPAddress] { state.withLock { $0.addresses } }
 
   /// Begins to dial; blocks while its own name is looked up.
   init(
@@ -29,14 +46,15 @@ final class NodeLink: Sendable {
   )
     throws(MachinesError)
   {
-    do throws(TCPError) { addresses = try written.map(TCPAddress.init) } catch { throw MachinesError(error) }
-    guard !addresses.isEmpty, Set(addresses).count == addresses.count else {
+    do throws(TCPError) { seeds = try written.map(TCPAddress.init) } catch { throw MachinesError(error) }
+    guard !seeds.isEmpty, Set(seeds).count == seeds.count else {
       throw MachinesError(.invalidArgument, "list the address of every machine with storage nodes exactly once")
     }
     desk = try RPCEndpoint(
       cluster: cluster, security, listening: listening, allowsApplicationBundle: allowsApplicationBundle)
+    state.withLock { [seeds] in $0.addresses = seeds }
     desk.listen(to: .machineState) { [self] sender, state in hear(state, from: sender) }
-    for address in addresses { desk.transport.dial(address) }
+    for address in seeds { desk.transport.dial(address) }
   }
 
   private func hear(_ told: MachineState, from sender: PeerID) {
@@ -50,9 +68,39 @@ final class NodeLink: Sendable {
         told.membership != nil || state.heard[address]?.peer != sender || state.heard[address]?.state.membership == nil
       else { return }
       state.heard[address] = Heard(peer: sender, state: told, at: SystemClock.now)
-      guard let other = told.membership?.roster, other != state.roster else { return }
-      state.roster?.merge(other)
-      state.topology = state.roster?.topology ?? []
+      guard let other = told.membership?.roster else { return }
+      if other != state.reported { learn(other, &state) }
+      if let roster = state.roster, roster.hasChanged { state.machines = Self.machines(of: roster, state.heard) }
+    }
+  }
+  /// Merges a machine's roster, and dials the machines and the etcd members that it names.
+  private func learn(_ other: Roster, _ state: inout State) {
+    let before = state.reported
+    state.roster?.merge(other)
+    state.topology = state.roster?.topology ?? []
+    var roster = state.roster ?? (before?.volume == other.volume ? before ?? other : other)
+    roster.merge(other)
+    state.reported = roster
+    if let etcd = roster.etcd, etcd != before?.etcd {
+      for store in state.stores { store.use(endpoints: etcd.endpoints) }
+    }
+    let members = roster.members.compactMap { try? TCPAddress(roster.machines[$0].address) }
+    // The founders may be listed under other names, such as those of proxies, and may include a machine to come.
+    let isListed = roster.metadata != nil && members.allSatisfy(seeds.contains)
+    let wanted = roster.hasChanged ? members : isListed ? seeds.filter(members.contains) : seeds
+    for address in state.addresses where !wanted.contains(address) {
+      desk.transport.hangUp(address)
+      state.heard[address] = nil
+    }
+    for address in wanted where !state.addresses.contains(address) { desk.transport.dial(address) }
+    state.addresses = wanted
+  }
+  /// Has a store use the etcd members that the roster names, once a member has moved.
+  func relocate(_ store: (any ClusterStore)?) {
+    guard let store = store as? any RelocatableStore else { return }
+    state.withLock { state in
+      state.stores.append(store)
+      if let etcd = state.reported?.etcd { store.use(endpoints: etcd.endpoints) }
     }
   }
   /// The machines that have reported within so many milliseconds, and are still connected.
@@ -76,23 +124,31 @@ final class NodeLink: Sendable {
   /// Asks a machine for something, which is durable there on return; blocks.
   @discardableResult
   func ask(_ address: TCPAddress, _ request: MachineRequest) throws(MachinesError) -> MachineState {
+    try reply(of: address, to: request).state
+  }
+  /// Returns the whole reply to a request; blocks.
+  func reply(of address: TCPAddress, to request: MachineRequest) throws(MachinesError) -> MachineReply {
     guard !desk.transport.isApplication else { throw MachinesError(.invalidArgument, ApplicationAccess.refusal) }
     guard let peer = desk.others(at: address).first,
       let reply: MachineReply = blocking(on: { [desk] in await desk.call(peer, .machine, request) })
     else { throw MachinesError(.network, silence(of: address), advice: "check that machine and try again") }
     hear(reply.state, from: peer)
     if let failure = reply.failure { throw failure }
-    return reply.state
+    return reply
   }
 
   // MARK: The volume
 
   var roster: Roster? { state.withLock { $0.roster } }
+  /// The roster as far as the machines have reported it; unlike `roster`, it needs no opening of the volume.
+  var reportedRoster: Roster? { state.withLock { $0.reported } }
   var topology: [NodePlacement] { state.withLock { $0.topology } }
+  var machines: [StorageMachine] { state.withLock { $0.machines } }
   /// Goes by this roster from now on, with all that the machines have added to it.
   func adopt(_ found: Roster) {
     state.withLock { state in
       var roster = state.roster ?? found
+      if let reported = state.reported { roster.merge(reported) }
       for other in [found] + state.heard.values.compactMap({ $0.state.membership?.roster }) { roster.merge(other) }
       (state.roster, state.topology) = (roster, roster.topology)
     }
@@ -120,7 +176,9 @@ final class NodeLink: Sendable {
   var hosts: [TCPAddress] { heard().values.flatMap(\.state.hosts).compactMap { try? TCPAddress($0) } }
   /// What the disks of most nodes have for one copy, and have free; the nodes of one machine share theirs.
   var room: (total: ByteCount, free: ByteCount)? {
-    let shares = state.withLock { $0.heard }.values.flatMap { machine -> [(total: ByteCount, free: ByteCount)] in
+    let (heard, roster) = state.withLock { ($0.heard, $0.roster) }
+    if let roster, roster.hasChanged { return Self.room(of: roster, heard) }
+    let shares = heard.values.flatMap { machine -> [(total: ByteCount, free: ByteCount)] in
       let count = UInt64(machine.state.nodes.count)
       guard let total = machine.state.totalBytes, let free = machine.state.freeBytes else { return [] }
       return machine.state.nodes.map { _ in (ByteCount(total / count), ByteCount(free / count)) }

@@ -13,9 +13,11 @@ extension NodeServer {
     guard options.replacesLostDisk else {
       throw MachinesError(
         .directory, "this machine held storage nodes of cluster '\(roster.cluster)', but \(options.directory) is empty",
-        advice: "mount the disk and restart; if the disk is lost, --replace creates new nodes and rebuilds their data")
+        advice:
+          "mount the disk and restart; if the disk is lost, `borealis machine replace` or --replace creates new nodes "
+          + "and rebuilds their data")
     }
-    let missing = roster.machines.indices.filter { i in
+    let missing = roster.members.filter { i in
       roster.machines[i].zone == options.zone && !voters.values.contains { $0.machine == i }
     }
     let named = missing.first { (try? TCPAddress(roster.machines[$0].address)) == address }
@@ -25,20 +27,32 @@ extension NodeServer {
         .invalidArgument, "cannot determine which machine of '\(roster.cluster)' this one replaces: \(known)",
         advice: "use the zone and the address of the lost machine")
     }
-    let needed = roster.machines.count / 2 + 1
+    try become(desk.newGeneration(of: machine, in: roster, from: voters))
+  }
+}
+
+extension RPCEndpoint {
+  /// Asks the other machines to grant a machine its next generation, and returns the membership of its new disk.
+  ///
+  /// The call blocks, and can be repeated after a failure.
+  func newGeneration(of machine: Int, in roster: Roster, from others: [PeerID: Membership]) throws(MachinesError)
+    -> Membership
+  {
+    let voters = others.filter { roster.members.contains($0.value.machine) && !$0.value.isReplaced }
     let shortage = MachinesError(
-      .network, "waiting for \(needed) other machines to approve the replacement nodes")
-    guard Set(voters.values.map(\.machine)).count >= needed else { throw shortage }
+      .network, "waiting for \(roster.majority) other machines to approve the replacement nodes")
+    guard Set(voters.values.map(\.machine)).count >= roster.majority else { throw shortage }
+    var (roster, granted) = (roster, Set<Int>())
     let generation = roster.machines[machine].generation + 1
     let request = MachineRequest.grant(volume: roster.volume, machine: machine, generation: generation)
-    let granted = voters.filter { peer, _ in
-      let reply: MachineReply? = blocking { [desk] in await desk.call(peer, .machine, request) }
-      return reply != nil && reply?.failure == nil
+    for (peer, voter) in voters {
+      let reply: MachineReply? = blocking { [self] in await call(peer, .machine, request) }
+      if let reply, reply.failure == nil { granted.insert(voter.machine) }
     }
-    guard Set(granted.values.map(\.machine)).count >= needed else { throw shortage }
+    guard granted.count >= roster.majority else { throw shortage }
     roster.machines[machine].generation = generation
     let level = voters.values.map(\.format).max() ?? FormatLevel.first
-    try become(Membership(format: level, roster: roster, machine: machine, generation: generation))
+    return Membership(format: level, roster: roster, machine: machine, generation: generation)
   }
 }
 

@@ -135,14 +135,7 @@ public final class NodeServer: Sendable {
   func become(_ new: Membership) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
       guard membership == nil, !desk.isClosed else { return }
-      var new = new
-      if !new.isFormatted {
-        try directory.save(new)
-        // Nobody must be answered by a node that the next start would format anew.
-        try directory.start(new, on: InProcessTransport()).stop()
-        new.isFormatted = true
-        try directory.save(new)
-      }
+      let new = try directory.format(new)
       desk.transport.adopt(cluster: new.roster.cluster)
       desk.transport.raiseFormatLevel(to: new.format)
       let fleet = try directory.start(new, on: desk.transport)
@@ -150,9 +143,7 @@ public final class NodeServer: Sendable {
       state.withLock { [new] in ($0.membership, $0.fleet) = (new, fleet) }
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
-      for (i, other) in new.roster.machines.enumerated() where i != new.machine {
-        if let address = try? TCPAddress(other.address) { desk.transport.dial(address) }
-      }
+      dialMembers(of: new)
       let names = fleet.topology.map(\.node.description).joined(separator: ", ")
       options.onEvent(.info, "running storage nodes \(names) of cluster '\(new.roster.cluster)'")
       for place in fleet.topology {
@@ -168,8 +159,24 @@ public final class NodeServer: Sendable {
       }
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
+      // A machine that has missed the raising of the level must not leave a file that release 0.2.0 would misread.
+      if new.roster.hasChanged { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
+      desk.transport.raiseFormatLevel(to: new.format)
+      dialMembers(of: new)
+    }
+  }
+  /// Keeps connections to the other members, and to no machine that has been removed.
+  private func dialMembers(of own: Membership) {
+    let members = own.roster.members.map { own.roster.machines[$0].address }
+    for (i, other) in own.roster.machines.enumerated() where i != own.machine {
+      guard let address = try? TCPAddress(other.address) else { continue }
+      if !members.contains(other.address) {
+        desk.transport.hangUp(address)
+      } else if other.isMember {
+        desk.transport.dial(address)
+      }
     }
   }
   /// Stores a higher format level, and then disconnects the processes that do not support it.
@@ -200,10 +207,12 @@ public final class NodeServer: Sendable {
         try raiseFormatLevel(to: other.format, of: other.roster.volume)
       }
       turn.withLock { _ in if !desk.isClosed { rollbacks.saveIfDue() } }
-      if membership?.isReplaced == true {
+      if membership?.isRemoved == true {
+        warn("this machine has been removed from the cluster; disable its services, and delete \(options.directory)")
+      } else if membership?.isReplaced == true {
         warn(
-          "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, restart with --replace on an empty directory"
-        )
+          "this disk has been replaced and its nodes are obsolete; to rejoin the cluster, empty the directory, and run "
+            + "`borealis machine replace` or restart with --replace")
       }
     } catch { if !desk.isClosed { warn("\(error)") } }
   }
@@ -212,6 +221,7 @@ public final class NodeServer: Sendable {
 
   private func answer(_ request: MachineRequest) -> MachineReply {
     var failure: MachinesError?
+    var groups: [MachineReply.Group]?
     do throws(MachinesError) {
       switch request {
       case .assign(let roster, let machine):
@@ -221,6 +231,7 @@ public final class NodeServer: Sendable {
             .invalidArgument, "\(address) cannot accept the assigned nodes: the zone or the layout does not match")
         }
         try become(new)
+      case .listGroups: groups = state.withLock { $0.fleet }.flatMap(Self.groups)
       case .learn(let other): try change { $0.merge(other) }
       case .grant(let volume, let machine, let generation):
         try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
@@ -230,7 +241,19 @@ public final class NodeServer: Sendable {
     } catch { failure = error }
     let state = report
     desk.tell(.machineState, state)
-    return MachineReply(state: state, failure: failure)
+    return MachineReply(state: state, failure: failure, groups: groups)
+  }
+  private static func groups(of fleet: StorageFleet) -> [MachineReply.Group]? {
+    var groups: [MachineReply.Group] = []
+    for place in fleet.topology {
+      guard let held = fleet.host(place.node)?.configurations else { return nil }
+      groups += held.map {
+        MachineReply.Group(
+          number: $0.group.value, holder: place.node.value, proposedBy: $0.proposedBy.value, epoch: $0.epoch.value,
+          members: $0.members.map(\.node.value))
+      }
+    }
+    return groups
   }
   private func run(_ node: NodeID, _ isRunning: Bool) throws(MachinesError) {
     try turn.withLock { _ throws(MachinesError) in
@@ -260,7 +283,7 @@ public final class NodeServer: Sendable {
   }
   private func trouble(of node: NodeID, in fleet: StorageFleet) -> String? {
     fleet.startFailure(of: node).map {
-      "\($0.detail); to rebuild this machine's nodes, run `borealis node --replace` on an empty directory"
+      "\($0.detail); to rebuild this machine's nodes, empty their directory and run `borealis machine replace`"
     }
   }
   private static func describe(_ node: StorageNodeHost) -> MachineState.Running {

@@ -5,15 +5,42 @@ import Borealis
 /// Each of them keeps a copy, so their addresses are all that anybody
 /// needs to find the volume.
 ///
-/// The volume has a fixed number of places for nodes, each on one machine. A machine with a lost disk begins a new
-/// generation, whose nodes have numbers that nobody had before: no node ever answers for what another has acknowledged.
+/// Each node has a place on one machine. A machine with a lost disk begins a new generation, whose nodes have numbers
+/// that were never used before, so that no node answers for what another has acknowledged.
+///
+/// The *founders* are the machines on which the volume was created. From format level 2 on, more machines can be
+/// appended, and any machine can be drained and removed. An entry is never deleted, so its index is permanent, and
+/// copies of the roster converge in whatever order they are merged.
 struct Roster: Hashable, Sendable, Codable {
   struct Machine: Hashable, Sendable, Codable {
+    enum State: String, Sendable, Codable {
+      /// A new machine has asked for this index, and may not get it.
+      case reserved
+      case draining, removed
+    }
     /// Where the others dial it.
     var address: String
     var zone: String
     var places: [Int]
     var generation = 0
+    /// The name of an added machine.
+    var name: String?
+    /// Nil for a machine in service.
+    var state: State?
+    /// The number of changes of `state`.
+    var revision: Int?
+    /// The random number with which an added machine reserved its index; nil for a founder.
+    var claim: UInt32?
+
+    /// Whether its nodes belong to the volume.
+    var isMember: Bool { state == nil || state == .draining }
+    /// Orders the versions of an entry, so that a removal is final and no reservation replaces another.
+    fileprivate var rank: (Int, Int, Int) { (state == .removed ? 1 : 0, revision ?? 0, state == .draining ? 1 : 0) }
+  }
+  /// The client addresses of the etcd members, once one of them has moved to another machine.
+  struct Etcd: Hashable, Sendable, Codable {
+    var endpoints: [String]
+    var revision: Int
   }
   /// What all nodes are set to.
   struct Settings: Hashable, Sendable, Codable {
@@ -24,6 +51,10 @@ struct Roster: Hashable, Sendable, Codable {
     var stagedLimit: Int
   }
   private static let (placesMax, generationsMax) = (256, 1 << 16)
+  /// The places of the added machine at index i begin at 1000 + 10 i, and each generation adds 10,000 to its numbers.
+  private static let (firstAdded, placesOfAdded, addedGeneration, machinesMax) = (1000, 10, 10_000, 900)
+  /// The format level from which machines can be added and removed.
+  static let changeLevel = 2
 
   var cluster: String
   /// The volume's identity in hexadecimal.
@@ -36,31 +67,57 @@ struct Roster: Hashable, Sendable, Codable {
   var machines: [Machine]
   /// The text of the volume's metadata as it was created; nil until then.
   var metadata: String?
+  var etcd: Etcd?
 
   var volumeID: VolumeID { VolumeID(UInt64(volume, radix: 16) ?? 0) }
-  private var places: Int { machines.reduce(0) { $0 + $1.places.count } }
+  private var founders: ArraySlice<Machine> { machines.prefix { $0.claim == nil } }
+  private var places: Int { founders.reduce(0) { $0 + $1.places.count } }
+  /// The indices of the machines whose nodes belong to the volume.
+  var members: [Int] { machines.indices.filter { machines[$0].isMember } }
+  /// The number of members that must approve a new machine or a new generation.
+  var majority: Int { members.count / 2 + 1 }
+  /// Whether it has anything that release 0.2.0 does not know.
+  var hasChanged: Bool { etcd != nil || machines.contains { $0.claim != nil || $0.revision != nil } }
   /// Whether numbers can be made of it.
   var isSound: Bool {
-    (1...Self.placesMax).contains(places) && (1...places).contains(zones) && UInt64(volume, radix: 16) != nil
-      && machines.flatMap(\.places).sorted() == Array(0..<places)
+    let (founders, places) = (founders, places)
+    let added = machines.indices.dropFirst(founders.count)
+    return (1...Self.placesMax).contains(places) && (1...places).contains(zones) && UInt64(volume, radix: 16) != nil
+      && founders.flatMap(\.places).sorted() == Array(0..<places) && machines.count <= Self.machinesMax
       && machines.allSatisfy { (0..<Self.generationsMax).contains($0.generation) }
+      && (added.isEmpty || founders.allSatisfy { places * ($0.generation + 1) <= Self.firstAdded })
+      && added.allSatisfy { machines[$0].places == newPlaces(at: $0, in: machines[$0].zone) }
+      && machines.allSatisfy { !$0.places.isEmpty && (0..<1 << 30).contains($0.revision ?? 0) }
       && settings.pageSize.nonzeroBitCount == 1 && (512...65536).contains(settings.pageSize)
       && settings.chunkSize > 0 && settings.indexMemory >= 0 && settings.stagedLimit > 0
   }
 
+  /// The places of an added machine: as many as the founders have in its zone, and none if the zone is unknown.
+  func newPlaces(at index: Int, in zone: String) -> [Int] {
+    let count = founders.filter { $0.zone == zone }.reduce(0) { $0 + $1.places.count }
+    return (0..<min(count, Self.placesOfAdded)).map { Self.firstAdded + Self.placesOfAdded * index + $0 }
+  }
   /// The nodes of a machine in a generation.
   func nodes(of machine: Int, generation: Int) -> [NodePlacement] {
-    machines[machine].places.map {
-      NodePlacement(node: NodeID(UInt32($0 + places * generation)), zone: ZoneID(UInt8($0 % zones)))
+    let (entry, isAdded) = (machines[machine], machine >= founders.count)
+    let step = isAdded ? Self.addedGeneration : places
+    let zonePlace = isAdded ? founders.first { $0.zone == entry.zone }?.places.first : nil
+    return entry.places.map {
+      NodePlacement(node: NodeID(UInt32($0 + step * generation)), zone: ZoneID(UInt8((zonePlace ?? $0) % zones)))
     }
   }
+  /// The nodes that a machine has now.
+  func nodes(of machine: Int) -> [NodePlacement] { nodes(of: machine, generation: machines[machine].generation) }
   /// The nodes of now, by place.
   var topology: [NodePlacement] {
-    machines.indices.flatMap { nodes(of: $0, generation: machines[$0].generation) }
-      .sorted { Int($0.node.value) % places < Int($1.node.value) % places }
+    members.flatMap { zip(machines[$0].places, nodes(of: $0)) }.sorted { $0.0 < $1.0 }.map(\.1)
   }
   /// The machine that has or had a node.
-  func machine(of node: NodeID) -> Int { machines.firstIndex { $0.places.contains(Int(node.value) % places) } ?? 0 }
+  func machine(of node: NodeID) -> Int {
+    let isAdded = machines.count > founders.count && node.value >= Self.firstAdded
+    let place = Int(node.value) % (isAdded ? Self.addedGeneration : places)
+    return machines.firstIndex { $0.places.contains(place) } ?? 0
+  }
   var configuration: StorageNodeConfiguration {
     StorageNodeConfiguration(
       pageSize: settings.pageSize, chunkSize: settings.chunkSize, logLimit: settings.logLimit,
@@ -69,9 +126,24 @@ struct Roster: Hashable, Sendable, Codable {
 
   /// Takes in what another copy knows, where that is of the same volume.
   mutating func merge(_ other: Roster) {
-    guard other.volume == volume, other.machines.count == machines.count, other.isSound else { return }
+    guard other.volume == volume, other.founders.count == founders.count, other.isSound else { return }
     metadata = metadata ?? other.metadata
-    for i in machines.indices { machines[i].generation = max(machines[i].generation, other.machines[i].generation) }
+    if let theirs = other.etcd,
+      (theirs.revision, "\(theirs.endpoints)") > (etcd?.revision ?? 0, "\(etcd?.endpoints ?? [])")
+    {
+      etcd = theirs
+    }
+    for (i, theirs) in zip(machines.indices, other.machines) {
+      let generation = max(machines[i].generation, theirs.generation)
+      if theirs.rank > machines[i].rank { machines[i] = theirs }
+      machines[i].generation = generation
+    }
+    machines += other.machines.dropFirst(machines.count)
+  }
+  /// Changes the state of a machine, so that the change wins over every version that this copy has seen.
+  mutating func set(_ state: Machine.State?, of machine: Int) {
+    machines[machine].state = state
+    machines[machine].revision = (machines[machine].revision ?? 0) + 1
   }
 }
 

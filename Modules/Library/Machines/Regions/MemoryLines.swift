@@ -102,6 +102,7 @@ final class MemoryLines: Sendable {
     }
     // All ends are connected from the start, and carry no records.
     func dial(_ other: TCPAddress) {}
+    func hangUp(_ other: TCPAddress) {}
     func trouble(with address: TCPAddress) -> TCPError? { nil }
     func adopt(cluster: String) {}
     // There are no certificates within one process.

@@ -1,0 +1,48 @@
+import Borealis
+import BorealisGlobal
+import BorealisLeadership
+import BorealisSystem
+import BorealisTCP
+
+// What the process of a host needs to know about the other machines.
+extension ClusterHost {
+  /// The host names and addresses of all machines, and of all hosts that can run the writer.
+  package var machineNames: [String] {
+    let hosts = watch.hosts.compactMap { $0.report.address.flatMap { try? TCPAddress($0) } }
+    return (link.addresses + hosts).map(\.host)
+  }
+  /// Whether `borealis machine remove` has removed the machine on which this host listens.
+  package var isMachineRemoved: Bool { link.hasRemoved(link.desk.transport.address?.description) }
+  /// Has another client of the cluster store follow etcd members that move.
+  package func relocate(_ store: any ClusterStore) { link.relocate(store) }
+
+  /// Returns the names of the other hosts that do not respond, or whose copy of the secrets differs from this one's.
+  package func hostsWithOtherSecrets() async -> [String] {
+    guard let own = await onThread({ [secrets] in secrets?.read() }) else { return [] }
+    var names: [String] = []
+    for other in watch.hosts where other.report.state.name != name && other.report.state.isCandidate {
+      let reply: HostReply? = await link.desk.call(other.peer, .host, HostRequest.secrets, patience: 1000)
+      if case .secrets(own)? = reply { continue }
+      names.append(other.report.state.name)
+    }
+    return names
+  }
+}
+
+extension RegionHost {
+  /// The host names and addresses of all Regions of the global database.
+  package var machineNames: [String] {
+    (replicator.view.state?.record.members ?? []).compactMap { try? TCPAddress($0.address).host }
+  }
+}
+
+extension NodeLink {
+  /// Whether an address with any port is on a machine that has been removed, and on no member.
+  func hasRemoved(_ address: String?) -> Bool {
+    guard let machines = reportedRoster?.machines, machines.contains(where: { $0.state == .removed }),
+      let host = address.flatMap({ try? TCPAddress($0).host })
+    else { return false }
+    let there = machines.filter { (try? TCPAddress($0.address))?.host == host }
+    return there.contains { $0.state == .removed } && !there.contains(where: \.isMember)
+  }
+}

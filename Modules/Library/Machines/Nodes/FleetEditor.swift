@@ -1,0 +1,267 @@
+import Borealis
+import BorealisSystem
+import BorealisTCP
+
+/// Replaces, adds, drains and removes the storage machines of a running volume, as `borealis machine` does.
+///
+/// A change is stored on a majority of the machines, which pass it on to the others. Every step can be repeated after
+/// an interruption. All calls block.
+package final class FleetEditor: Sendable {
+  /// A machine of the volume.
+  package struct Machine: Sendable {
+    package let index: Int
+    /// The name of an added machine, or the zone of the only founder in its zone; otherwise its address.
+    package let name: String
+    package let address: String
+    package let zone: String
+    package let nodes: [String]
+    package let isDraining: Bool
+    package let isRemoved: Bool
+    /// Nil unless the machine responds with its current disk.
+    package let disk: (segments: Int, usedBytes: UInt64, freeBytes: UInt64?)?
+  }
+  /// How long a step waits for the machines, in milliseconds.
+  private static let patience: UInt64 = 30_000
+  private let link: NodeLink
+
+  /// Connects, and waits until a majority of the machines have responded.
+  package init(cluster: String, nodes: [String], security: TCPOptions.Security) throws(MachinesError) {
+    link = try NodeLink(cluster: cluster, nodes, security)
+    let begin = SystemClock.now
+    try retrying { () throws(MachinesError) in
+      let (heard, addresses) = (link.heard(), link.addresses)
+      let silent = addresses.filter { heard[$0] == nil }
+      let isSettled =
+        silent.allSatisfy { link.desk.transport.trouble(with: $0) != nil }
+        || SystemClock.now > begin.advanced(byMilliseconds: 5000)
+      if let roster = link.reportedRoster, roster.metadata != nil, isSettled,
+        voters(of: roster).count >= roster.majority
+      {
+        return link.adopt(roster)
+      }
+      let empty = addresses.filter { heard[$0] != nil && heard[$0]?.state.membership?.roster.metadata == nil }
+      throw MachinesError(
+        .network,
+        "too few machines of cluster '\(cluster)' respond: "
+          + (silent.map(link.silence) + empty.map { "\($0) holds no volume" }).joined(separator: "; "),
+        advice: "start the storage nodes of a majority of the machines")
+    }
+  }
+  deinit { link.desk.close() }
+
+  private var roster: Roster {
+    guard let roster = link.roster else { preconditionFailure("the initializer adopts a roster") }
+    return roster
+  }
+  /// The members that respond with their current disks, by index.
+  private func voters(of roster: Roster) -> [Int: (address: TCPAddress, heard: NodeLink.Heard)] {
+    var voters: [Int: (address: TCPAddress, heard: NodeLink.Heard)] = [:]
+    for (address, heard) in link.heard() {
+      guard let own = heard.state.membership, own.roster.volume == roster.volume, roster.members.contains(own.machine),
+        own.generation == roster.machines[own.machine].generation
+      else { continue }
+      voters[own.machine] = (address, heard)
+    }
+    return voters
+  }
+  /// Repeats a step for as long as it fails for lack of responses.
+  private func retrying<T>(_ step: () throws(MachinesError) -> T) throws(MachinesError) -> T {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.patience)
+    while true {
+      do { return try step() } catch { if error.code != .network || SystemClock.now >= deadline { throw error } }
+      ThreadSignal().wait(milliseconds: .random(in: 100...300))
+    }
+  }
+
+  /// The machines that belong to the volume, or have belonged to it.
+  package var machines: [Machine] {
+    let roster = roster
+    let voters = voters(of: roster)
+    return roster.machines.enumerated().filter { $0.element.state != .reserved }.map { index, entry in
+      let isAlone = entry.claim == nil && roster.machines.count { $0.claim == nil && $0.zone == entry.zone } == 1
+      let disk = voters[index].map { voter in
+        let segments = voter.heard.state.nodes.flatMap { $0.running?.segments ?? [] }
+        return (segments.count, segments.reduce(0) { $0 &+ $1.usedBytes }, voter.heard.state.freeBytes)
+      }
+      return Machine(
+        index: index, name: entry.name ?? (isAlone ? entry.zone : entry.address), address: entry.address,
+        zone: entry.zone, nodes: roster.nodes(of: index).map(\.node.description), isDraining: entry.state == .draining,
+        isRemoved: entry.state == .removed, disk: disk)
+    }
+  }
+  /// The client addresses of the etcd members, or nil if none has ever moved.
+  package var etcdEndpoints: [String]? { roster.etcd?.endpoints }
+
+  // MARK: New disks
+
+  /// Returns whether a directory has the current nodes of the machine at an address, or false if it is empty.
+  ///
+  /// - Throws: `.directory` if it has anything else.
+  package func hasNodes(of address: String, in path: String) throws(MachinesError) -> Bool {
+    guard let own = try NodeDirectory.load(from: path) else { return false }
+    var roster = roster
+    roster.merge(own.roster)
+    guard own.roster.volume == roster.volume, roster.machines.indices.contains(own.machine),
+      case let entry = roster.machines[own.machine], entry.isMember, entry.address == address,
+      entry.generation == own.generation
+    else {
+      throw MachinesError(
+        .directory, "\(path) contains storage nodes that are obsolete, or that belong to another machine or cluster",
+        advice: "move its contents away, and run the command again")
+    }
+    return true
+  }
+
+  /// Creates new nodes in an empty directory for the machine at an address, whose disk is lost.
+  package func replace(_ address: String, in path: String) throws(MachinesError) {
+    guard let machine = machines.first(where: { $0.address == address && !$0.isRemoved }) else {
+      throw MachinesError(
+        .invalidArgument, "the cluster has no machine at \(address)", advice: "use `borealis machine add` instead")
+    }
+    guard machine.disk == nil else {
+      throw MachinesError(
+        .taken, "the storage nodes at \(address) are running with their data",
+        advice: "stop the old machine before you replace it")
+    }
+    let directory = try emptyDirectory(path)
+    defer { directory.release() }
+    let membership = try retrying { () throws(MachinesError) in
+      let roster = roster
+      let others = voters(of: roster).values.compactMap { voter in
+        voter.heard.state.membership.map { (voter.heard.peer, $0) }
+      }
+      return try link.desk.newGeneration(of: machine.index, in: roster, from: Dictionary(others) { first, _ in first })
+    }
+    _ = try directory.format(membership)
+  }
+
+  /// Creates the nodes of an additional machine in an empty directory; `announce(_:)` then makes them known.
+  package func add(_ name: String?, at address: String, zone: String, in path: String) throws(MachinesError) {
+    try requireLevel(for: "adding a machine")
+    let directory = try emptyDirectory(path)
+    defer { directory.release() }
+    let membership = try retrying { () throws(MachinesError) in
+      if let other = machines.first(where: { !$0.isRemoved && ($0.address == address || $0.name == name) }) {
+        throw MachinesError(
+          .invalidArgument, "the cluster already has machine \(other.name) at \(other.address)",
+          advice: "if its disk is lost, use `borealis machine replace`")
+      }
+      var new = roster
+      let (index, claim) = (new.machines.count, UInt32.random(in: 1...UInt32.max))
+      let places = new.newPlaces(at: index, in: zone)
+      new.machines.append(
+        Roster.Machine(address: address, zone: zone, places: places, name: name, state: .reserved, claim: claim))
+      guard new.isSound else {
+        let zones = Set(roster.machines.map(\.zone)).sorted().joined(separator: ", ")
+        throw places.isEmpty
+          ? MachinesError(.invalidArgument, "the cluster has no zone '\(zone)'", advice: "use one of \(zones)")
+          : MachinesError(.invalidArgument, "the cluster has reached the maximum number of machine changes")
+      }
+      // Each machine keeps the first reservation of an index, so only one can be on a majority.
+      try store(new) { $0.machines.indices.contains(index) && $0.machines[index].claim == claim }
+      new.set(nil, of: index)
+      return Membership(format: link.desk.transport.formatLevel, roster: new, machine: index, generation: 0)
+    }
+    _ = try directory.format(membership)
+  }
+  /// Tells the machines of the nodes in a directory.
+  package func announce(_ path: String) throws(MachinesError) {
+    guard let own = try NodeDirectory.load(from: path) else { return }
+    try retrying { () throws(MachinesError) in try store(own.roster) }
+  }
+  private func emptyDirectory(_ path: String) throws(MachinesError) -> NodeDirectory {
+    let directory = try NodeDirectory(path)
+    guard try directory.load() == nil else { throw MachinesError(.directory, "\(path) already contains storage nodes") }
+    return directory
+  }
+
+  // MARK: Removal
+
+  /// Refuses to drain a machine whose zone has no other place for its segments.
+  package func checkRemoval(of machine: Machine) throws(MachinesError) {
+    try requireLevel(for: "removing a machine")
+    let roster = roster
+    let others = machines.filter {
+      $0.zone == machine.zone && $0.index != machine.index && !$0.isRemoved && !$0.isDraining
+    }
+    let zone = Int(roster.nodes(of: machine.index)[0].zone.value)
+    let needed = BuiltInPolicies.named(roster.policy)?.slots.count { $0.zone == zone } ?? 1
+    guard others.reduce(0, { $0 + $1.nodes.count }) >= needed else {
+      throw MachinesError(
+        .invalidArgument, "zone \(machine.zone) needs \(needed) storage nodes besides those of machine \(machine.name)",
+        advice: "add a machine to that zone first")
+    }
+    let free = others.compactMap { $0.disk?.freeBytes }
+    guard let used = machine.disk?.usedBytes, free.count == others.count, used > free.reduce(0, &+) else { return }
+    throw MachinesError(
+      .invalidArgument,
+      "machine \(machine.name) holds \(ByteCount(used)), and the other machines of zone \(machine.zone) have only "
+        + "\(ByteCount(free.reduce(0, &+))) of free space", advice: "add a machine to that zone first")
+  }
+  /// Has the writer move a machine's segments to the other machines of its zone, or stop doing so.
+  package func setDraining(_ isDraining: Bool, _ machine: Machine) throws(MachinesError) {
+    try change {
+      if ($0.machines[machine.index].state == .draining) != isDraining {
+        $0.set(isDraining ? .draining : nil, of: machine.index)
+      }
+    }
+  }
+  /// Returns the number of protection groups that still have a member on a draining machine.
+  ///
+  /// - Throws: `.network` if another machine does not respond, because it may know a later configuration.
+  package func remainingGroups(on machine: Machine) throws(MachinesError) -> Int {
+    let roster = roster
+    guard roster.machines[machine.index].state != nil else {
+      throw MachinesError(.taken, "the removal of machine \(machine.name) has been canceled")
+    }
+    let voters = voters(of: roster)
+    var held: [MachineReply.Group] = []
+    for other in roster.members where roster.machines[other].state == nil {
+      guard let address = voters[other]?.address, let groups = try link.reply(of: address, to: .listGroups).groups
+      else {
+        throw MachinesError(.network, "the storage nodes at \(roster.machines[other].address) are not all running")
+      }
+      held += groups
+    }
+    return Dictionary(grouping: held, by: \.number).values.count { copies in
+      // A node that is no longer a member may keep an old configuration for a while.
+      let newest = copies.max { ($0.proposedBy, $0.epoch) < ($1.proposedBy, $1.epoch) }?.members ?? []
+      let named = newest + copies.filter { newest.contains($0.holder) }.flatMap(\.members)
+      return named.contains { roster.machine(of: NodeID($0)) == machine.index }
+    }
+  }
+  /// Removes a drained machine for good.
+  package func remove(_ machine: Machine) throws(MachinesError) { try change { $0.set(.removed, of: machine.index) } }
+  /// Tells all hosts and failover controllers where the etcd members are.
+  package func setEtcdEndpoints(_ endpoints: [String]) throws(MachinesError) {
+    try change { $0.etcd = Roster.Etcd(endpoints: endpoints, revision: ($0.etcd?.revision ?? 0) + 1) }
+  }
+
+  private func requireLevel(for change: String) throws(MachinesError) {
+    let level = link.desk.transport.formatLevel
+    guard level < Roster.changeLevel else { return }
+    throw MachinesError(
+      .invalidArgument, "\(change) needs format level \(Roster.changeLevel), and the cluster runs at level \(level)",
+      advice: "restore its backup into a new cluster, which starts at that level")
+  }
+  private func change(_ body: (inout Roster) -> Void) throws(MachinesError) {
+    var new = roster
+    body(&new)
+    try retrying { () throws(MachinesError) in try store(new) }
+  }
+  /// Sends a roster to all members that respond, and throws unless a majority have stored what `isAccepted` expects.
+  private func store(_ new: Roster, isAccepted: (Roster) -> Bool = { _ in true }) throws(MachinesError) {
+    let before = roster
+    let accepting = voters(of: before).filter { _, voter in
+      (try? link.ask(voter.address, .learn(new)))?.membership.map { isAccepted($0.roster) } ?? false
+    }
+    // The replies may have named further members, which count too.
+    let after = roster
+    guard accepting.count >= before.majority, accepting.keys.count(where: after.members.contains) >= after.majority
+    else {
+      throw MachinesError(
+        .network, "only \(accepting.count) of \(after.members.count) machines have stored the change",
+        advice: "start the other machines, and run the command again")
+    }
+  }
+}

@@ -1,0 +1,45 @@
+import Borealis
+import BorealisTCP
+
+// The disks of a volume to which machines have been added, from the last report of each machine.
+extension NodeLink {
+  private static func report(of machine: Int, in roster: Roster, _ heard: [TCPAddress: Heard]) -> MachineState? {
+    heard.values.first {
+      $0.state.membership?.machine == machine && $0.state.membership?.roster.volume == roster.volume
+    }?
+    .state
+  }
+
+  /// Describes the members of a roster for the rebalancer.
+  static func machines(of roster: Roster, _ heard: [TCPAddress: Heard]) -> [StorageMachine] {
+    let largest = heard.values.lazy.flatMap(\.state.nodes).compactMap(\.running).flatMap(\.segments).map(\.usedBytes)
+      .max()
+    return roster.members.map { machine in
+      let state = report(of: machine, in: roster, heard)
+      let isFull = state?.nodes.contains { $0.running?.isFull == true } ?? true
+      return StorageMachine(
+        nodes: roster.nodes(of: machine), capacity: state?.totalBytes ?? 0,
+        isDraining: roster.machines[machine].state == .draining,
+        // Several segments can be on their way to one machine.
+        hasFreeSpace: !isFull && (state?.freeBytes ?? 0) / 4 > largest ?? 0)
+    }
+  }
+
+  /// The space for one copy in the median zone, of which as much is free as on the zone's fullest machine.
+  static func room(of roster: Roster, _ heard: [TCPAddress: Heard]) -> (total: ByteCount, free: ByteCount)? {
+    let serving = roster.members.filter { roster.machines[$0].state == nil }
+    let zones = Dictionary(grouping: serving) { roster.machines[$0].zone }
+    let shares = zones.compactMap { zone, machines -> (total: ByteCount, free: ByteCount)? in
+      let disks = machines.compactMap { machine -> (total: Double, free: Double)? in
+        guard let state = report(of: machine, in: roster, heard), let total = state.totalBytes, total > 0,
+          let free = state.freeBytes
+        else { return nil }
+        return (Double(total), Double(min(free, total)))
+      }
+      guard let fraction = disks.map({ $0.free / $0.total }).min() else { return nil }
+      let total = min(0x1p62, disks.map(\.total).reduce(0, +) / Double(roster.newPlaces(at: 0, in: zone).count))
+      return (ByteCount(UInt64(total)), ByteCount(UInt64(total * fraction)))
+    }.sorted { $0.free < $1.free }
+    return shares.isEmpty ? nil : shares[(shares.count - 1) / 2]
+  }
+}
