@@ -371,8 +371,9 @@ let package = Package(
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
-        "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisEtcd",
+        "BorealisMachines", "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter",
+        "BorealisSQLShell",
         "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),

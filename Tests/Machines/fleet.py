@@ -170,7 +170,8 @@ class Machine(Place):
 
     def start(self, *services, options=()):
         """Runs the command lines of the units, with the variables of the file that they name."""
-        for service in services or SERVICES:
+        has_etcd = not os.path.exists(self.root + "/etc/borealis/orders/no-etcd")
+        for service in services or [service for service in SERVICES if has_etcd or service != "etcd"]:
             unit = dict(re.findall(r"^(\w+)=(.*)$", open(f"{UNITS}/borealis-{service}@.service").read().replace("%i", "orders"), re.M))
             variables = dict(re.findall(r"^(\w+)=(.*)$", open(self.root + unit["EnvironmentFile"]).read(), re.M))
             program, *words = unit["ExecStart"].split()

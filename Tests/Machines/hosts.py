@@ -193,7 +193,10 @@ def etcd_forgets(fleet, ledger):
 def replace_disk(fleet, machine, place):
     """Gives a machine whose nodes do not run new ones, and waits until they are members of all groups, with the data."""
     machine.start("node", options=["--replace"])
+    wait_for_copies(fleet, place)
 
+
+def wait_for_copies(fleet, place):
     def has_copied():
         nodes = (place.status() or {}).get("nodes", [])
         return nodes and all(node["isRunning"] and not node.get("trouble") and node["segments"] == nodes[0]["segments"] > 0 for node in nodes)
@@ -227,13 +230,9 @@ def machine_replaced(fleet, ledger):
     fleet.unmount(old.root)
     for service in ("node", "host", "etcd"):
         old.wipe(service)
-    for machine in rest:
-        machine.stop("etcd")
-        machine.wipe("etcd")
-    for machine in fleet.machines:
-        machine.start("etcd")
-    old.start("host", "control")
-    replace_disk(fleet, old, rest[0])
+    fleet.tool("machine", "replace", f"{fleet.work}/keys/{old.name}.pem", "--root", old.root)
+    old.start()
+    wait_for_copies(fleet, rest[0])
     fleet.whole()
     fail_over(fleet, old)
 

@@ -25,6 +25,7 @@ extension ClusterFile {
       Setting("instances", \.definedInstances), Setting("endpoints", \.definedEndpoints), Setting("ports", \.ports),
       Setting("readerScaling", \.readerScaling), Setting("storageTier", \.storageTier),
       Setting("backupTo", \.backupTo), Setting("backupDays", \.backupDays), Setting("backupSpool", \.backupSpool),
+      Setting("serverNames", \.serverNames),
     ]
   }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
@@ -88,6 +89,7 @@ extension ClusterFile {
   /// Refuses settings with which the directory could not be started; parameters are not checked.
   package func checkSettings(in directory: String) throws {
     if let backupTo, backupTo.contains("://"), !backupTo.hasPrefix("s3") { _ = try backup(in: directory) }
+    try Self.check(serverNames: serverNames ?? [])
     var plain = self
     (plain.engine, plain.backupTo) = ("sqlite", Self.noBackup)
     try plain.configuration(in: directory).validate()
@@ -129,5 +131,15 @@ extension ClusterFile {
     guard isReplacement else { return }
     localParameters = localParameters ?? other.localParameters
     ports = ports ?? other.ports
+    serverNames = serverNames ?? other.serverNames
+  }
+}
+
+extension ClusterDefinition {
+  /// The `serverNames` of all hosts and Regions, because any of their endpoints can lead to any server.
+  package var serverNames: [String] {
+    entries.filter { $0.key.hasSuffix("/serverNames") }.values.compactMap(\.value).flatMap {
+      (try? JSONDecoder().decode([String].self, from: Data($0.utf8))) ?? []
+    }
   }
 }

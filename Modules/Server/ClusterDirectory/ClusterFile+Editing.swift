@@ -52,6 +52,7 @@ extension ClusterFile {
     take(\.backupDays)
     take(\.backupSpool)
     take(\.backupSources)
+    take(\.serverNames)
     take(\.storageTier)
     take(\.readerScaling)
     if let ports {

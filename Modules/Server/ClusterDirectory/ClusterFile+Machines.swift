@@ -1,6 +1,7 @@
 import Borealis
 import BorealisEtcd
 import BorealisMachines
+import Foundation
 
 // Clusters whose storage nodes, or whose other instances, are on other machines.
 extension ClusterFile {
@@ -71,6 +72,24 @@ extension ClusterFile {
   /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process
   /// that has no others.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
+  /// The names for the servers' certificates that are known before the cluster runs.
+  package var knownServerNames: [String] {
+    let machines = (host == nil ? [] : nodes ?? []).compactMap { try? TCPAddress($0).host }
+    return machines + [listeningHost].compactMap(\.self) + (serverNames ?? [])
+  }
+  /// Refuses anything but IP addresses and host names, which may begin with a wildcard label.
+  package static func check(serverNames: [String]) throws(ControlError) {
+    for name in serverNames {
+      var bytes = in6_addr()
+      let isAddress = inet_pton(AF_INET, name, &bytes) == 1 || inet_pton(AF_INET6, name, &bytes) == 1
+      let isName =
+        name.utf8.count <= 253 && name.allSatisfy(\.isASCII) && name.contains(where: \.isLetter)
+        && name.wholeMatch(of: /(\*\.)?[A-Za-z0-9\-]+(\.[A-Za-z0-9\-]+)*/) != nil
+      guard isAddress || isName else {
+        throw ControlError("the server name '\(name)' is not a valid host name or IP address")
+      }
+    }
+  }
   /// `listeningHost` as other machines reach it, where the cluster has certificates for them; blocks.
   package func serverHost(in directory: String) -> String? {
     guard let listeningHost, case .mutualTLS = security(in: directory) else { return listeningHost }
@@ -87,6 +106,10 @@ package func etcdStore(_ endpoints: [String], bundle: String?) throws(ControlErr
     throw ControlError("cannot use etcd: this program was built without the trait Etcd; build it with `make tool`")
   #endif
 }
+
+#if Etcd
+  extension EtcdStore: RelocatableStore {}
+#endif
 
 extension TCPOptions.Security {
   /// As options and files say it.

@@ -101,6 +101,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var parameters: [String: String]?
   /// Parameters that override `parameters` on this host or in this Region only.
   public var localParameters: [String: String]?
+  /// Further host names and IP addresses for the certificates of a server engine, such as that of a load balancer.
+  public var serverNames: [String]?
   /// Where it is backed up to: a directory, `s3://bucket/prefix`, or `none`; nil for the folder `backup` beside it.
   public var backupTo: String?
   /// How many days back any commit can be restored, 1 to 35; nil for 1.

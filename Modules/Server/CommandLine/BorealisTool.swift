@@ -42,10 +42,11 @@ struct BorealisTool: AsyncParsableCommand {
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
-    ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
+    SecretsCommand.self, ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [
-    NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, GlobalCommand.self,
+    NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, MachineCommand.self,
+    GlobalCommand.self,
   ]
   private static let backups: [any ParsableCommand.Type] = [
     BackupsCommand.self, SnapshotCommand.self, RestoreCommand.self, CloneCommand.self, BacktrackCommand.self,

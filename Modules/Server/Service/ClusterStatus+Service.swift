@@ -25,8 +25,12 @@ extension ClusterStatus {
       let ports = Set(addresses.map(\.port)).count == 1 ? addresses.prefix(1).map(\.port) : addresses.map(\.port)
       // A client that waits for a machine without power gives up after 5 s when it connects, and after 15 s otherwise.
       let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
+      // At the first format level, a host may run release 0.2.0, whose certificates lack the other machines' names.
+      let hasNames = endpoint.addresses != nil && formatLevel ?? FormatLevel.first > FormatLevel.first
       endpoints[index].connectionString =
-        engine.target(hosts: addresses.map(\.host).joined(separator: ","), ports: ports.joined(separator: ","))
+        engine.target(
+          hosts: addresses.map(\.host).joined(separator: ","), ports: ports.joined(separator: ","),
+          hasMachineNames: hasNames)
         + (engine.isOfHost ? timeouts : "")
     }
   }

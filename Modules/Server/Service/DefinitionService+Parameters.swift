@@ -85,8 +85,8 @@ extension DefinitionService {
   private func askWriter(_ sql: String) async -> [SQLRow]? {
     await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
-  /// Runs a check of parameters after those that were begun before it.
-  private func inTurn(_ body: @escaping @Sendable () async throws -> Void) async throws {
+  /// Runs a check of parameters or a change of secrets after those that were begun before it.
+  func inTurn(_ body: @escaping @Sendable () async throws -> Void) async throws {
     try await state.withLock { state in
       let task = Task { [before = state.lastCheck] in
         _ = await before?.result
@@ -128,6 +128,7 @@ extension DefinitionService {
       await reviewRestart(engine)
     }
     await reviewPassword(engine)
+    await reviewCertificates(engine)
   }
   private func reviewEdits(_ engine: ServerEngine) async {
     let changes = await snapshot().parameterChanges
@@ -185,7 +186,8 @@ extension DefinitionService {
     }
     let problem = """
       \(engine.engine.passwordFile(of: engine.cluster)) does not have the superuser's current password; write it \
-      there, so that a restore can recover the certificate authority with it
+      there or run `borealis secrets rotate-password`, so that a restore can recover the certificate \
+      authority with it
       """
     report(isAccepted == false ? problem : nil, of: .password)
   }

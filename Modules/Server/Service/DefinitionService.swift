@@ -9,7 +9,9 @@ import BorealisSystem
 /// Each of those runs in its own loop, so that one that is unreachable does not delay the others.
 final class DefinitionService: Sendable {
   /// The parts of the work that can each have a problem.
-  enum Part: CaseIterable { case file, edits, reload, restart, settings, peers, store, backup, password }
+  enum Part: CaseIterable {
+    case file, edits, reload, restart, settings, peers, store, backup, password, certificates, authority
+  }
   struct State: Sendable {
     var revision: Int?
     var problems: [Part: String] = [:]
@@ -28,13 +30,15 @@ final class DefinitionService: Sendable {
     var stored: ClusterDefinition?
     /// The last check of the superuser's password file, and when it is repeated.
     var password: (text: String, until: Instant)?
+    /// When the servers' certificates are checked next.
+    var nextCertificateCheck = Instant.zero
   }
   let store: DefinitionStore
   let cluster: Cluster
   let keeper: FileKeeper
   let engine: ServerEngine?
   let state = Guarded(State())
-  private let launcher: ClusterLauncher
+  let launcher: ClusterLauncher
   private let backup: DefinitionBackup
   /// Held while the definition is applied, so that an older one is never applied last.
   private let applying = Guarded(())
@@ -58,12 +62,15 @@ final class DefinitionService: Sendable {
       Task { await backUp() }
     }
     addParameterOperations(to: &hooks)
+    addSecretOperations(to: &hooks)
+    if let failover = store.failover { launcher.host?.relocate(failover.store) }
     var tasks = [
       repeating { [self] in await apply() }, repeating { [self] in await backUp() },
       Task { [self] in await backUpFirst() },
     ]
     if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
     if store.failover != nil { tasks.append(repeating { [self] in await exchangeWithStore() }) }
+    if let host = launcher.host { tasks.append(Task { [onStop = hooks.onStop] in await Self.watch(host, onStop) }) }
     launcher.host?.definitionReceiver.use { [self] in await receive($0) }
     launcher.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
     if !receivers.isEmpty {
@@ -81,6 +88,12 @@ final class DefinitionService: Sendable {
   }
   private var receivers: [DefinitionReceiver] {
     [launcher.host?.definitionReceiver, launcher.region?.definitionReceiver].compactMap(\.self)
+  }
+  /// Stops a host once its machine has been removed from the cluster.
+  private static func watch(_ host: ClusterHost, _ stop: @Sendable () -> Void) async {
+    while !host.isMachineRemoved { guard (try? await Task.sleep(for: .seconds(2))) != nil else { return } }
+    LineWriter.output.add("This machine has been removed from the cluster, so its host stops.")
+    stop()
   }
   private func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
     Task { repeat { await body() } while (try? await Task.sleep(for: SystemClock.untilNextSecond)) != nil }

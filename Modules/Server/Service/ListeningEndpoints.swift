@@ -4,6 +4,7 @@ import BorealisControl
 import BorealisMachines
 import BorealisPostgreSQL
 import BorealisRouter
+import BorealisSystem
 import Foundation
 
 #if Router
@@ -16,6 +17,8 @@ import Foundation
     private let cluster: Cluster
     /// Describes the route of an endpoint on this machine's address.
     private let makeRoute: @Sendable (ClusterEndpoint, _ port: UInt16) -> Route
+    /// The loopback address to which this machine's own name resolves here, on which they listen too.
+    private let loopback: String?
 
     /// Listens where the cluster's file says, or where there is room, and notes that in the file; nil for SQLite.
     ///
@@ -32,6 +35,9 @@ import Foundation
         route.refusal = PostgreSQLRefusal.refusal(for: endpoint, engine, host: clusterHost)
         return route
       }
+      let loopback = await onThread { [name = file.listeningHost] in
+        name.flatMap { $0 == host ? nil : TCPAddress(host: $0, port: 0).ownLoopback }
+      }
       let router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
         LineWriter.errors.add("warning: \(error)")
       }
@@ -43,6 +49,7 @@ import Foundation
           let name = "\(endpoint.endpoint)"
           let route = try await open(makeRoute(endpoint, ports[name] ?? 0), router, directory)
           ports[name] = route.port
+          await open(route, alsoOn: loopback, router)
           cluster.setAddress(route.address, ofEndpoint: name)
           lines.append("endpoint \(name):\n  \(engine.psql(route.address))")
         }
@@ -56,7 +63,7 @@ import Foundation
           "DNS names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
           router: router, names: names, help: "Connect with any PostgreSQL client:\n\(lines.joined(separator: "\n"))\n",
-          cluster: cluster, makeRoute: makeRoute)
+          cluster: cluster, makeRoute: makeRoute, loopback: loopback)
       } catch {
         await router.stop()
         throw error
@@ -81,6 +88,7 @@ import Foundation
           let route = try await Self.explained(
             "endpoint '\(custom.name)'", "specify another port, or omit the port to use any free one"
           ) { () async throws(RouterError) in try await router.open(makeRoute(endpoint, port)) }
+          await Self.open(route, alsoOn: loopback, router)
           cluster.setAddress(route.address, ofEndpoint: custom.name)
         }
       }
@@ -90,14 +98,25 @@ import Foundation
       var status = status
       for (route, accepted, open) in await router.connections() {
         guard let i = status.endpoints.firstIndex(where: { $0.name == "\(route.endpoint.endpoint)" }) else { continue }
-        status.endpoints[i].accepted = accepted
-        status.endpoints[i].open = open
+        let before = route.host == loopback ? status.endpoints[i] : nil
+        status.endpoints[i].accepted = accepted + (before?.accepted ?? 0)
+        status.endpoints[i].open = open.map { $0 + (before?.open ?? 0) }
       }
       return status
     }
     private static func open(_ route: Route, _ router: EndpointRouter, _ directory: String) async throws -> Route {
       try await explained("endpoint '\(route.endpoint.endpoint)'", advice(directory)) {
         () async throws(RouterError) in try await router.open(route)
+      }
+    }
+    /// Opens a route on a second address too, unless another server has that port there.
+    private static func open(_ route: Route, alsoOn loopback: String?, _ router: EndpointRouter) async {
+      guard let loopback else { return }
+      var second = Route(route.endpoint, host: loopback, port: route.port)
+      second.refusal = route.refusal
+      do throws(RouterError) { try await router.open(second) } catch {
+        LineWriter.errors.add(
+          "warning: \(error); clients on this machine must connect to \(route.address) instead of its name")
       }
     }
     private static func advice(_ directory: String) -> String {

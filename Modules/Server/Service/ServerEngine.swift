@@ -56,6 +56,8 @@ package struct ServerEngine: Sendable {
       }
       engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
       (cluster, isOfHost) = (file.identifier, file.listeningHost != nil)
+      try ClusterFile.check(serverNames: file.serverNames ?? [])
+      try engine.updateCertificates(of: cluster, names: file.knownServerNames)
     default:
       throw ControlError("unknown engine '\(file.engine)'; valid values are sqlite, postgresql")
     }
@@ -63,10 +65,10 @@ package struct ServerEngine: Sendable {
   /// What psql is told of an address.
   package func target(_ address: EngineAddress) -> String { target(hosts: address.host, ports: "\(address.port)") }
   /// Returns the connection string for comma-separated lists of hosts and ports.
-  func target(hosts: String, ports: String) -> String {
-    // The certificate of another machine's server has the cluster's authority, and not this machine's address.
+  func target(hosts: String, ports: String, hasMachineNames: Bool = false) -> String {
+    // Another machine's certificate has this machine's name, but not the address that stands for a loopback name.
     "host=\(hosts) port=\(ports) user=\(engine.options.superuser) dbname=postgres "
-      + "sslmode=\(isOfHost ? "verify-ca" : "verify-full") "
+      + "sslmode=\(isOfHost && !hasMachineNames ? "verify-ca" : "verify-full") "
       + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
   }
   /// The superuser's password.

@@ -72,6 +72,7 @@ struct ServiceOptions: ParsableArguments {
         not saved. Default: automatic.
         """) var forwarding: Forwarding?
   #endif
+  @OptionGroup(title: "Cluster options") var names: ServerNamesOption
   @OptionGroup(title: "Backup options") var backup: BackupOptions
   @OptionGroup(title: "Backup options") var moved: MovedSourceOptions
   @OptionGroup(title: "Scaling and cost options") var capacity: CapacityOptions
@@ -111,6 +112,7 @@ struct ServiceOptions: ParsableArguments {
         let known = try first.cluster(in: directory, defaultReaders: asHost == nil ? 1 : 0)
         var file = try capacity.applied(to: backup.applied(to: known, in: directory))
         try moved.apply(to: &file)
+        if let list = names.list { file.serverNames = list.isEmpty ? nil : list }
         try regions?.apply(to: &file, in: directory)
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)

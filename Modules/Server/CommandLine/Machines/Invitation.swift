@@ -4,30 +4,41 @@ import BorealisMachines
 import BorealisSQLShell
 import Foundation
 
-/// What one machine needs to join a cluster: a line of JSON in front of its bundle, which readers of PEM pass over.
+/// What one machine needs to join a cluster: a line of JSON in front of its bundle, which readers of PEM skip.
 struct Invitation: Codable, Equatable {
-  /// A machine, whose name is that of its zone and of its host, too.
+  /// A machine, whose name is also that of its host and of its etcd member.
   struct Machine: Codable, Equatable {
     var name: String
     var address: String
+    /// The zone of an added machine; each of the first three machines is in the zone of its own name.
+    var zone: String?
 
+    var effectiveZone: String { zone ?? name }
     func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
   }
   private static let mark = "borealis-invitation "
   /// The ports of the storage nodes, the host, etcd's clients and its members, and of a server engine's writer
   /// endpoint.
-  private static let (node, host, etcd, etcdPeers, endpoint): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
+  static let (node, host, etcd, etcdPeers, endpoint): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
     7400, 7401, 7402, 7403, 5432
   )
 
+  /// 2 if release 0.2.0 would misread the file, and otherwise 1.
   var format = 1
   var cluster: String
   var engine: String
   var backupTo: String?
+  /// Further names for the certificates of PostgreSQL's servers.
+  var serverNames: [String]?
   var machines: [Machine]
   /// The name of the one that is invited.
   var machine: String
 
+  var own: Machine { machines.first { $0.name == machine } ?? Machine(name: machine, address: "") }
+  /// The machines that run an etcd member: the first of each zone.
+  var etcdMachines: [Machine] {
+    machines.filter { one in machines.first { $0.effectiveZone == one.effectiveZone } == one }
+  }
   var line: String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
@@ -36,11 +47,11 @@ struct Invitation: Codable, Equatable {
 
   /// Refuses what could not stand as words in the file that systemd reads.
   func check() throws(ControlError) {
-    guard format == 1 else {
+    guard (1...2).contains(format) else {
       throw ControlError(
-        "the invitation has format \(format), but this release supports only format 1; upgrade Borealis")
+        "the invitation has format \(format), but this release supports only formats 1 and 2; upgrade Borealis")
     }
-    for name in [cluster] + machines.map(\.name) {
+    for name in [cluster] + machines.map(\.name) + machines.compactMap(\.zone) {
       if let problem = IdentifierRules.problem(of: name) {
         throw ControlError("'\(name)' is not a valid name: it \(problem)")
       }
@@ -48,11 +59,13 @@ struct Invitation: Codable, Equatable {
     for other in machines where (try? TCPAddress(other.at(Self.node)))?.host != other.address {
       throw ControlError("'\(other.address)' is not a valid host name or IP address")
     }
-    guard machines.count == 3, Set(machines.map(\.name)).count == 3, Set(machines.map(\.address)).count == 3,
-      machines.contains(where: { $0.name == machine })
+    try ClusterFile.check(serverNames: serverNames ?? [])
+    guard etcdMachines.count == 3, Set(machines.map(\.name)).count == machines.count,
+      Set(machines.map(\.address)).count == machines.count, machines.contains(where: { $0.name == machine })
     else {
       throw ControlError(
-        "specify three machines with different names and addresses, for example a=10.0.0.1 b=10.0.0.2 c=10.0.0.3")
+        "specify three machines with different names and addresses, for example a=10.0.0.1 b=10.0.0.2 c=10.0.0.3; "
+          + "a further machine needs --zone with the name of one of the first three")
     }
     guard ["sqlite", "postgresql"].contains(engine) else {
       throw ControlError("unknown engine '\(engine)'; use sqlite or postgresql")
@@ -62,39 +75,61 @@ struct Invitation: Codable, Equatable {
     }
   }
 
-  /// The variables of the four services, for a machine that keeps its keys in `folder` and etcd's data in `data`.
-  func environment(in folder: String, etcdData data: String) -> String {
-    guard let own = machines.first(where: { $0.name == machine }) else { return "" }
+  /// Sets the options that identify the machine and the cluster, and adds defaults for those that are missing.
+  ///
+  /// Everything else in the file is the operator's, and stays as it is.
+  func apply(to file: inout EnvironmentFile, in folder: String, etcdData data: String, hasRevocations: Bool) {
+    let bundle = folder + "/bundle.pem"
+    file.setOptions(
+      ["--listen": own.at(Self.node), "--zone": own.effectiveZone, "--bundle": bundle], in: "NODE_OPTIONS")
+    for variable in ["HOST_OPTIONS", "CONTROL_OPTIONS"] {
+      let nodes = machines.map { $0.at(Self.node) }.joined(separator: ",")
+      file.setOptions(["--name": cluster, "--bundle": bundle, "--nodes": nodes], in: variable)
+      // Members on other ports are those of the operator's own etcd.
+      if listed(file.option("--etcd", in: variable) ?? "").allSatisfy({ $0.hasSuffix(":\(Self.etcd)") }) {
+        file.setOptions(["--etcd": etcdMachines.map { $0.at(Self.etcd) }.joined(separator: ",")], in: variable)
+      }
+    }
+    let isServer = engine != "sqlite"
+    file.setOptions(
+      [
+        "--host-name": own.name, "--zone": own.zone, "--listen": own.at(Self.host), "--engine": isServer ? engine : nil,
+        "--port": isServer ? file.option("--port", in: "HOST_OPTIONS") ?? "\(Self.endpoint)" : nil,
+        "--backup-to": backupTo, "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
+      ], in: "HOST_OPTIONS")
+    applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations)
+  }
+  private func applyEtcd(to file: inout EnvironmentFile, in folder: String, data: String, hasRevocations: Bool) {
     let (bundle, authority) = (folder + "/bundle.pem", folder + "/authority.crt")
-    let common =
-      "--name \(cluster) --bundle \(bundle) --nodes \(machines.map { $0.at(Self.node) }.joined(separator: ",")) "
-      + "--etcd \(machines.map { $0.at(Self.etcd) }.joined(separator: ","))"
-    let server = engine == "sqlite" ? "" : " --engine \(engine) --port \(Self.endpoint)"
+    let revocations = hasRevocations ? folder + "/revoked.crl" : nil
     // etcd listens on numbers only.
     let bound = Machine(
       name: "", address: own.address.contains { $0.isLetter } && !own.address.contains(":") ? "0.0.0.0" : own.address)
-    let values: KeyValuePairs = [
-      "NODE_OPTIONS": "--listen \(own.at(Self.node)) --zone \(own.name) --bundle \(bundle)",
-      "HOST_OPTIONS": "\(common) --host-name \(own.name) --listen \(own.at(Self.host))\(server)"
-        + (backupTo.map { " --backup-to \($0)" } ?? ""),
-      "CONTROL_OPTIONS": common, "ETCD_NAME": own.name, "ETCD_DATA_DIR": data,
-      "ETCD_LISTEN_CLIENT_URLS": "https://\(bound.at(Self.etcd))",
+    let fixed: KeyValuePairs<String, String?> = [
+      "ETCD_NAME": own.name, "ETCD_LISTEN_CLIENT_URLS": "https://\(bound.at(Self.etcd))",
       "ETCD_ADVERTISE_CLIENT_URLS": "https://\(own.at(Self.etcd))",
       "ETCD_LISTEN_PEER_URLS": "https://\(bound.at(Self.etcdPeers))",
       "ETCD_INITIAL_ADVERTISE_PEER_URLS": "https://\(own.at(Self.etcdPeers))",
-      "ETCD_INITIAL_CLUSTER": machines.map { "\($0.name)=https://\($0.at(Self.etcdPeers))" }.joined(separator: ","),
-      "ETCD_INITIAL_CLUSTER_TOKEN": cluster, "ETCD_HEARTBEAT_INTERVAL": "50", "ETCD_ELECTION_TIMEOUT": "500",
-      "ETCD_PRE_VOTE": "true", "ETCD_AUTO_COMPACTION_RETENTION": "1", "ETCD_CERT_FILE": bundle, "ETCD_KEY_FILE": bundle,
-      "ETCD_TRUSTED_CA_FILE": authority, "ETCD_CLIENT_CERT_AUTH": "true", "ETCD_PEER_CERT_FILE": bundle,
-      "ETCD_PEER_KEY_FILE": bundle, "ETCD_PEER_TRUSTED_CA_FILE": authority, "ETCD_PEER_CLIENT_CERT_AUTH": "true",
+      "ETCD_INITIAL_CLUSTER": etcdMachines.map { "\($0.name)=https://\($0.at(Self.etcdPeers))" }.joined(separator: ","),
+      "ETCD_INITIAL_CLUSTER_TOKEN": cluster, "ETCD_CERT_FILE": bundle, "ETCD_KEY_FILE": bundle,
+      "ETCD_TRUSTED_CA_FILE": authority, "ETCD_CLIENT_CERT_AUTH": "true", "ETCD_CLIENT_CRL_FILE": revocations,
+      "ETCD_PEER_CERT_FILE": bundle, "ETCD_PEER_KEY_FILE": bundle, "ETCD_PEER_TRUSTED_CA_FILE": authority,
+      "ETCD_PEER_CLIENT_CERT_AUTH": "true", "ETCD_PEER_CRL_FILE": revocations,
     ]
-    return "# Written by `borealis join`; the services of \(cluster) read it.\n"
-      + values.map { "\($0)=\($1)\n" }.joined()
+    for (name, value) in fixed { file[name] = value }
+    let defaults: KeyValuePairs = [
+      "ETCD_DATA_DIR": data, "ETCD_HEARTBEAT_INTERVAL": "50", "ETCD_ELECTION_TIMEOUT": "500", "ETCD_PRE_VOTE": "true",
+      "ETCD_AUTO_COMPACTION_RETENTION": "1",
+      // A machine with several addresses may connect from one that its certificate does not list. The certificate is
+      // still verified, and its holder has full access through the client port in any case.
+      "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
+    ]
+    for (name, value) in defaults where file[name] == nil { file[name] = value }
   }
 
   /// Reads a machine's file, as whatever editor or mail program has left it.
-  static func read(_ path: String) throws(ControlError) -> (invitation: Invitation, bundle: String, authority: String) {
-    let data = FileHandle(forReadingAtPath: path).flatMap { try? $0.read(upToCount: 1 << 16) }
+  static func read(_ path: String) throws(ControlError) -> (invitation: Invitation, bundle: String) {
+    let data = FileHandle(forReadingAtPath: path).flatMap { try? $0.read(upToCount: 1 << 20) }
     guard let text = data.flatMap(ScriptText.decode) else { throw ControlError("\(path) cannot be read") }
     let lines = text.split(whereSeparator: \.isNewline).map { $0.trimmingCharacters(in: .whitespaces) }
     guard let head = lines.firstIndex(where: { $0.hasPrefix(mark) }),
@@ -102,8 +137,6 @@ struct Invitation: Codable, Equatable {
       let last = lines.lastIndex(of: "-----BEGIN CERTIFICATE-----"), last > head
     else { throw ControlError("\(path) is not a machine file created by `borealis certs`") }
     try invitation.check()
-    return (
-      invitation, lines[(head + 1)...].joined(separator: "\n") + "\n", lines[last...].joined(separator: "\n") + "\n"
-    )
+    return (invitation, lines[(head + 1)...].joined(separator: "\n") + "\n")
   }
 }

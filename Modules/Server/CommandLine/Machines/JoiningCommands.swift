@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
+import BorealisService
 import BorealisSystem
 import Foundation
 
@@ -9,28 +10,39 @@ import Foundation
 struct CertsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "certs",
-    abstract: "Create a cluster's certificate authority and the certificates of its machines and applications.",
+    abstract: "Create, list, renew and revoke the certificates of a cluster's machines and applications.",
     discussion: """
-        borealis certs orders --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
-        borealis certs orders --host db4
-        borealis certs orders --application shop
+        borealis certs keys --name orders a=10.0.0.1 b=10.0.0.2 c=10.0.0.3
+        borealis certs keys d=10.0.0.4 --zone a
+        borealis certs keys --host app1
+        borealis certs keys --application shop
+        borealis certs keys --revoke shop
 
       Pass a machine's file to `borealis join` or to --bundle. The files of machines and of --host give full control of \
       the cluster. An application's file can read all data and run SQL, but it gets no secrets, cannot manage the cluster \
       and is refused by etcd.
 
+      The directory remembers the machines and the options, so a later command needs only what changes. A renewal, a \
+      revocation or a step of a rotation rewrites all files, and takes effect where you install them. Running \
+      processes read a changed bundle within a few seconds.
+
       Every file contains a private key. Keep authority.pem secret: it can issue certificates for any role.
       """)
 
   @Argument(help: "The directory of the certificate authority. It is created on first use.") var directory: String
-  @Argument(help: ArgumentHelp("The three machines. Each machine's name is also its zone.", valueName: "name=address"))
+  @Argument(
+    help: ArgumentHelp(
+      "The first three machines, each of which is a zone of its own name, or further machines with --zone.",
+      valueName: "name=address"))
   var machines: [String] = []
-  @Option(help: "The cluster's name.") var name = "demo"
-  @Option(help: "The SQL engine: sqlite or postgresql.") var engine = "sqlite"
+  @Option(help: "The zone of a further machine, for `borealis machine add`.") var zone: String?
+  @Option(help: "The cluster's name. Default: demo.") var name: String?
+  @Option(help: "The SQL engine: sqlite or postgresql. Default: sqlite.") var engine: String?
   @Option(
     help: ArgumentHelp(
       "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
   var backupTo: String?
+  @OptionGroup var names: ServerNamesOption
   @Option(
     help: ArgumentHelp(
       "Create a bundle for an additional host, a failover controller, a Region or `borealis up --nodes`.",
@@ -39,93 +51,208 @@ struct CertsCommand: ParsableCommand {
   @Option(
     help: ArgumentHelp("Create a restricted bundle for a Swift program that calls `Cluster.join`.", valueName: "name"))
   var application: [String] = []
+  @Flag(help: "Show the certificates and when they expire.") var list = false
+  @Flag(help: "Issue a new key and certificate for every file. The old ones stay valid.") var renew = false
+  @Option(help: ArgumentHelp("Revoke all certificates of a holder, and issue a new one to it.", valueName: "name"))
+  var revoke: [String] = []
+  @Option(help: ArgumentHelp("Revoke all certificates of a holder, and delete its file.", valueName: "name"))
+  var remove: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "Replace the authority in three steps. Install all files after each step.", valueName: "step"))
+  var rotateAuthority: RotationStep?
+
+  private var changesTrust: Bool { !revoke.isEmpty || !remove.isEmpty || rotateAuthority != nil }
+  private var changesOptions: Bool { engine != nil || backupTo != nil || names.list != nil }
+  private var creates: Bool { !machines.isEmpty || !host.isEmpty || !application.isEmpty }
 
   func validate() throws {
-    if machines.isEmpty, host.isEmpty, application.isEmpty {
-      throw ValidationError("specify three machines, --host or --application")
+    guard creates || list || renew || changesTrust || changesOptions else {
+      throw ValidationError("specify three machines, --host or --application, or an action such as --list")
     }
+    if zone != nil, machines.isEmpty { throw ValidationError("--zone needs a machine, for example d=10.0.0.4") }
   }
   func run() throws {
-    let invitations = try invitations()
-    let names = invitations.map(\.machine) + host + application
-    for (i, name) in names.enumerated() {
+    let given = try parsedMachines()
+    var named: [(name: String, role: KeyDirectory.Role)] = given.map { ($0.name, .machine) }
+    for name in host { named.append((name, .host)) }
+    for name in application { named.append((name, .application)) }
+    for (i, name) in named.map(\.name).enumerated() {
       if let problem = IdentifierRules.problem(of: name) {
         throw ControlError("'\(name)' is not a valid name: it \(problem)")
       }
-      guard name != "authority", !names[..<i].contains(name) else {
+      guard name != "authority", !named[..<i].contains(where: { $0.name == name }), !remove.contains(name) else {
         throw ControlError("the name '\(name)' is reserved or used twice")
       }
     }
-    if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o700) }
-    let authority = try ClusterAuthority(at: directory + "/authority.pem")
-    for (invitation, machine) in zip(invitations, invitations.first?.machines ?? []) {
-      let path = "\(directory)/\(machine.name).pem"
-      // The gateway of etcd dials its own server by the loopback where that listens on all addresses.
-      let addresses = [machine.address, "127.0.0.1"].map { TCPAddress(host: $0, port: 0) }
-      try authority.makeBundle(for: .node, named: machine.name, at: path, addresses: addresses)
-      try Files.write(invitation.line + (Files.text(of: path) ?? ""), to: path, mode: 0o600)
-      print("\(path): copy it to \(machine.address), and run `borealis join \(machine.name).pem` there")
+    if !Files.exists(directory + "/authority.pem") {
+      guard creates, !changesTrust, !Files.exists(directory + "/certificates.json") else {
+        throw ControlError("\(directory) contains no authority.pem; pass the directory that `borealis certs` created")
+      }
+      _ = try described(given, after: nil)
+      if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o700) }
     }
-    for name in host {
-      try authority.makeBundle(for: .host, named: name, at: "\(directory)/\(name).pem")
-      print("\(directory)/\(name).pem: the bundle of host \(name), which gives full control of the cluster")
+    // Two commands at once would lose each other's entries in the record.
+    let lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    defer { close(lock) }
+    flock(lock, LOCK_EX)
+    var keys = try KeyDirectory(directory)
+    if creates || renew || changesTrust || changesOptions { try change(&keys, given, named) }
+    if list { show(keys) }
+  }
+
+  private func change(
+    _ keys: inout KeyDirectory, _ given: [Invitation.Machine], _ named: [(name: String, role: KeyDirectory.Role)]
+  ) throws {
+    let before = keys.record.cluster
+    keys.record.cluster = try described(given, after: before)
+    let present = keys.record.cluster?.machines.map(\.name) ?? []
+    for (name, role) in named where role != .machine && present.contains(name) {
+      throw ControlError("the name '\(name)' is reserved or used twice")
     }
-    for name in application {
-      try authority.makeApplicationBundle(named: name, at: "\(directory)/\(name).pem")
-      print("\(directory)/\(name).pem: the bundle of application \(name), which can only read pages and run SQL")
+    for name in revoke + remove { try keys.revoke(name) }
+    keys.record.holders = keys.record.holders.filter { $1 == .machine ? present.contains($0) : !remove.contains($0) }
+    _ = try ClusterAuthority(at: directory + "/authority.pem")
+    if let rotateAuthority { try keys.rotate(rotateAuthority) }
+    try keys.save()
+    for name in remove { unlink(keys.file(of: name)) }
+
+    for (name, role) in named {
+      try keys.publish(name, as: role, renewing: true)
+      print(
+        "\(keys.file(of: name)): "
+          + purpose(of: name, role, keys.record.cluster, isNew: before?.machines.contains { $0.name == name } != true))
+    }
+    let others = keys.record.holders.sorted { $0.key < $1.key }.filter { name, role in
+      !named.contains { $0.name == name }
+        && (renew || changesTrust || role == .machine && (changesOptions || !given.isEmpty))
+    }
+    for (name, role) in others { try keys.publish(name, as: role, renewing: renew) }
+    guard renew || changesTrust || changesOptions, !others.isEmpty else { return }
+    print("Rewrote \(others.map { $0.key + ".pem" }.joined(separator: ", ")) in \(directory).")
+    print("Run `borealis join` with its file on each machine, one at a time, and replace the other bundles in use.")
+    let first = revoke.filter(present.contains)
+    if !first.isEmpty { print("Begin with machine \(first.joined(separator: " and ")), which has a new certificate.") }
+    if let rotateAuthority, rotateAuthority != .finish {
+      print(
+        "When all are installed, continue with --rotate-authority \(rotateAuthority == .start ? "switch" : "finish").")
     }
   }
-  private func invitations() throws -> [Invitation] {
-    let all = try machines.map { written in
+  private func purpose(of name: String, _ role: KeyDirectory.Role, _ cluster: Invitation?, isNew: Bool) -> String {
+    switch role {
+    case .host: return "the bundle of host \(name), which gives full control of the cluster"
+    case .application: return "the bundle of application \(name), which can only read pages and run SQL"
+    case .machine:
+      let address = cluster?.machines.first { $0.name == name }?.address ?? ""
+      return
+        "copy it to \(address), and run `borealis \(zone != nil && isNew ? "machine add" : "join") \(name).pem` there"
+    }
+  }
+
+  private func parsedMachines() throws -> [Invitation.Machine] {
+    try machines.map { written in
       let parts = written.split(separator: "=", maxSplits: 1).map(String.init)
       guard parts.count == 2 else {
         throw ValidationError("'\(written)' is not a valid machine; use NAME=ADDRESS, for example a=10.0.0.1")
       }
-      return Invitation.Machine(name: parts[0], address: parts[1].lowercased())
-    }
-    return try all.map { machine in
-      let invitation = Invitation(
-        cluster: name, engine: engine, backupTo: backupTo, machines: all, machine: machine.name)
-      try invitation.check()
-      return invitation
+      return Invitation.Machine(name: parts[0], address: parts[1].lowercased(), zone: zone)
     }
   }
+  /// Returns the cluster that results from the recorded one and the arguments.
+  private func described(_ given: [Invitation.Machine], after recorded: Invitation?) throws -> Invitation? {
+    var known = recorded
+    // Three other machines, or another name, describe another cluster of the same authority.
+    if let old = known, given.count == 3, zone == nil,
+      name ?? old.cluster != old.cluster || !Set(given.map(\.name)).isSubset(of: old.machines.map(\.name))
+    {
+      known = nil
+    }
+    guard known != nil || !given.isEmpty else {
+      if creates || !changesOptions { return nil }
+      throw ControlError("\(directory) describes no machines to which the options could apply")
+    }
+    var cluster = known ?? Invitation(cluster: name ?? "demo", engine: "sqlite", machines: [], machine: "")
+    guard given.isEmpty || name ?? cluster.cluster == cluster.cluster else {
+      throw ControlError("\(directory) belongs to cluster '\(cluster.cluster)'; omit --name, or use another directory")
+    }
+    (cluster.engine, cluster.backupTo) = (engine ?? cluster.engine, backupTo ?? cluster.backupTo)
+    cluster.serverNames = names.list ?? cluster.serverNames
+    for machine in given {
+      guard let i = cluster.machines.firstIndex(where: { $0.name == machine.name }) else {
+        cluster.machines.append(machine)
+        continue
+      }
+      cluster.machines[i].address = machine.address
+      if cluster.machines[i].zone != nil { cluster.machines[i].zone = zone ?? cluster.machines[i].zone }
+    }
+    for gone in cluster.machines where remove.contains(gone.name) {
+      cluster.machines.removeAll { $0 == gone }
+      guard cluster.machines.contains(where: { $0.effectiveZone == gone.effectiveZone }) else {
+        throw ControlError(
+          "\(gone.name) is the last machine of zone \(gone.effectiveZone); add another one first, or use --revoke")
+      }
+    }
+    cluster.machine = cluster.machines.first?.name ?? ""
+    try cluster.check()
+    return cluster
+  }
+
+  private func show(_ keys: KeyDirectory) {
+    let authorities = keys.authorities
+    var rows = authorities.map {
+      certificateRow(
+        [$0.path.components(separatedBy: "/").last ?? "", $0.role], $0.certificate.serial, $0.certificate.expiry)
+    }
+    for one in keys.record.issued {
+      let certificate = keys.certificate(of: one.name)
+      let limit = authorities.first { $0.certificate.name == certificate?.issuer }?.certificate.expiry ?? .max
+      let isCurrent = certificate?.serial == one.serial
+      var row = certificateRow(
+        [one.name, one.role.rawValue], one.serial, isCurrent ? min(one.expiry, limit) : one.expiry)
+      if one.isRevoked || !isCurrent { row[row.count - 1] = one.isRevoked ? "revoked" : "superseded" }
+      rows.append(row)
+    }
+    print(table(["name", "role", "serial", "expires", "state"], rows).joined(separator: "\n"))
+  }
+}
+
+/// Returns a row of a table of certificates, which ends with the serial number, the expiry and the state.
+func certificateRow(_ first: [String], _ serial: String, _ expiry: Int64) -> [String] {
+  first.map(printable) + [serial, Certificate.date(expiry), Certificate.warning(about: expiry) ?? "valid"]
 }
 
 /// `borealis join`.
 struct JoinCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "join", abstract: "Add this machine to a cluster, using its file from `borealis certs`.",
+    commandName: "join", abstract: "Configure this machine for a cluster, using its file from `borealis certs`.",
     discussion: """
       The command writes the keys and options of four services to /etc/borealis/CLUSTER: the storage nodes, a host, a \
       failover controller and an etcd member. `systemctl enable --now borealis-machine@CLUSTER.target` starts them.
+
+      Run it again to install renewed certificates while the services run. It keeps the variables and options that you \
+      have added, and restarts the etcd member if the authorities or the revocations have changed. To add or replace a \
+      machine of a running cluster, use `borealis machine`.
       """)
 
   @Argument(help: "The file that `borealis certs` created for this machine.") var file: String
-  @Option(help: ArgumentHelp("An alternative root directory, for example when building an image.", valueName: "dir"))
-  var root = "/"
+  @OptionGroup var root: RootOption
+  @Flag(help: "Install the file even if it lacks known revocations, or a running machine does not work with it.")
+  var force = false
 
   func run() throws {
-    let (invitation, bundle, authority) = try Invitation.read(file)
-    let base = URL(fileURLWithPath: root).standardizedFileURL.path
-    guard base.allSatisfy({ $0.isLetter || $0.isNumber || "/._-".contains($0) }) else {
-      throw ValidationError("--root may contain only letters, digits and / . _ -")
+    let invitation = try Invitation.read(file).invitation
+    let setup = MachineSetup(cluster: invitation.cluster, prefix: root.prefix)
+    let wasInstalled = setup.isInstalled
+    try setup.install(file, checksPeers: !force)
+    let done = "Configured machine \(invitation.machine) of '\(setup.cluster)' in \(setup.folder)."
+    if wasInstalled {
+      print(
+        "\(done) Delete \(file). Running services use the new certificates now, and new options at their next start.")
+    } else if invitation.own.zone != nil {
+      print(
+        "\(done) If the cluster is already running, continue with:\n  borealis machine add \(ShellWord.quoted(file))")
+    } else {
+      print("\(done) Delete \(file) and start the services:\n  systemctl enable --now \(setup.target)")
     }
-    let (prefix, cluster) = (base == "/" ? "" : base, invitation.cluster)
-    let folder = "\(prefix)/etc/borealis/\(cluster)"
-    try Files.makeDirectory(folder, mode: 0o700)
-    // A truncated or expired bundle must not replace one that works.
-    try Files.write(bundle, to: folder + "/trial.pem", mode: 0o600)
-    defer { unlink(folder + "/trial.pem") }
-    do throws(TCPError) {
-      _ = try TCPTransport(TCPOptions(cluster: cluster, security: .mutualTLS(bundle: folder + "/trial.pem")))
-    } catch { throw ControlError("the keys in \(file) cannot be used: \(error.detail)") }
-    try Files.move(folder + "/trial.pem", to: folder + "/bundle.pem")
-    try Files.write(authority, to: folder + "/authority.crt", mode: 0o644)
-    let environment = invitation.environment(in: folder, etcdData: "\(prefix)/var/lib/borealis/\(cluster).etcd")
-    try Files.write(environment, to: folder + "/environment", mode: 0o600)
-    print(
-      "Configured machine \(invitation.machine) of '\(cluster)' in \(folder). Delete \(file) and start the services:")
-    print("  systemctl enable --now borealis-machine@\(cluster).target")
   }
 }

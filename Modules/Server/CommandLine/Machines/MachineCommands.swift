@@ -22,15 +22,35 @@ struct NodeCommand: AsyncParsableCommand {
   @OptionGroup var security: SecurityOptions
   @Flag(help: "Replace a lost disk: create new nodes in the empty directory and rebuild their data.")
   var replace = false
+  @Option(
+    help: ArgumentHelp(
+      "If the directory is empty, add this machine to the running cluster of these machines, comma-separated.",
+      valueName: "addresses"))
+  var addTo: String?
+
+  func validate() throws {
+    if replace, addTo != nil { throw ValidationError("--replace and --add-to cannot be used together") }
+  }
 
   func run() async throws {
     OpenFileLimit.raise()
+    if let addTo, !Files.exists(directory + "/node.json") {
+      try await onThread(throwing: { [directory, listen, zone, security = security.security] in
+        let editor = try FleetEditor(cluster: "", nodes: listed(addTo), security: security)
+        try editor.add(nil, at: TCPAddress(listen).description, zone: zone, in: directory)
+        try editor.announce(directory)
+      })
+    }
     var options = NodeServer.Options(directory, listening: listen, zone: zone, security: security.security)
     (options.replacesLostDisk, options.onEvent) = (replace, tellEvent)
     let server = try await onThread(throwing: { [options] () throws(MachinesError) in try NodeServer(options) })
     let stopping = StopSignal()
     let role = server.cluster == nil ? " and is waiting for a cluster" : ""
-    LineWriter.output.add("The server listens on \(server.address) in zone \(zone)\(role). Ctrl-C stops it.")
+    var bound = ""
+    if let loopback = await onThread({ server.address.ownLoopback }) {
+      bound = security.bundle != nil ? " (all addresses)" : " (\(loopback), which other machines cannot reach)"
+    }
+    LineWriter.output.add("The server listens on \(server.address)\(bound) in zone \(zone)\(role). Ctrl-C stops it.")
     await stopping.wait()
     await onThread { server.stop() }
     await LineWriter.output.finish()
@@ -61,6 +81,9 @@ struct HostCommand: AsyncParsableCommand {
     @Option(
       help: ArgumentHelp("This host's name, set at the first start. Default: the machine's name.", valueName: "name"))
     var hostName: String?
+    @Option(
+      help: "The zone of this host's instances, set at the first start. Default: the host's name, if that is a zone.")
+    var zone: String?
   }
 
   @Argument(help: "This host's directory.") var directory: String
@@ -87,7 +110,7 @@ struct HostCommand: AsyncParsableCommand {
     // Those of a cluster that ran by itself before keep their names, which other hosts' instances do not have.
     for i in file.instances.indices where file.isBegun == true {
       file.instances[i].identifier = "\(file.identifier)-\(name)-\(i + 1)"
-      if file.zones.contains(name) { file.instances[i].zone = name }
+      if file.zones.contains(host.zone ?? name) { file.instances[i].zone = host.zone ?? name }
     }
     file.host = ClusterFile.Host(name: name, listen: try TCPAddress(listen).description, etcd: etcd)
     try region.apply(to: &file, hostAddress: try TCPAddress(listen))

@@ -50,6 +50,22 @@ struct NodesOptions: ParsableArguments {
   }
 }
 
+/// The further names in the certificates of PostgreSQL's servers.
+struct ServerNamesOption: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      """
+      Further host names or IP addresses for PostgreSQL's certificates, such as that of a load balancer, \
+      comma-separated, or "none". The names of all machines are always included.
+      """, valueName: "names"))
+  var serverNames: String?
+
+  var list: [String]? { serverNames.map { $0 == "none" ? [] : listed($0.lowercased()) } }
+  func validate() throws {
+    do { try ClusterFile.check(serverNames: list ?? []) } catch { throw ValidationError(error.description) }
+  }
+}
+
 /// The parts of a list with commas between them.
 func listed(_ text: String) -> [String] {
   text.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }

@@ -123,10 +123,13 @@ final class EngineDirectories: Sendable {
       return (try Self.makePassword(in: path), true)
     }
   }
-  private static func makePassword(in path: String) throws(PostgreSQLError) -> String {
+  static func randomPassword() -> String {
     let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789")
     // 190 bits of the system's own randomness; letters and digits need no quoting anywhere.
-    let new = String((0..<32).map { _ in letters[Int.random(in: letters.indices)] })
+    return String((0..<32).map { _ in letters[Int.random(in: letters.indices)] })
+  }
+  private static func makePassword(in path: String) throws(PostgreSQLError) -> String {
+    let new = randomPassword()
     try SystemFiles.write(new + "\n", to: path, mode: 0o600)
     return new
   }
@@ -190,6 +193,12 @@ final class EngineDirectories: Sendable {
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
       _ = try ServerCertificates.makeAuthority(in: secrets(of: cluster), cluster: cluster)
       return try ServerCertificates.make(in: path, authority: secrets(of: cluster), names: names, owner: owner)
+    }
+  }
+  /// Takes a step of replacing the cluster's authority.
+  func rotateAuthority(_ step: String, of cluster: String) throws(PostgreSQLError) {
+    try turn.withLock { _ throws(PostgreSQLError) in
+      try ServerCertificates.rotateAuthority(step, in: secrets(of: cluster), cluster: cluster)
     }
   }
 

@@ -16,6 +16,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   let directories: EngineDirectories
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
+  let liveNames = LiveNames()
 
   /// Creates the engine without accessing the disk.
   ///

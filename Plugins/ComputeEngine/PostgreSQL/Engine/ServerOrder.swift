@@ -115,11 +115,6 @@ struct ServerOrder: Sendable {
     return try engine.mounter.mount(files, at: path, options: options)
   }
 
-  /// What a name server answers for the cluster: its two endpoints, custom ones, and this instance.
-  private var names: [String] {
-    [cluster, "\(cluster)-ro", "*.\(cluster)", instance.name].map { "\($0).\(engine.options.domain)" }
-  }
-
   /// Starts the server; `isNew` says that the database has just been created.
   func startServer(
     _ storage: EngineStorage, _ files: VolumeFileSystem, on mount: any MountedFileSystem, in path: String, isNew: Bool,
@@ -138,9 +133,7 @@ struct ServerOrder: Sendable {
       let address = try fixed ?? engine.directories.address(of: cluster, instance, options, taken: taken)
       taken.append(address)
       if case .ownAuthority = options.encryption {
-        certificates = try engine.directories.certificates(
-          of: cluster, names: options.serverNames + [address.host] + names,
-          in: engine.directories.home(cluster, instance) + "/certificates", owner: account?.user)
+        certificates = try engine.certificates(of: cluster, instance, at: address, account)
       }
       var configuration = ServerConfiguration(
         instance, dataDirectory: data, runDirectory: path, address: address, password: password.text)

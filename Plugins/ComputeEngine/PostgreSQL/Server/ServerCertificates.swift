@@ -3,8 +3,7 @@ import BorealisSystem
 
 /// The certificates that a server shows to its clients.
 ///
-/// Made with the program `openssl`, which Debian always has: nothing has to be linked for what runs once in a cluster's
-/// life.
+/// They are made with the program `openssl`, so the engine does not need to link the library.
 package struct ServerCertificates: Hashable, Sendable {
   /// The file with the cluster's authority: clients give it as `sslrootcert`, with `sslmode=verify-full`.
   package let authority: String
@@ -63,8 +62,10 @@ package struct ServerCertificates: Hashable, Sendable {
     for name in names where !all.contains(name) && isName(name) { all.append(name) }
     // libpq 14 and older know no addresses in certificates, and compare names with them.
     let entries = all.flatMap { isAddress($0) ? ["IP:\($0)", "DNS:\($0)"] : ["DNS:\($0)"] }.joined(separator: ", ")
+    // After a rotation has begun, the key's file also says which certificate belongs to the key.
+    let signer = blocks(in: authorityDirectory + "/ca.key").first { $0.contains(certificateLabel) }
     let options = """
-      [req]
+      \(signer.map { "# Signed by \($0.filter(\.isLetter).suffix(48))\n" } ?? "")[req]
       distinguished_name = name
       prompt = no
       [name]
@@ -94,7 +95,8 @@ package struct ServerCertificates: Hashable, Sendable {
     try SystemFiles.write("", to: made.key, mode: 0o600)
     try openssl(["req", "-new", "-nodes", "-config", settings, "-keyout", made.key] + newKey + ["-out", request])
     try openssl([
-      "x509", "-req", "-in", request, "-CA", authorityDirectory + "/ca.crt", "-CAkey", authorityDirectory + "/ca.key",
+      "x509", "-req", "-in", request, "-CA", authorityDirectory + (signer == nil ? "/ca.crt" : "/ca.key"),
+      "-CAkey", authorityDirectory + "/ca.key",
       "-CAcreateserial", "-CAserial", directory + "/serial", "-days", "\(days)", "-extfile", settings, "-extensions",
       "server", "-out", made.certificate + ".new",
     ])
@@ -102,6 +104,45 @@ package struct ServerCertificates: Hashable, Sendable {
     for path in [made.authority, made.certificate + ".new", made.key] { try SystemFiles.share(path, with: owner) }
     try SystemFiles.move(made.certificate + ".new", to: made.certificate)
     return made
+  }
+
+  /// Takes a step of replacing the authority in `directory`, which can be repeated; blocks.
+  ///
+  /// `ca.key` holds the keys and the certificates, with the signing pair first, so that a step is one atomic write.
+  /// `ca.crt` is then derived from it.
+  ///
+  /// - Parameters:
+  ///   - step: `start` adds a new authority to `ca.crt`, `switch` signs with it, and `finish` drops the old one.
+  ///   - directory: The directory of the cluster's secrets.
+  ///   - cluster: The cluster's name, for the name of a new authority.
+  static func rotateAuthority(_ step: String, in directory: String, cluster: String) throws(PostgreSQLError) {
+    let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
+    var all = blocks(in: key)
+    if all.count == 1 { all += blocks(in: certificate) }
+    switch (step, all.count) {
+    case ("start", 2):
+      let scratch = directory + "/next"
+      SystemFiles.removeAll(scratch)
+      defer { SystemFiles.removeAll(scratch) }
+      try SystemFiles.makeDirectory(scratch, mode: 0o700)
+      // Clients tell the two authorities apart by their names.
+      let made = try makeAuthority(in: scratch, cluster: "\(UInt32.random(in: 1...UInt32.max)) \(cluster)")
+      all += blocks(in: scratch + "/ca.key") + blocks(in: made)
+    case ("switch", 4): all = [all[2], all[3], all[1]]
+    case ("finish", 3): all.removeLast()
+    case ("start", 4), ("switch", 3), ("finish", 2): break
+    default:
+      let expected = [2: "start", 4: "switch", 3: "finish"][all.count]
+      throw PostgreSQLError(
+        .file, key, expected.map { "the next step of the rotation is '\($0)'" } ?? "the file is missing or damaged")
+    }
+    try SystemFiles.write(all.joined(), to: key, mode: 0o600)
+    try SystemFiles.write(all.filter { $0.contains(certificateLabel) }.joined(), to: certificate, mode: 0o644)
+  }
+  private static let certificateLabel = "BEGIN CERTIFICATE"
+  private static func blocks(in path: String) -> [String] {
+    let parts = (SystemFiles.text(of: path) ?? "").split(separator: "-----BEGIN ", omittingEmptySubsequences: false)
+    return parts.dropFirst().map { "-----BEGIN " + $0 }
   }
 
   /// A certificate's common name has 64 characters at most (RFC 5280, `ub-common-name`); clients go by the other names.

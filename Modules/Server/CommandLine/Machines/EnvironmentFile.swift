@@ -1,0 +1,71 @@
+import Foundation
+
+/// A file of variables for systemd, in which single values can be changed while everything else stays as it is.
+struct EnvironmentFile {
+  /// The lines; one that ends with a backslash is joined with the next.
+  private var lines: [String] = []
+
+  init(_ text: String) {
+    var isContinued = false
+    for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
+      if isContinued { lines[lines.count - 1] += "\n" + line } else { lines.append(String(line)) }
+      isContinued = line.hasSuffix("\\") && lines.last?.hasPrefix("#") == false
+    }
+    if lines.last == "" { lines.removeLast() }
+  }
+  var text: String { lines.map { $0 + "\n" }.joined() }
+
+  /// The name, the value without its enclosing quotes, and the quote character of a line that assigns a variable.
+  private static func assignment(_ line: String) -> (name: String, value: String, quote: String)? {
+    let parts = line.replacing("\\\n", with: "").split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+      .map { $0.trimmingCharacters(in: .whitespaces) }
+    guard parts.count == 2, let first = parts[0].first, !"#;".contains(first) else { return nil }
+    guard let quote = parts[1].first, "\"'".contains(quote), parts[1].count > 1, parts[1].last == quote else {
+      return (parts[0], parts[1], "")
+    }
+    return (parts[0], String(parts[1].dropFirst().dropLast()), String(quote))
+  }
+  /// All assignments as `NAME=value`, in order.
+  var variables: [String] { lines.compactMap(Self.assignment).map { "\($0.name)=\($0.value)" } }
+
+  /// The value of the last assignment of a variable, which is the one that counts.
+  subscript(name: String) -> String? {
+    get { lines.compactMap(Self.assignment).last { $0.name == name }?.value }
+    set {
+      guard newValue != self[name] else { return }
+      guard let newValue else { return lines.removeAll { Self.assignment($0)?.name == name } }
+      guard let i = lines.lastIndex(where: { Self.assignment($0)?.name == name }) else {
+        return lines.append("\(name)=\(newValue)")
+      }
+      let quote = Self.assignment(lines[i])?.quote ?? ""
+      lines[i] = "\(name)=\(quote)\(newValue)\(quote)"
+    }
+  }
+
+  private func words(of variable: String) -> [String] {
+    guard let value = self[variable], !value.isEmpty else { return [] }
+    return value.components(separatedBy: " ")
+  }
+  /// Returns the words that hold an option and its value.
+  private static func place(of option: String, in words: [String]) -> ClosedRange<Int>? {
+    guard let i = words.lastIndex(where: { $0 == option || $0.hasPrefix(option + "=") }) else { return nil }
+    return words[i] == option ? i...(words[(i + 1)...].firstIndex { !$0.isEmpty } ?? i) : i...i
+  }
+  /// Returns the value of an option in a variable that holds a command line.
+  func option(_ option: String, in variable: String) -> String? {
+    let words = words(of: variable)
+    return Self.place(of: option, in: words).map { String(words[$0.upperBound].trimmingPrefix(option + "=")) }
+  }
+  /// Sets options in a variable that holds a command line; an option whose value is nil is left as it is.
+  mutating func setOptions(_ options: KeyValuePairs<String, String?>, in variable: String) {
+    var words = words(of: variable)
+    for case (let option, let value?) in options {
+      if let place = Self.place(of: option, in: words) {
+        words.replaceSubrange(place, with: [option, value])
+      } else {
+        words += [option, value]
+      }
+    }
+    self[variable] = words.joined(separator: " ")
+  }
+}

@@ -1,0 +1,167 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+import Foundation
+
+/// A step of replacing a certificate authority while the cluster runs.
+enum RotationStep: String, CaseIterable, ExpressibleByArgument {
+  /// A new authority is created, and trusted in addition.
+  case start
+  /// The new authority signs the certificates.
+  case `switch`
+  /// The old authority is no longer trusted.
+  case finish
+}
+
+/// The directory of `borealis certs`: the authority, one file for each holder, and a record of what was issued.
+///
+/// The record is saved before the files that depend on it, so repeating an interrupted command completes it.
+struct KeyDirectory {
+  enum Role: String, Codable { case machine, host, application }
+  struct Issued: Codable {
+    var name: String
+    var role: Role
+    var serial: String
+    var expiry: Int64
+    var isRevoked = false
+  }
+  /// The file `certificates.json`.
+  struct Record: Codable {
+    var format = 1
+    /// The description of the cluster, as the invitation of any of its machines.
+    var cluster: Invitation?
+    /// Every certificate, including those that a renewal has replaced and that are still valid.
+    var issued: [Issued] = []
+    /// The holders whose files are kept up to date.
+    var holders: [String: Role] = [:]
+  }
+  let path: String
+  var record = Record()
+
+  private var recordFile: String { path + "/certificates.json" }
+  private var current: String { path + "/authority.pem" }
+  private var next: String { path + "/authority.next.pem" }
+  private var previous: String { path + "/authority.previous.pem" }
+  func file(of name: String) -> String { "\(path)/\(name).pem" }
+
+  /// Reads the record, and adds the files that it lacks, such as those of release 0.2.0.
+  init(_ path: String) throws {
+    self.path = path
+    if Files.exists(recordFile) {
+      guard
+        let found = try? JSONDecoder().decode(Record.self, from: Data(Files.bytes(of: recordFile, bytesMax: 1 << 26))),
+        found.format == 1
+      else {
+        throw ControlError(
+          "\(recordFile) is damaged or from a later release; restore it, because it lists the revoked certificates")
+      }
+      record = found
+    }
+    let issuers = authorities.map(\.certificate.name)
+    for name in Files.names(in: path).filter({ $0.hasSuffix(".pem") }).map({ String($0.dropLast(4)) }) {
+      guard name != "authority", IdentifierRules.problem(of: name) == nil, let certificate = certificate(of: name),
+        issuers.contains(certificate.issuer), !record.issued.contains(where: { $0.serial == certificate.serial })
+      else { continue }
+      let invitation = try? Invitation.read(file(of: name)).invitation
+      record.cluster = record.cluster ?? invitation
+      note(
+        certificate, name,
+        invitation != nil ? .machine : certificate.name.hasPrefix("application ") ? .application : .host)
+    }
+  }
+  private mutating func note(_ certificate: Certificate, _ name: String, _ role: Role) {
+    record.holders[name] = role
+    record.issued.append(Issued(name: name, role: role, serial: certificate.serial, expiry: certificate.expiry))
+  }
+  func save() throws {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .prettyPrinted, .withoutEscapingSlashes]
+    try Files.write(String(decoding: try encoder.encode(record), as: UTF8.self) + "\n", to: recordFile, mode: 0o600)
+  }
+
+  func certificate(of name: String) -> Certificate? { Certificate.all(in: Files.text(of: file(of: name)) ?? "").first }
+  /// The authorities that are trusted, with the one that signs first.
+  var authorities: [(path: String, role: String, certificate: Certificate)] {
+    var found: [(path: String, role: String, certificate: Certificate)] = []
+    for (path, role) in [(current, "authority"), (next, "next authority"), (previous, "previous authority")] {
+      guard let certificate = Certificate.all(in: Files.text(of: path) ?? "").first,
+        !found.contains(where: { $0.certificate == certificate })
+      else { continue }
+      found.append((path, role, certificate))
+    }
+    return found
+  }
+
+  /// Revokes every certificate that was ever issued to a holder.
+  mutating func revoke(_ name: String) throws(ControlError) {
+    guard record.issued.contains(where: { $0.name == name }) else {
+      throw ControlError("\(path) has issued no certificate to '\(name)'; --list shows the names")
+    }
+    for i in record.issued.indices where record.issued[i].name == name { record.issued[i].isRevoked = true }
+  }
+
+  /// Changes the authorities; `publish` then brings the files into agreement with them.
+  func rotate(_ step: RotationStep) throws {
+    switch step {
+    case .start:
+      guard !Files.exists(previous) else {
+        throw ControlError("a rotation of the authority is in progress; complete it with --rotate-authority finish")
+      }
+      _ = try ClusterAuthority(at: next)
+    case .switch:
+      guard Files.exists(next) else {
+        if Files.exists(previous) { return }
+        throw ControlError("there is no new authority yet; begin with --rotate-authority start")
+      }
+      guard let text = Files.text(of: current) else { throw ControlError("\(current) cannot be read") }
+      try Files.write(text, to: previous, mode: 0o600)
+      try Files.move(next, to: current)
+    case .finish:
+      guard !Files.exists(next) else {
+        throw ControlError("the new authority signs nothing yet; continue with --rotate-authority switch")
+      }
+      unlink(previous)
+      try Files.syncDirectory(of: previous)
+    }
+  }
+
+  /// Writes a holder's file with the current authorities and revocation lists.
+  ///
+  /// It keeps the key and the certificate, unless `renewing` is set or they are revoked or of another authority.
+  mutating func publish(_ name: String, as role: Role, renewing: Bool) throws {
+    var invitation = role == .machine ? record.cluster : nil
+    invitation?.machine = name
+    let (authority, revoked) = (try ClusterAuthority(at: current), record.issued.filter(\.isRevoked).map(\.serial))
+    let (old, authorities) = (certificate(of: name), authorities)
+    var text = Files.text(of: file(of: name)) ?? ""
+    if renewing || old?.issuer != authorities.first?.certificate.name || revoked.contains(old?.serial ?? "")
+      || PEM.blocks("PRIVATE KEY", in: text).isEmpty
+    {
+      let fresh = file(of: name) + ".issued"
+      defer { unlink(fresh) }
+      switch role {
+      case .machine:
+        // The gateway of etcd dials its own server by the loopback where that listens on all addresses.
+        let addresses = [invitation?.own.address, "127.0.0.1"].compactMap(\.self).map { TCPAddress(host: $0, port: 0) }
+        try authority.makeBundle(for: .node, named: name, at: fresh, addresses: addresses)
+      case .host: try authority.makeBundle(for: .host, named: name, at: fresh)
+      case .application: try authority.makeApplicationBundle(named: name, at: fresh)
+      }
+      text = Files.text(of: fresh) ?? ""
+      guard let new = Certificate.all(in: text).first else { throw ControlError("\(fresh) cannot be read") }
+      note(new, name, role)
+      try save()
+    }
+    let lists =
+      try revoked.isEmpty ? [] : authorities.map { try ClusterAuthority(at: $0.path).revocationList(of: revoked) }
+    if let known = invitation {
+      let isPlain = known.serverNames == nil && known.machines.allSatisfy { $0.zone == nil }
+      invitation?.format = isPlain && lists.isEmpty && authorities.count == 1 ? 1 : 2
+    }
+    var blocks = ["PRIVATE KEY", "CERTIFICATE"].compactMap { PEM.blocks($0, in: text).first }
+    blocks += authorities.map(\.certificate.text) + lists
+    try Files.write((invitation?.line ?? "") + blocks.joined(), to: file(of: name), mode: 0o600)
+  }
+}

@@ -1,0 +1,119 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisEtcd
+import BorealisMachines
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// The etcd member of this machine, which can be created again through the other members; all calls block.
+struct LocalEtcdMember {
+  private let setup: MachineSetup
+  /// This machine's host name or address.
+  let host: String
+
+  init(_ setup: MachineSetup) throws {
+    self.setup = setup
+    host = try TCPAddress(setup.option("--listen", in: "NODE_OPTIONS")).host
+  }
+
+  /// The address at which clients reach the member that `borealis join` configures on a machine.
+  static func endpoint(on host: String) -> String { TCPAddress(host: host, port: Invitation.etcd).description }
+  private static func peerURL(on host: String) -> String {
+    "https://\(TCPAddress(host: host, port: Invitation.etcdPeers))"
+  }
+
+  #if Etcd
+    /// Returns whether a member serves a read, which it does only as part of a majority.
+    private static func isServing(_ member: EtcdMembership) -> Bool {
+      // A client allows a slow member more time after a failure.
+      (0..<2).contains { _ in (try? member.members()) != nil }
+    }
+
+    /// Makes this machine a member in place of the one on `former`, which may be this machine itself.
+    ///
+    /// A member that works is kept. Any other is removed and added again, as etcd requires after a loss of data, so
+    /// the call can be repeated after an interruption at any point.
+    ///
+    /// - Returns: Whether a member was created.
+    func establish(replacing former: String, among endpoints: [String]) throws -> Bool {
+      let local = try EtcdMembership(endpoints: [Self.endpoint(on: host)], bundle: setup.bundle)
+      guard TCPAddress(host: host, port: Invitation.etcd).connectionProblem() != nil || !Self.isServing(local) else {
+        return false
+      }
+      let (etcd, own) = (try MachineSetup.program("etcd"), Self.peerURL(on: host))
+      guard let data = setup.environment["ETCD_DATA_DIR"], data.hasPrefix("/") else {
+        throw ControlError("\(setup.folder)/environment has no absolute ETCD_DATA_DIR; run `borealis join` again")
+      }
+      try setup.checkMount(of: data)
+      let remaining = endpoints.filter { ![Self.endpoint(on: former), Self.endpoint(on: host)].contains($0) }
+      // With one of two members silent, no majority would be left after the removal.
+      for other in remaining {
+        let member = try EtcdMembership(endpoints: [other], bundle: setup.bundle)
+        _ = try retrying("reach the etcd member at \(other)", for: .seconds(30)) { try member.members() }
+      }
+      try setup.systemctl("stop", setup.unit("etcd"))
+      guard TCPAddress(host: host, port: Invitation.etcdPeers).connectionProblem() != nil else {
+        throw ControlError("an etcd that does not work is listening at \(own); stop it, and run the command again")
+      }
+      let others = try EtcdMembership(endpoints: remaining, bundle: setup.bundle)
+      try retrying("remove the former etcd member") {
+        for member in try others.members() where [[own], [Self.peerURL(on: former)]].contains(member.peerURLs ?? []) {
+          try others.remove(member)
+        }
+      }
+      Files.removeAll(data + "/member")
+      let members = try retrying("add the new etcd member") {
+        if try !others.members().contains(where: { $0.peerURLs == [own] }) { try others.add(peerURL: own) }
+        return try others.members()
+      }
+      let name = setup.environment["ETCD_NAME"] ?? ""
+      let cluster = members.flatMap { member in
+        (member.peerURLs ?? []).map { "\($0 == own ? name : member.name ?? "unstarted")=\($0)" }
+      }
+      try initialize(etcd, cluster: cluster.joined(separator: ","), local)
+      return true
+    }
+
+    /// Runs etcd as a new member of an existing cluster until it has its data, which later starts rely on.
+    private func initialize(_ etcd: String, cluster: String, _ local: EtcdMembership) throws {
+      let variables =
+        EnvironmentFile(Files.text(of: setup.folder + "/environment.local") ?? "").variables
+        + setup.environment.variables + ["ETCD_INITIAL_CLUSTER=\(cluster)", "ETCD_INITIAL_CLUSTER_STATE=existing"]
+      let lines = Guarded<[String]>([])
+      let process = try ChildProcess(
+        Program(path: etcd, arguments: [], environment: variables.filter { $0.hasPrefix("ETCD_") }),
+        failing: SystemError.self, onLine: { line in lines.withLock { $0 = Array($0.suffix(4)) + [line] } })
+      defer {
+        process.signal(SIGTERM)
+        if process.waitForEnd(milliseconds: 30_000) == nil { process.signal(SIGKILL) }
+      }
+      let deadline = ContinuousClock.now + .seconds(90)
+      while !Self.isServing(local) {
+        guard process.ending != nil || .now > deadline else { continue }
+        throw ControlError(
+          "the new etcd member did not join; correct the cause, and run the command again. Its last output was:"
+            + lines.withLock { $0.map { "\n  " + printable($0) }.joined() })
+      }
+    }
+
+    /// Repeats a step, because etcd refuses changes until its members have been connected for five seconds.
+    private func retrying<T>(_ purpose: String, for time: Duration = .seconds(60), _ step: () throws -> T) throws -> T {
+      let deadline = ContinuousClock.now + time
+      while true {
+        do { return try step() } catch let error as MetadataStoreError {
+          guard .now < deadline else {
+            throw ControlError(
+              "cannot \(purpose): \(error.detail). Start the other two members, or reset etcd if one of them has lost "
+                + "its data too, and run the command again")
+          }
+        }
+        ThreadSignal().wait(milliseconds: 200)
+      }
+    }
+  #else
+    func establish(replacing former: String, among endpoints: [String]) throws -> Bool {
+      throw ControlError("cannot use etcd: this program was built without the trait Etcd; build it with `make tool`")
+    }
+  #endif
+}

@@ -1,0 +1,107 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// The operations of `borealis secrets`, which run on the writer's host.
+///
+/// Their result `behind` names the hosts that have not received the change, separated by commas.
+package enum SecretOperation {
+  fileprivate static let (passwordName, authorityName) = ("rotate-password", "rotate-authority")
+
+  /// Gives the superuser a password, which is generated if it is nil.
+  package static func rotate(password: String?) -> ManagementOperation {
+    ManagementOperation(passwordName, arguments: password.map { ["password": $0] } ?? [:], runsOnWriterHost: true)
+  }
+  /// Takes a step of replacing the certificate authority of the servers.
+  package static func rotate(authority step: String) -> ManagementOperation {
+    ManagementOperation(authorityName, arguments: ["step": step], runsOnWriterHost: true)
+  }
+}
+
+// The certificates and the superuser's password of a running PostgreSQL cluster.
+extension DefinitionService {
+  func addSecretOperations(to hooks: inout ManagementService.Hooks) {
+    hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
+      let (engine, wanted) = (try postgreSQL(), arguments["password"])
+      guard arguments.keys.allSatisfy({ $0 == "password" }), (1...1000).contains(wanted?.utf8.count ?? 1),
+        wanted?.unicodeScalars.allSatisfy({ $0.value >= 32 }) != false
+      else {
+        throw ManagementError(.invalidArgument, "the password must have 1 to 1000 bytes, and no control characters")
+      }
+      try await inTurn { [self] in
+        // This resumes a paused cluster, and waits for a failover to end.
+        _ = try await cluster.writer.rows("select 1")
+        let change = try await onThread(throwing: { try engine.engine.passwordChange(to: wanted) })
+        do { _ = try await cluster.writer.execute(change.statement) } catch {
+          throw ManagementError(.failed, "the password change did not complete: \(error); run the command again")
+        }
+        try await onThread(throwing: { try engine.engine.store(password: change.password, of: engine.cluster) })
+      }
+      cluster.post("passwordRotated", "the superuser has a new password")
+      return await distributeSecrets()
+    }
+    hooks.operations[SecretOperation.authorityName] = { [self] arguments, _ in
+      let engine = try postgreSQL()
+      guard let step = arguments["step"], arguments.count == 1, ["start", "switch", "finish"].contains(step) else {
+        throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
+      }
+      _ = try await cluster.writer.rows("select 1")
+      guard await cluster.standing.writer?.address != nil || launcher.host == nil && launcher.region == nil else {
+        throw ManagementError(
+          .refused,
+          "this directory does not run the writer; run the command again, in the primary Region if there are several")
+      }
+      try await inTurn {
+        try await onThread(throwing: { try engine.engine.rotateAuthority(step, of: engine.cluster) })
+      }
+      await reviewCertificates(engine, now: true)
+      cluster.post(
+        "authorityRotated", "the rotation of PostgreSQL's certificate authority has reached the step '\(step)'")
+      return await distributeSecrets()
+    }
+  }
+  private func postgreSQL() throws(ManagementError) -> ServerEngine {
+    guard let engine else {
+      throw ManagementError(.refused, "only PostgreSQL clusters have passwords and server certificates")
+    }
+    return engine
+  }
+  /// Waits until the other hosts have copied the secrets, which they do every ten seconds.
+  private func distributeSecrets() async -> [String: String] {
+    await distribute()
+    let deadline = ContinuousClock.now + .seconds(30)
+    while true {
+      let behind = await launcher.host?.hostsWithOtherSecrets() ?? []
+      guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(500))) != nil else {
+        return ["behind": behind.joined(separator: ",")]
+      }
+    }
+  }
+
+  /// Keeps the names of all machines in the servers' certificates, and warns before their authority expires.
+  func reviewCertificates(_ engine: ServerEngine, now isUrgent: Bool = false) async {
+    let isDue = state.withLock { state in
+      guard isUrgent || SystemClock.now >= state.nextCertificateCheck else { return false }
+      state.nextCertificateCheck = SystemClock.now.advanced(byMilliseconds: 3000)
+      return true
+    }
+    guard isDue else { return }
+    await onThread { [self] in
+      let snapshot = store.snapshot
+      let names =
+        snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (launcher.host?.machineNames ?? [])
+        + (launcher.region?.machineNames ?? [])
+      do throws(PostgreSQLError) {
+        try engine.engine.updateCertificates(of: engine.cluster, names: names)
+        report(nil, of: .certificates)
+      } catch { report("the servers' certificates could not be issued again: \(error)", of: .certificates) }
+      let signing = Certificate.all(in: Files.text(of: engine.engine.authorityFile(of: engine.cluster)) ?? "").first
+      let problem = signing.flatMap { Certificate.warning(about: $0.expiry) }.map {
+        "the certificate authority of PostgreSQL \($0); replace it with `borealis secrets rotate-authority`"
+      }
+      report(problem, of: .authority)
+    }
+  }
+}
