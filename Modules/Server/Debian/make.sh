@@ -24,6 +24,8 @@ strip -o "$root/usr/bin/borealis-lab" "$laboratory"
 chmod 755 "$root"/usr/bin/*
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root/DEBIAN/$script"; done
+install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/borealis.conf"
+echo /etc/needrestart/conf.d/borealis.conf >"$root/DEBIAN/conffiles"
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 "$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
 "$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
