@@ -61,8 +61,8 @@ class Loopback:
 class Namespaces:
     """A network namespace for each machine, and one for their bridge. They have no names, and end with this process."""
 
-    def __init__(self):
-        self.addresses = {name: f"192.0.2.{i + 1}" for i, name in enumerate("abc")}
+    def __init__(self, names="abc"):
+        self.addresses = {name: f"192.0.2.{i + 1}" for i, name in enumerate(names)}
         self.holders = {}
         for name in ["bridge", *self.addresses]:
             command = ["unshare", "--net", "sh", "-c", "echo ready; exec cat"]

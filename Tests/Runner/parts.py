@@ -175,6 +175,7 @@ PARTS = [
     Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),
+    Part("maintenance", CI, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),
@@ -218,6 +219,9 @@ PARTS = [
     Part("fresh-hosts", LONG, 600, 3600,
          f'folder=$BUILD/hosts-package; {BUILD_PACKAGE}; Tests/Package/three-hosts.sh "$folder"/borealis_*.deb',
          needs=("package", "hosts"), needs_root=True),
+    Part("maintenance-soak", LONG, 1500, 7200,
+         'old=$(Tests/Upgrade/build-release.sh); Tests/Soak/soak.py "$BOREALIS" --released "$old"', alone=True,
+         needs=("hosts",), needs_root=True),
     Part("mount-stress", LONG, 300, 1800, 'Tests/mount-stress.sh "$BOREALIS"', needs=("stress",)),
 ]
 # fmt: on

@@ -3,6 +3,9 @@
 set -e
 [ "$1" = configure ] || exit 0
 
+# This is the copy that prerm keeps for a rollback.
+rm -rf /usr/lib/borealis
+
 # Existing data directories are protected from the next boot on, even if no service is restarted before it.
 for directory in /var/lib/borealis/*; do
   if [ -d "$directory" ]; then borealis check-mount "$directory" --wait 0 || true; fi

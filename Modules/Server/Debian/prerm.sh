@@ -1,6 +1,15 @@
 #!/bin/sh
-# Stops the services before the package is removed, but not before an upgrade.
+# Prepares a rollback to release 0.2.0. Stops the services before the package is removed, but not before an upgrade.
 set -e
+if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0; then
+  if grep -qsE '"format": ?([2-9]|1[0-9])' /var/lib/borealis/*.node/node.json; then
+    echo "borealis: release $2 cannot run this machine's storage nodes, because their format level is above 1" >&2
+    exit 1
+  fi
+  # The older release has no command for a rolling restart, so this program stays available for the rollback.
+  install -D /usr/bin/borealis /usr/lib/borealis/borealis
+  echo "borealis: to restart the services with release $2, run '/usr/lib/borealis/borealis upgrade DIRECTORY'"
+fi
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
   # The hosts stop first, because they need the storage nodes for a graceful shutdown.
   deb-systemd-invoke stop 'borealis@*.service' 'borealis-host@*.service' || true

@@ -13,8 +13,11 @@ package struct HealthProbe: Sendable {
   }
   private let directory: String
   private let timeout: Duration
+  /// Whether to spend up to half of the timeout on waiting for the end of a start or a failover.
+  private let awaitsTransitions: Bool
 
-  package init(directory: String, timeout: Duration) {
+  package init(directory: String, timeout: Duration, awaitsTransitions: Bool = true) {
+    self.awaitsTransitions = awaitsTransitions
     (self.directory, self.timeout) = (directory, min(timeout, .days(1)))
   }
 
@@ -41,7 +44,7 @@ package struct HealthProbe: Sendable {
       var (file, fileProblem) = (ClusterFile?.none, "\(ClusterFile.path(in: directory)) is missing")
       do throws(ControlError) { file = try ClusterFile.load(from: directory) } catch { fileProblem = error.description }
       var seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
-      while Self.isInTransition(seen.status), .now < start + timeout / 2 {
+      while awaitsTransitions, Self.isInTransition(seen.status), .now < start + timeout / 2 {
         Thread.sleep(forTimeInterval: 0.25)
         seen = try observation(client, isRegion: file?.region != nil, seconds: seconds)
       }

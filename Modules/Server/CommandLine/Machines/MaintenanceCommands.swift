@@ -1,0 +1,173 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisParsing
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// `borealis maintenance`.
+struct MaintenanceCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "maintenance", abstract: "Check whether this machine may be taken down now.",
+    discussion: """
+      The exit code is 0 if the cluster keeps working without the machine, 1 if it would not, and 2 if the cluster \
+      could not be asked. The output gives the reasons.
+
+      Use --reserve in automated jobs. Without it, two machines that ask at the same moment both get the exit code 0.
+
+      Examples:
+        borealis maintenance /var/lib/borealis/orders
+        borealis maintenance /var/lib/borealis/orders --wait 1h --reserve 5m && systemctl reboot
+      """)
+  @Argument(help: "The directory of a running host or Region.") var directory: String
+  @Option(help: ArgumentHelp("Ask for another machine, by its name or address.", valueName: "name"))
+  var machine: String?
+  @Option(help: ArgumentHelp("Wait up to this long until the machine may be taken down.", valueName: "duration"))
+  var wait: String?
+  @Option(
+    help: ArgumentHelp(
+      "If the machine may be taken down, refuse the same to all other machines for this long.", valueName: "duration"))
+  var reserve: String?
+  @Flag(help: "End the machine's reservation, or give up the lock of its unfinished upgrade.") var release = false
+
+  func validate() throws {
+    if release, wait != nil || reserve != nil {
+      throw ValidationError("--release cannot be combined with --wait or --reserve")
+    }
+    _ = (try span(wait, "wait"), try span(reserve, "reserve"))
+  }
+  func run() throws {
+    let (waiting, reservation) = (ProgressWait(timeout: try span(wait, "wait") ?? .zero), try span(reserve, "reserve"))
+    var (verdict, isKnown) = ("", false)
+    let obstacles: [String]
+    do throws(ControlError) {
+      let file = try clusterFile(in: directory)
+      let lock = try MaintenanceLock(file, in: directory)
+      guard lock != nil || reservation == nil && !release && machine == nil else {
+        throw ControlError("--machine, --reserve and --release need a host of a multi-host cluster")
+      }
+      if release, let lock { return try end(lock) }
+      obstacles = try waiting.until { () throws(ControlError) in
+        do throws(ControlError) {
+          let check = try MaintenanceCheck(observing: directory)
+          let found: Answer
+          if let lock { found = try ask(check, lock, reservation) } else { found = ask(check) }
+          (verdict, isKnown) = (found.verdict, true)
+          return found.obstacles
+        } catch {
+          isKnown = false
+          return [error.description]
+        }
+      }
+    } catch {
+      tell("Error: \(printable(error.description))")
+      throw ExitCode(2)
+    }
+    guard !obstacles.isEmpty else { return print(printable(verdict)) }
+    print(isKnown ? "The machine must not be taken down now:" : "The cluster could not be checked:")
+    for obstacle in obstacles { print("  \(printable(obstacle))") }
+    throw ExitCode(isKnown ? 1 : 2)
+  }
+
+  private typealias Answer = (verdict: String, obstacles: [String])
+  /// Answers for a machine of a multi-host cluster, and makes the reservation.
+  private func ask(_ check: MaintenanceCheck, _ lock: MaintenanceLock, _ reservation: Duration?) throws(ControlError)
+    -> Answer
+  {
+    let machine = try check.machine(machine)
+    var obstacles = check.obstacles(toStopping: machine)
+    guard obstacles.isEmpty else { return ("", obstacles) }
+    var (holder, verdict) = (try lock.holder(), "Machine \(machine.name) may be taken down.")
+    if let reservation {
+      let wanted = MaintenanceLock.Holder(
+        machine: machine.name, until: SystemClock.wallClock + min(reservation, .days(365)).wholeMilliseconds * 1_000_000
+      )
+      holder = try lock.take(wanted)
+      // Another machine may have gone down between the observation and the lock.
+      if holder == wanted {
+        let current = try MaintenanceCheck(observing: directory)
+        obstacles = current.obstacles(toStopping: try current.machine(machine.address))
+        if !obstacles.isEmpty { try lock.release(of: machine.name) }
+      }
+      verdict += holder?.until.map { " It is reserved until \(utc($0))." } ?? ""
+    }
+    if let holder, holder.machine != machine.name { obstacles.append(holder.description) }
+    if check.runsWriter(machine) {
+      verdict += " It runs the writer, which moves to another machine when its host is stopped."
+    }
+    return (verdict, obstacles)
+  }
+  /// Answers for a cluster or a Region whose instances run in one process.
+  private func ask(_ check: MaintenanceCheck) -> Answer {
+    guard let global = check.global else { return ("", ["it runs all instances of the cluster"]) }
+    guard global.primary != global.region else {
+      return ("", ["it runs the primary Region; run `borealis global switchover` first"])
+    }
+    return (
+      "Region \(global.region) may be taken down. Its readers are unavailable meanwhile.",
+      check.obstacles(toStoppingRegion: global.region)
+    )
+  }
+  private func end(_ lock: MaintenanceLock) throws(ControlError) {
+    var name = machine ?? ""
+    // The holder may be a machine that has left the cluster.
+    if try lock.holder()?.machine != name { name = try MaintenanceCheck(observing: directory).machine(machine).name }
+    let remaining = try lock.release(of: name)
+    print("Machine \(name) does not hold the maintenance lock" + (remaining.map { ", but \($0)." } ?? " any more."))
+  }
+}
+
+/// `borealis upgrade`.
+struct UpgradeCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "upgrade", abstract: "Upgrade a multi-host cluster or a global database without downtime.",
+    discussion: """
+      Install the new package, which restarts nothing, and run `borealis upgrade DIRECTORY` on every machine. You can \
+      roll back until you run `borealis upgrade finish DIRECTORY`.
+      """,
+    subcommands: [Apply.self, Finish.self], defaultSubcommand: Apply.self)
+
+  struct Apply: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Restart this machine's services with the installed release.",
+      discussion: """
+        The command waits until the cluster can spare this machine, moves the writer away, restarts the systemd \
+        services, and returns when the machine has caught up. You can start it on all machines at once, because they \
+        take turns. If it is interrupted, run it again.
+
+        A primary Region waits until all secondary Regions are upgraded, switches over for its restart, and then \
+        switches back.
+        """)
+    @Argument(help: "The directory of this machine's host or Region.") var directory: String
+    @Option(help: ArgumentHelp("The maximum total time to wait. Default: 1h.", valueName: "duration"))
+    var timeout: String?
+
+    func run() throws {
+      let timeout = try span(timeout, "timeout") ?? .seconds(3600)
+      print(printable(try RollingUpgrade.run(in: directory, file: try clusterFile(in: directory), timeout: timeout)))
+    }
+  }
+  struct Finish: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract: "Raise the cluster's format level, which enables new features and prevents a rollback.",
+      discussion: "The command is refused while a machine is unreachable or a process runs an older release.")
+    @Argument(help: "The directory of any running host.") var directory: String
+
+    func run() throws { print(try RollingUpgrade.finish(in: directory, file: try clusterFile(in: directory))) }
+  }
+}
+
+private func clusterFile(in directory: String) throws(ControlError) -> ClusterFile {
+  guard let file = try ClusterFile.load(from: directory) else {
+    throw ControlError("\(directory) holds no cluster that this user can read; check the path")
+  }
+  return file
+}
+private func span(_ text: String?, _ option: String) throws -> Duration? {
+  guard let text else { return nil }
+  guard let span = DurationParser.duration(text, defaultUnit: .seconds(1)), span > .zero else {
+    throw ValidationError("invalid value '\(text)' for --\(option): specify a duration above 0, such as 90s or 10min")
+  }
+  return span
+}

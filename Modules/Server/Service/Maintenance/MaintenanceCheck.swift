@@ -1,0 +1,90 @@
+import Borealis
+import BorealisClusterDirectory
+import Foundation
+
+/// Decides whether a machine may be taken down, from two observations of the cluster that are a moment apart.
+///
+/// The decisions are pure functions, and they need only the facts that release 0.2.0 reports.
+package struct MaintenanceCheck {
+  private let earlier: ClusterStatus
+  package let status: ClusterStatus
+  package let global: GlobalStatus?
+
+  /// Observes the cluster in a directory; blocks for at least one second.
+  package init(observing directory: String) throws(ControlError) {
+    func observe() throws(ControlError) -> HealthCheck.Observation {
+      switch HealthProbe(directory: directory, timeout: .seconds(10), awaitsTransitions: false).observe() {
+      case .observed(let seen): return seen
+      case .failed(let finding): throw ControlError(finding.message)
+      }
+    }
+    earlier = try observe().status
+    Thread.sleep(forTimeInterval: 1)
+    let seen = try observe()
+    (status, global) = (seen.status, seen.global)
+  }
+
+  // MARK: Machines
+
+  /// Returns the machine with this name or address, or by default the one whose host was asked.
+  package func machine(_ name: String?) throws(ControlError) -> FleetStatus.Machine {
+    let machines = status.fleet?.machines ?? []
+    if let found = name.map({ status.fleet?.machine($0) }) ?? machines.first(where: \.isLocal) { return found }
+    throw ControlError(
+      (name.map { "the cluster has no machine '\($0)'" } ?? "this machine is not among those of the cluster")
+        + "; pass one of these to --machine: \(machines.map(\.name).joined(separator: ", "))")
+  }
+  /// The reasons why the cluster would not keep working without a machine.
+  package func obstacles(toStopping machine: FleetStatus.Machine) -> [String] {
+    // A controller of release 0.2.0 does not report its machine. No commit and no planned failover needs one.
+    let reasons = machine.loss.reasons.filter { $0.isCertain || $0.component != "controller" }.map(\.message)
+    guard reasons.isEmpty else { return reasons }
+    let isSecondary = global.map { $0.primary != $0.region } ?? false
+    let hasWriter = status.instances.contains { $0.role == "writer" && ["available", "paused"].contains($0.state) }
+    guard isSecondary || hasWriter, status.epoch == earlier.epoch else { return ["a failover is in progress"] }
+    // Under load every node lags a little. It has caught up if it has all that was durable at the first observation.
+    let progress = status.vdl - min(status.vdl, earlier.vdl)
+    return status.nodes.filter {
+      $0.isRunning && $0.segments > 0 && $0.lagRecords > progress && !machine.storageNodes.contains($0.identifier)
+    }.map { "storage node \($0.identifier) in zone \($0.zone) is still catching up" }
+  }
+  /// The reasons why another machine is out of service, even if the cluster would tolerate one more.
+  func outages(besides machine: FleetStatus.Machine?) -> [String] {
+    guard let fleet = status.fleet else { return [] }
+    let machines = fleet.machines.filter { !$0.isReachable && $0.address != machine?.address }
+    let hosts = fleet.hosts.filter { !$0.isReachable && $0.machine != machine?.address }
+    // Release 0.2.0 names an unreachable host only in this sentence.
+    let reported = (status.hostTroubles ?? []).filter { $0.contains("has not been heard for") }
+    return machines.map { "machine \($0.name) is unreachable" } + hosts.map { "host \($0.name) is unreachable" }
+      + reported
+  }
+  /// Whether the writer runs on a machine.
+  package func runsWriter(_ machine: FleetStatus.Machine) -> Bool {
+    status.fleet?.hosts.contains { $0.isWriter && $0.machine == machine.address } ?? false
+  }
+  /// The instances that do not accept connections yet.
+  var startingInstances: [String] {
+    status.instances.filter { !["available", "paused", "leaving"].contains($0.state) }.map {
+      "instance \($0.identifier) does not accept connections yet"
+    }
+  }
+
+  // MARK: Regions that run in one process
+
+  /// The reasons why the global database would not keep committing while one secondary Region is down.
+  ///
+  /// - Parameter region: The Region that would be down. If it is the primary, it first exchanges roles with another.
+  package func obstacles(toStoppingRegion region: String) -> [String] {
+    guard let global, let primary = global.regions.first(where: { $0.name == global.primary }) else {
+      return ["the Region has not joined the global database yet"]
+    }
+    guard primary.state == .writing else { return ["the primary Region \(primary.name) has no reachable writer"] }
+    let others = global.regions.count { $0.state == .following && $0.name != region }
+    if region == primary.name, others == 0 { return ["no secondary Region is following, so none can take over"] }
+    guard global.recoveryPointMilliseconds != nil, others < (region == primary.name ? 2 : 1) else { return [] }
+    return [
+      "commits would wait for this Region to meet the recovery point objective; suspend the objective with "
+        + "`borealis global recovery-point DIRECTORY none`"
+    ]
+  }
+}

@@ -1,0 +1,66 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+import Foundation
+
+/// The key in etcd that lets only one machine of a cluster go down at a time.
+///
+/// The status cannot do that alone, because two machines that ask at the same moment both see a healthy cluster. The
+/// lock of an upgrade never expires, so an upgrade that fails on one machine does not continue on the next. All calls
+/// block.
+package struct MaintenanceLock {
+  /// The value of the key, which is `{}` while the lock is free.
+  package struct Holder: Codable, Equatable, CustomStringConvertible {
+    package let machine: String
+    /// The end of a reservation in nanoseconds since 1970, or nil for an upgrade.
+    package let until: UInt64?
+
+    package init(machine: String, until: UInt64?) { (self.machine, self.until) = (machine, until) }
+    package var description: String {
+      until.map { "machine \(machine) is reserved for maintenance until \(utc($0))" }
+        ?? "machine \(machine) is being upgraded; if that was interrupted, run `borealis upgrade` there again"
+    }
+  }
+  private let store: any ClusterStore
+  private let key: String
+
+  /// Returns nil if the directory does not belong to a host of a multi-host cluster.
+  package init?(_ file: ClusterFile, in directory: String) throws(ControlError) {
+    guard let store = try file.hostOptions(in: directory)?.failover?.store else { return nil }
+    (self.store, key) = (store, "/borealis/\(file.identifier)/maintenance")
+  }
+
+  /// Returns the machine that holds the lock, or nil if it is free.
+  package func holder() throws(ControlError) -> Holder? { try update { $0 } }
+  /// Takes the lock unless another machine holds it, and returns its holder afterwards.
+  ///
+  /// A reservation does not replace the same machine's unfinished upgrade.
+  package func take(_ wanted: Holder) throws(ControlError) -> Holder? {
+    try update { holder in
+      guard let holder else { return wanted }
+      return holder.machine == wanted.machine && holder.until != nil ? wanted : holder
+    }
+  }
+  /// Frees the lock if this machine holds it, and returns the holder that remains.
+  @discardableResult
+  package func release(of machine: String) throws(ControlError) -> Holder? {
+    try update { $0?.machine == machine ? nil : $0 }
+  }
+
+  /// Applies a change until the stored value needs none, which also covers a swap whose response was lost.
+  private func update(_ change: (Holder?) -> Holder?) throws(ControlError) -> Holder? {
+    do throws(MetadataStoreError) {
+      for _ in 0..<20 {
+        let text = try store.value(of: key)
+        var holder = text.flatMap { try? JSONDecoder().decode(Holder.self, from: Data($0.utf8)) }
+        if let until = holder?.until, until < SystemClock.wallClock { holder = nil }
+        let new = change(holder)
+        if new == holder { return holder }
+        let encoded = new.flatMap { try? JSONEncoder().encode($0) }.map { String(decoding: $0, as: UTF8.self) }
+        if try store.replace(key, expecting: text, with: encoded ?? "{}") { return new }
+      }
+    } catch { throw ControlError("the maintenance lock is unavailable: \(error.detail)") }
+    throw ControlError("the maintenance lock is unavailable, because other machines keep changing it")
+  }
+}

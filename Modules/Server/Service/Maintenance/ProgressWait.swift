@@ -1,0 +1,26 @@
+import Borealis
+import BorealisClusterDirectory
+import Foundation
+
+/// Waits for conditions until a common deadline, and prints what it is waiting for on standard error.
+package struct ProgressWait {
+  private let deadline: ContinuousClock.Instant
+
+  package init(timeout: Duration) { deadline = .now + min(timeout, .days(365)) }
+
+  /// Polls until there is no obstacle or the deadline has passed, and returns the last obstacles; blocks.
+  package func until(_ obstacles: () throws(ControlError) -> [String]) throws(ControlError) -> [String] {
+    var (shown, shownAt) = ([String](), ContinuousClock.now)
+    while true {
+      let found = try obstacles()
+      if found.isEmpty || .now >= deadline { return found }
+      // An obstacle in which only the numbers change is repeated every ten seconds.
+      let kinds = found.map { $0.filter { !$0.isNumber } }
+      if kinds != shown || .now >= shownAt + .seconds(10) {
+        for obstacle in found { tell("waiting: \(printable(obstacle))") }
+        (shown, shownAt) = (kinds, .now)
+      }
+      Thread.sleep(forTimeInterval: 0.5)
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisMachines
+import BorealisSystem
+
+// The upgrade of a Region that runs in one process.
+//
+// Regions share no store, so an order replaces the lock: the primary waits until every secondary runs the installed
+// release. It therefore never hands its role to a Region that is about to restart.
+extension RollingUpgrade {
+  /// The file that holds the generation in which this Region has lent its role as the primary to another.
+  private var loanPath: String { directory + "/upgrade.generation" }
+
+  func upgradeRegion() throws(ControlError) -> String {
+    let name = file.region?.name ?? ""
+    guard try !services.outdated().isEmpty || Files.exists(loanPath) else {
+      try wait(until: "this Region responded") { _ in [] }
+      return "Region \(name) already runs release \(target)."
+    }
+    try wait(until: "this Region could be stopped") { check throws(ControlError) in
+      try services.outdated().isEmpty ? [] : prepare(check, name)
+    }
+    try restart()
+    try wait(until: "this Region had caught up") { check throws(ControlError) in try resume(check, name) }
+    Files.removeAll(loanPath)
+    return "Region \(name) runs release \(target) and has caught up."
+  }
+
+  /// Makes this Region a secondary that may stop, or returns why it may not stop yet.
+  private func prepare(_ check: MaintenanceCheck, _ name: String) throws(ControlError) -> [String] {
+    let obstacles = check.obstacles(toStoppingRegion: name)
+    guard obstacles.isEmpty, let global = check.global else { return obstacles }
+    let isPrimary = global.primary == name
+    // With a recovery point objective, commits need a secondary, so those go one at a time as well.
+    let predecessors = global.regions.filter {
+      $0.name != global.primary && (isPrimary || global.recoveryPointMilliseconds != nil && $0.name < name)
+    }
+    let pending = predecessors.compactMap { region -> String? in
+      guard region.state == .following else { return "Region \(region.name) is not following the primary" }
+      do throws(MachinesError) {
+        let release = try ProcessStatus.release(
+          ofRegionAt: region.address, cluster: file.identifier, security: file.security(in: directory))
+        return release == target ? nil : "Region \(region.name) goes first, and still runs release \(release)"
+      } catch { return "Region \(region.name) is unreachable: \(error)" }
+    }
+    guard pending.isEmpty, isPrimary else { return pending }
+    do { try Files.write("\(global.generation + 1)\n", to: loanPath, mode: 0o644) } catch {
+      throw ControlError("\(error)")
+    }
+    tell("switching over to another Region for the restart")
+    try request(.global(.switchover(to: nil)))
+    return ["the new primary Region is being checked"]
+  }
+
+  /// Takes the role as the primary back once this Region has caught up, or returns what is still missing.
+  private func resume(_ check: MaintenanceCheck, _ name: String) throws(ControlError) -> [String] {
+    guard let global = check.global, let state = global.regions.first(where: { $0.name == name })?.state,
+      state == .following || state == .writing
+    else { return ["Region \(name) is not following the primary yet"] }
+    // After any other change of the primary, the operator has decided where it belongs.
+    guard state == .following, Files.text(of: loanPath) == "\(global.generation)\n" else {
+      return check.startingInstances
+    }
+    guard check.startingInstances.isEmpty else { return check.startingInstances }
+    tell("switching back to Region \(name)")
+    try request(.global(.switchover(to: name)))
+    return ["the new primary Region is being checked"]
+  }
+}

@@ -1,0 +1,193 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisMachines
+import BorealisSystem
+import Foundation
+
+/// Restarts this machine's services with the installed release, at a moment when the cluster can spare them.
+///
+/// It sends only requests that release 0.2.0 understands. Every step is derived from the current state, so a run that
+/// was interrupted continues when it is repeated. All calls block.
+package struct RollingUpgrade {
+  let directory: String
+  let file: ClusterFile
+  let services: SystemdServices
+  /// The installed release, which may be older than the running one.
+  let target: String
+  private let waiting: ProgressWait
+
+  /// Upgrades or rolls back this machine, and returns a summary with the next step.
+  package static func run(in directory: String, file: ClusterFile, timeout: Duration) throws(ControlError) -> String {
+    guard file.host != nil || file.region != nil else {
+      throw ControlError(
+        "\(directory) is neither a host of a multi-host cluster nor a Region, so no other machine can take over; "
+          + "restart the cluster to upgrade it")
+    }
+    let exclusion = open(directory + "/upgrade.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard exclusion >= 0 else { throw ControlError("cannot write \(directory)/upgrade.lock: \(Files.reason())") }
+    defer { close(exclusion) }
+    guard flock(exclusion, LOCK_EX | LOCK_NB) == 0 else {
+      throw ControlError("another `borealis upgrade` is running for \(directory)")
+    }
+    let services = SystemdServices(isHost: file.host != nil, directory: directory)
+    if case .held(let process) = ClusterLease.state(of: directory), process > 0,
+      try services.process(of: services.units[0]) != process
+    {
+      throw ControlError(
+        "\(directory) is not run by \(services.units[0]); restart its processes yourself, when `borealis maintenance` "
+          + "allows it")
+    }
+    try services.reload()
+    let upgrade = RollingUpgrade(
+      directory: directory, file: file, services: services, target: try services.installedRelease(),
+      waiting: ProgressWait(timeout: timeout))
+    guard let lock = try MaintenanceLock(file, in: directory) else { return try upgrade.upgradeRegion() }
+    return try upgrade.upgradeMachine(lock)
+  }
+
+  // MARK: Steps
+
+  /// Waits until a condition has no obstacles, and counts a cluster that does not respond as one.
+  @discardableResult
+  func wait(until goal: String, _ obstacles: (MaintenanceCheck) throws(ControlError) -> [String]) throws(ControlError)
+    -> MaintenanceCheck
+  {
+    var last: MaintenanceCheck?
+    let remaining = try waiting.until { () throws(ControlError) in
+      do throws(ControlError) {
+        let check = try MaintenanceCheck(observing: directory)
+        last = check
+        return try obstacles(check)
+      } catch { return [error.description] }
+    }
+    guard remaining.isEmpty, let last else { throw timeout(goal, remaining) }
+    return last
+  }
+  private func timeout(_ goal: String, _ obstacles: [String]) -> ControlError {
+    ControlError(
+      "the timeout expired before \(goal): \(obstacles.joined(separator: "; ")). Correct that and run the command "
+        + "again; `journalctl -u \(services.units[0])` shows the log of this machine")
+  }
+  /// Restarts the outdated services, and waits until none of their former processes runs.
+  func restart() throws(ControlError) {
+    let units = try services.outdated()
+    guard !units.isEmpty else { return }
+    tell("restarting \(units.joined(separator: ", ")) with release \(target)")
+    try services.restart(units)
+    let remaining = try waiting.until { () throws(ControlError) in
+      var pending = try services.outdated().map { "\($0) is stopping" }
+      for unit in units where try services.process(of: unit) == nil { pending.append("\(unit) is starting") }
+      return pending
+    }
+    guard remaining.isEmpty else { throw timeout("the services had restarted", remaining) }
+  }
+  func request(_ request: ManagementRequest) throws(ControlError) {
+    try ControlClient(directory: directory).ask(ControlRequest(request), within: 600) { reply in
+      if case .event(_, _, let text) = reply { tell("waiting: \(printable(text))") }
+    }
+  }
+
+  // MARK: A machine of a multi-host cluster
+
+  private func upgradeMachine(_ lock: MaintenanceLock) throws(ControlError) -> String {
+    let first = try wait(until: "this machine's host responded") { check throws(ControlError) in
+      _ = try check.machine(nil)
+      return []
+    }
+    if target == FormatLevel.firstRelease, let level = first.status.formatLevel, level > FormatLevel.first {
+      throw ControlError(
+        "release \(target) is installed, but the cluster runs at format level \(level); install a later release again")
+    }
+    let own = MaintenanceLock.Holder(machine: try first.machine(nil).name, until: nil)
+    var holdsLock = false
+    try wait(until: "this machine could be stopped") { check throws(ControlError) in
+      holdsLock = try lock.holder() == own
+      if try services.outdated().isEmpty { return [] }
+      let obstacles = try prepare(check, own, lock, keepsLock: holdsLock)
+      holdsLock = holdsLock || obstacles.isEmpty
+      return obstacles
+    }
+    guard holdsLock else { return "Machine \(own.machine) already runs release \(target)." + advice(first.status) }
+    try restart()
+    let last = try wait(until: "this machine had caught up") { check throws(ControlError) in
+      // Once any other machine could be stopped, this one counts in every quorum again.
+      var obstacles = check.outages(besides: nil) + check.startingInstances
+      for machine in check.status.fleet?.machines ?? [] where obstacles.isEmpty {
+        obstacles = check.obstacles(toStopping: machine)
+      }
+      if obstacles.isEmpty { try lock.release(of: own.machine) }
+      return obstacles
+    }
+    return "Machine \(own.machine) runs release \(target) and has caught up." + advice(last.status)
+  }
+  /// Takes the lock and moves the writer away if this machine may stop, or else returns why it may not.
+  ///
+  /// The lock is not held while waiting, because the machine that is waited for may need it.
+  private func prepare(
+    _ check: MaintenanceCheck, _ own: MaintenanceLock.Holder, _ lock: MaintenanceLock, keepsLock: Bool
+  ) throws(ControlError) -> [String] {
+    func obstacles(_ check: MaintenanceCheck) throws(ControlError) -> [String] {
+      let machine = try check.machine(nil)
+      return check.outages(besides: machine) + check.obstacles(toStopping: machine)
+    }
+    if let holder = try lock.holder(), holder.machine != own.machine { return [holder.description] }
+    var found = try obstacles(check)
+    guard found.isEmpty else { return found }
+    if let holder = try lock.take(own), holder != own { return [holder.description] }
+    do throws(ControlError) {
+      // Another machine may have been restarted between the observation and the lock.
+      var current = try MaintenanceCheck(observing: directory)
+      if try obstacles(current).isEmpty, current.runsWriter(try current.machine(nil)) {
+        tell("moving the writer to another machine")
+        try request(.failover(to: nil))
+        // Giving up the lock while the failover settles would let the next machine move the writer back.
+        for _ in 0..<10 {
+          current = try MaintenanceCheck(observing: directory)
+          if try obstacles(current).isEmpty { break }
+        }
+      }
+      found = try obstacles(current)
+      if found.isEmpty, current.runsWriter(try current.machine(nil)) { found = ["the writer runs on this machine"] }
+    } catch { found = [error.description] }
+    if !found.isEmpty, !keepsLock { try lock.release(of: own.machine) }
+    return found
+  }
+  private func advice(_ status: ClusterStatus) -> String {
+    guard let processes = status.processes else { return "" }
+    let others = processes.filter { $0.release != target }.map(\.title)
+    guard others.isEmpty else { return " These processes run another release: \(others.joined(separator: ", "))." }
+    guard (status.formatLevel ?? FormatLevel.first) < processes.map(\.highestFormatLevel).min() ?? 0 else { return "" }
+    return " All machines are upgraded. When you no longer need to roll back, run "
+      + "`borealis upgrade finish \(ShellWord.quoted(directory))`."
+  }
+
+  // MARK: Finishing
+
+  /// Raises the format level to the highest one of this release, and returns a summary.
+  package static func finish(in directory: String, file: ClusterFile) throws -> String {
+    guard file.nodes != nil else {
+      return "There is nothing to finish: a cluster without separate storage machines stays at format level 1."
+    }
+    let (check, level) = (try MaintenanceCheck(observing: directory), FormatLevel.supported)
+    let older = (check.status.processes ?? []).filter { $0.highestFormatLevel < level }
+    var obstacles = check.outages(besides: nil) + older.map { "\($0.title) runs release \($0.release)" }
+    if check.status.processes == nil { obstacles.append("this machine runs release \(FormatLevel.firstRelease)") }
+    if let holder = try MaintenanceLock(file, in: directory)?.holder() { obstacles.append(holder.description) }
+    let wasFinished = (check.status.formatLevel ?? FormatLevel.first) >= level
+    guard !wasFinished else { return "The cluster already runs at format level \(check.status.formatLevel ?? level)." }
+    guard obstacles.isEmpty else {
+      throw ControlError(
+        "the upgrade cannot be finished: \(obstacles.joined(separator: "; ")). Start and upgrade all machines and "
+          + "applications first")
+    }
+    try FormatLevel.raise(
+      cluster: file.identifier, nodes: Set(check.status.nodes.compactMap(\.address)).sorted(),
+      security: file.security(in: directory))
+    return "The cluster runs at format level \(level). Releases that do not support this level can no longer join it."
+  }
+}
+
+extension ProcessStatus {
+  fileprivate var title: String { name.isEmpty ? kind : "\(kind) \(name)" }
+}
