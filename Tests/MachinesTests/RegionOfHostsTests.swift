@@ -1,3 +1,4 @@
+import BorealisGlobal
 import BorealisLeadership
 import BorealisSystem
 import BorealisTestSupport
