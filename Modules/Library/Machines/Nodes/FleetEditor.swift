@@ -242,7 +242,7 @@ package final class FleetEditor: Sendable {
     guard level < Roster.changeLevel else { return }
     throw MachinesError(
       .invalidArgument, "\(change) needs format level \(Roster.changeLevel), and the cluster runs at level \(level)",
-      advice: "restore its backup into a new cluster, which starts at that level")
+      advice: "upgrade all machines, and run `borealis upgrade finish DIRECTORY`")
   }
   private func change(_ body: (inout Roster) -> Void) throws(MachinesError) {
     var new = roster
