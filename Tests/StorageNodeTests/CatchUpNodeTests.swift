@@ -19,12 +19,16 @@ private final class CatchUp {
   private var queue: [Outgoing] = []
   private var credit = 0
 
-  /// Writes every page on the given nodes.
-  init(on nodes: [Int], edit: (inout StorageNodeConfiguration) -> Void = { _ in }) throws {
+  /// Writes every page on the given nodes; the node `neverCoalescing` has chunks so large that none becomes full.
+  init(on nodes: [Int], neverCoalescing: Int? = nil) throws {
     cluster = try TestCluster(3, pageSize: Self.pageSize) {
       ($0.chunkSize, $0.logLimit, $0.baselinePages, $0.scrubInterval) = (32 << 10, 16 << 20, 64, 0)
       ($0.gossipInterval, $0.lostZoneRetention) = (50_000_000, 5_000_000_000)
-      edit(&$0)
+    }
+    if let k = neverCoalescing {
+      var configuration = cluster.nodes[k].configuration
+      configuration.chunkSize = 4 << 20
+      cluster.nodes[k] = try TestNode(cluster.nodes[k].id, configuration)
     }
     cluster.checksInvariants = false
     cluster.create()
@@ -184,6 +188,21 @@ private final class CatchUp {
     }
     test.run()
     #expect(test.transferred < CatchUp.dataBytes * 12 / 10)
+    try test.expectComplete()
+  }
+
+  @Test("a copy finishes from a source that has coalesced less than the node itself")
+  func sourceHasCoalescedLess() throws {
+    let test = try CatchUp(on: [0, 1, 2], neverCoalescing: 1)
+    let c = test.cluster
+    test.coalesce(on: [0, 1, 2])
+    test.changeOnePercent()
+    #expect(c.status(1)?.gcPoint == .zero)
+    (c.nodes[1].isDown, test.bytesPerSecond) = (true, 125_000)
+    test.run { c.nodes[2].machine.statistics.baselinePagesInstalled > 0 }
+    #expect(c.nodes[2].machine.statistics.baselinesFinished == 0)
+    (c.nodes[0].isDown, c.nodes[1].isDown, test.bytesPerSecond) = (true, false, 12_500_000)
+    test.run()
     try test.expectComplete()
   }
 

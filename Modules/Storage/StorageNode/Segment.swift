@@ -95,6 +95,8 @@ struct Segment: Sendable {
   /// When the node first ignored a configuration that continues without its zone.
   var leftOutAt: Instant?
   var holds: [Hold] = []
+  /// The gcPoint of a peer that has asked for pages, which it can use only if their baseline is at least that high.
+  var wantedGCPoint = LSN.zero
   var catchUps: [CatchUp] = []
   /// The writer that appended last, and its epoch: who hears of advances of SCL.
   var writer: PeerID?

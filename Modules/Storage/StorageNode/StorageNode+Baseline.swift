@@ -145,8 +145,11 @@ extension StorageNode {
     }
     // Asked for as a tail segment, which it no longer is: the pages are asked for when this request is repeated.
     if batch.next == .unlisted, segments[i].kind == .full { return }
-    // Below our own gcPoint: its pages say nothing of the records between, which are gone here.
-    if baseline < segments[i].gcPoint { return tryAnotherSource(i, now: now, into: &out) }
+    // The records between that baseline and this segment's gcPoint are gone here. The source now coalesces them.
+    guard baseline >= segments[i].gcPoint else {
+      segments[i].hydration?.isSourceBusy = true
+      return
+    }
     // The first answer, or the source began anew: so do we.
     if baseline != copy.baseline { (copy.baseline, copy.cursor, copy.coveredBytes) = (baseline, nil, 0) }
     (copy.attempts, copy.deadline, copy.alternative, copy.lacksSource) = (0, nil, nil, false)

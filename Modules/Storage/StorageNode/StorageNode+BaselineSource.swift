@@ -25,6 +25,10 @@ extension StorageNode {
         .baseline(baseline: point, after: from, pages: [], next: .unlisted), to: header.sender, group: header.group,
         into: &out)
     }
+    let needed = segments[i].peers.first { .node($0.node) == header.sender }?.gcPoint ?? .zero
+    segments[i].wantedGCPoint = max(segments[i].wantedGCPoint, needed)
+    // A baseline that the peer cannot use must not keep this segment from reaching one that it can.
+    defer { if needed > point { segments[i].holds.removeLast() } }
     let most = min(Int(limit), StorageNodeLimits.baselineBytes)
     guard let reply = nextPages(i, after: from, bytes: most, held: held ?? PageList()) else {
       return reject(header, .damaged, into: &out)

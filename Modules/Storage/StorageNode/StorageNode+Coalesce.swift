@@ -6,6 +6,9 @@ import BorealisWire
 
 /// A chunk of the log that is being folded into pages, over several jobs.
 struct Fold: Sendable {
+  /// The sequence of a fold that only raises a gcPoint for a peer, whichever chunks hold the records.
+  static let noChunk: UInt64 = 0
+
   var sequence: UInt64
   var cursor = 0
   /// For each group: up to where its pages are brought.
@@ -59,6 +62,19 @@ extension StorageNode {
       return mayFold(chunk, now: now) ? (chunk, false) : nil
     }
     return nil
+  }
+
+  /// A segment that can raise its gcPoint to the baseline that a peer's copy needs.
+  ///
+  /// The records may be in the active chunk, which an idle volume never fills.
+  func segmentToFoldForPeer(now: Instant) -> Int? {
+    guard configuration.isCoalescing, diskTrouble == nil else { return nil }
+    return segments.indices.first { i in
+      guard segments[i].wantedGCPoint > segments[i].gcPoint else { return false }
+      let segment = segments[i]
+      return segment.kind == .full && !segment.isHydrating && !segment.needsRebuild && !keepsLogForBackup(i)
+        && isCurrent(segment.readPointEpoch, segment) && segment.wantedGCPoint <= coalescePoint(i, now: now)
+    }
   }
 
   /// Whether everything of the full segments in the chunk may be folded.
@@ -152,7 +168,7 @@ extension StorageNode {
     guard var current = fold else { return }
     var budget = StorageNodeLimits.coalescePages * (mayFoldLater ? 1 : StorageNodeLimits.coalesceHaste)
     let start = current.cursor
-    var progress = foldChunk(&current, &budget, now: now)
+    var progress = current.sequence == Fold.noChunk ? .finished : foldChunk(&current, &budget, now: now)
     foldCredit = max(foldCredit - (current.cursor - start), -StorageNodeLimits.foldCreditMax)
     if progress == .finished { progress = foldStrays(&current, &budget) }
     switch progress {
@@ -208,6 +224,10 @@ extension StorageNode {
   /// All pages of a fold are staged: has its chunk go with them, where it may.
   private mutating func endFold(_ finished: Fold, now: Instant) {
     var current = finished
+    guard current.sequence != Fold.noChunk else {
+      current.isStaged = true
+      return fold = current
+    }
     // A peer may have begun to copy a baseline meanwhile: what is folded stays, the chunk too.
     let next = chunkToFold(now: now)
     guard !fetched.isLacking else { return fold = current }
@@ -250,7 +270,11 @@ extension StorageNode {
 
   /// Begins with the next chunk, where there is one.
   private mutating func beginFold(now: Instant) {
-    guard let (chunk, retires) = chunkToFold(now: now) else { return }
+    guard let (chunk, retires) = chunkToFold(now: now) else {
+      guard !fetched.isLacking, let i = segmentToFoldForPeer(now: now) else { return }
+      let wanted = segments[i].wantedGCPoint
+      return fold = Fold(sequence: Fold.noChunk, points: [(segments[i].group, wanted, wanted)], retires: false)
+    }
     var points: [(group: ProtectionGroupID, through: LSN, reach: LSN)] = []
     for span in chunk.groups {
       guard let i = index(of: span.group) else { continue }

@@ -49,8 +49,8 @@ extension StorageNode {
     for record in records {
       if store.pages.version(group, record.page) ?? .zero < record.lsn, !staged.contains(record.page) {
         guard staged.count < StorageNodeLimits.coalescePages * StorageNodeLimits.coalesceHaste else { break }
-        // No chunk has the sequence 0, so a discarded page keeps a version that hides its records.
-        switch foldPage(i, record.page, through: through, chunk: 0, mayBeWhole: false) {
+        // No chunk is retired, so a discarded page keeps a version that hides its records.
+        switch foldPage(i, record.page, through: through, chunk: Fold.noChunk, mayBeWhole: false) {
         case .done, .noted: staged.insert(record.page)
         case .noRoom: return false
         case .failed: return !fetched.isLacking

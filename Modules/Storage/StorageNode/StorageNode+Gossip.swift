@@ -244,8 +244,8 @@ extension StorageNode {
       if waiter.target <= scl { done.append(waiter.request) }
       return waiter.target <= scl
     }
-    // A flush of the writer's newer records leaves SCL where it is, and must not repeat the request.
-    if let pull = segments[i].pull, pull.after != scl {
+    // Neither a flush of the writer's newer records nor a flush of a part of the reply may repeat the request.
+    if let pull = segments[i].pull, pull.after != scl, scl >= min(segments[i].staged.scl, pull.through) {
       segments[i].pull = nil
       if pull.through > scl { self.pull(i, from: pull.source, through: pull.through, now: now, into: &out) }
     }

@@ -366,7 +366,8 @@ public struct StorageNode: ~Copyable, Sendable {
     repairDamage(now: now, into: &out)
     if configuration.scrubInterval > 0, nextScrub <= now { scrub(now: now) }
     if space.isDue(now) { watchSpace(now: now) }
-    canFold = fold == nil && !letsCommitsGoFirst && chunkToFold(now: now) != nil
+    canFold =
+      fold == nil && !letsCommitsGoFirst && (chunkToFold(now: now) != nil || segmentToFoldForPeer(now: now) != nil)
     if fold == nil, !letsCommitsGoFirst { beginCleaning(isFoldDue: canFold) }
     store.log.isBeingFolded = canFold || fold != nil
     startRecountIfNeeded()
