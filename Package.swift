@@ -428,7 +428,8 @@ let package = Package(
       dependencies: ["Borealis", "BorealisConformance", "BorealisMachines", "BorealisParsing", "BorealisSystem"],
       path: "Tests/ClusterSeamTests"),
     .testTarget(
-      name: "ClusterTests", dependencies: ["Borealis", "BorealisCluster", "BorealisSystem", "BorealisTestSupport"],
+      name: "ClusterTests",
+      dependencies: ["Borealis", "BorealisCluster", "BorealisInstanceHost", "BorealisSystem", "BorealisTestSupport"],
       path: "Tests/ClusterTests"),
     .testTarget(
       name: "ControlTests",

@@ -51,7 +51,7 @@ def expect_no_overlap(machines: list[Container], since: float) -> None:
     spans = []
     for machine in machines:
         lines = machine.journal("--output=short-unix", f"--since=@{since:.6f}", "_PID=1").splitlines()
-        times = [float(line.split()[0]) for line in lines if "borealis-" in line]
+        times = [float(line.split()[0]) for line in lines if "borealis-" in line and ".service" in line]
         expect(times, f"the journal of {machine.name} shows no restart")
         spans.append((min(times), max(times), machine.name))
     spans.sort()

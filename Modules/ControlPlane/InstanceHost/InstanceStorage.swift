@@ -38,17 +38,21 @@ struct InstanceStorage: Sendable {
   }
 
   /// Attaches a reader, and waits until it shows `lsn`; a writer that ends meanwhile is not waited for.
+  ///
+  /// It gives up when `isWanted` returns false, because a change of roles may be waiting for the reader to end.
   func openReader(
-    _ capacity: InstanceCapacity, following epoch: VolumeEpoch, upTo lsn: LSN
+    _ capacity: InstanceCapacity, following epoch: VolumeEpoch, upTo lsn: LSN, isWanted: @escaping @Sendable () -> Bool
   ) async throws(InstanceError) -> VolumeReaderHost {
     try await opening { () throws(VolumeError) in
-      let reader = try VolumeReaderHost(on: access, following: epoch, cacheBytes: Self.cacheBytes(of: capacity))
+      let reader = try VolumeReaderHost(
+        on: access, following: epoch, cacheBytes: Self.cacheBytes(of: capacity), timeoutMilliseconds: Self.patience,
+        isWanted: isWanted)
       var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: Self.patience))
       while !reader.waitUntilApplied(lsn, timeoutMilliseconds: 20) {
         if reader.appliedVDL > applied {
           (applied, deadline) = (reader.appliedVDL, SystemClock.now.advanced(byMilliseconds: Self.patience))
         }
-        guard reader.hasWriterEnded || SystemClock.now >= deadline else { continue }
+        guard reader.hasWriterEnded || SystemClock.now >= deadline || !isWanted() else { continue }
         reader.close()
         throw VolumeError(.unavailable, operation: "attach", lsn: lsn, detail: "the stream did not reach this LSN")
       }

@@ -179,7 +179,11 @@ package final class LocalInstanceHost: InstanceHost {
       writer.resizeCache(to: InstanceStorage.cacheBytes(of: order.capacity))
       return .writer(writer)
     case .follow(let epoch, let lsn, let address):
-      return .reader(try await storage.openReader(order.capacity, following: epoch, upTo: lsn), writer: address)
+      let isWanted: @Sendable () -> Bool = { [self] in state.withLock { $0.orders[order.number] != nil } }
+      do throws(InstanceError) {
+        let reader = try await storage.openReader(order.capacity, following: epoch, upTo: lsn, isWanted: isWanted)
+        return .reader(reader, writer: address)
+      } catch { throw isWanted() ? error : .withdrawn }
     }
   }
 

@@ -49,7 +49,18 @@ public final class VolumeReaderHost: MessageReceiver {
     on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount = .mebibytes(64),
     timeoutMilliseconds: UInt64 = 10_000
   ) throws(VolumeError) {
-    try self.init(rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds)
+    try self.init(on: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds) {
+      true
+    }
+  }
+  /// The same, but it stops waiting for the writer as soon as `isWanted` returns false.
+  package convenience init(
+    on access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64,
+    isWanted: () -> Bool
+  ) throws(VolumeError) {
+    try self.init(
+      rawOn: access, following: epoch, cacheBytes: cacheBytes, timeoutMilliseconds: timeoutMilliseconds,
+      isWanted: isWanted)
     guard try pagesInUse(of: Inheritance.firstReserved, from: 0) != nil else { return }
     heirs.set(
       try InheritedPageReader.find(on: access) { page, buffer throws(VolumeError) in
@@ -58,7 +69,8 @@ public final class VolumeReaderHost: MessageReceiver {
   }
   /// The same for a reader that shows the pages as the nodes have them, whatever the volume inherits.
   package init(
-    rawOn access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64
+    rawOn access: VolumeAccess, following epoch: VolumeEpoch, cacheBytes: ByteCount, timeoutMilliseconds: UInt64,
+    isWanted: () -> Bool = { true }
   ) throws(VolumeError) {
     self.access = access
     pageSize = access.limits.pageSize
@@ -88,7 +100,7 @@ public final class VolumeReaderHost: MessageReceiver {
         close()
         throw VolumeError(.unavailable, operation: "attach", detail: "the writer has stopped")
       }
-      if SystemClock.now >= deadline {
+      if SystemClock.now >= deadline || !isWanted() {
         close()
         throw VolumeError(.unavailable, operation: "attach", detail: "timed out waiting for the writer")
       }
