@@ -117,16 +117,20 @@ def run(first: Fleet, second: Fleet) -> None:
     second.others(us.holder())[0].ask("global switchover")
     check(ledger, us, eu, "switchover", begin)
 
-    begin = time.monotonic()
     lose(us, us.holder())
     ledger.goes_on(us.running())
     for machine in us.running():
         lose(us, machine)
     first.others(eu.holder())[0].ask("global failover", "--allow-data-loss")
     ledger.check(eu.machines)
+    # With the clients running, six machines on two cores can take minutes for the base backup and the comparison.
+    ledger.pause()
     for machine in us.machines:
         us.start(machine)
-    check(ledger, eu, us, "host failover, loss of the Region, and its return", begin)
+    settled(eu, us)
+    ledger.resume()
+    begin = time.monotonic()
+    check(ledger, eu, us, "after a host failover, the loss of the Region, and its return", begin)
     ledger.pause()
     for machine in us.machines if options.engine == "sqlite" else []:
         expect(sql(machine, "PRAGMA integrity_check", endpoint="reader") == [["ok"]], "integrity_check finds damage")

@@ -20,7 +20,7 @@ final class SimulatedRegionVolume: RegionVolume {
     var isMapped: [Bool]
     /// The pages of the Region's own objects.
     var ownPages: [PageID: [UInt8]] = [:]
-    /// Whether it was issued while the volume mirrored a log. A later opening in another mode may make it durable.
+    /// Whether it was issued while the volume mirrored a log, whichever opening makes it durable.
     var isMirrored = false
   }
   /// A record before it has an LSN.
