@@ -32,6 +32,7 @@ enum RegressionSeeds {
     1330, 5406, 9183,  // A page changed all the time had too few versions after a restart, and in a copy just fetched.
     201,  // The checker did not look at a segment whose SCL had risen when an index was read.
     2108,  // The simulator: the survivors lacked the nodes of a group that the writer placed around lost ones.
+    262_078_456_208_770,  // A source kept its log for the backup, and never reached the baseline that a copy needed.
   ]
 
   /// Seeds that failed with other policies or faults than they draw.

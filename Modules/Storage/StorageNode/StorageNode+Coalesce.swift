@@ -66,13 +66,14 @@ extension StorageNode {
 
   /// A segment that can raise its gcPoint to the baseline that a peer's copy needs.
   ///
-  /// The records may be in the active chunk, which an idle volume never fills.
+  /// The records may be in the active chunk, which an idle volume never fills. The copy does not wait for
+  /// `keepsLogForBackup`, which lasts for as long as a reader holds a read point from before the last recovery.
   func segmentToFoldForPeer(now: Instant) -> Int? {
     guard configuration.isCoalescing, diskTrouble == nil else { return nil }
     return segments.indices.first { i in
       guard segments[i].wantedGCPoint > segments[i].gcPoint else { return false }
       let segment = segments[i]
-      return segment.kind == .full && !segment.isHydrating && !segment.needsRebuild && !keepsLogForBackup(i)
+      return segment.kind == .full && !segment.isHydrating && !segment.needsRebuild
         && isCurrent(segment.readPointEpoch, segment) && segment.wantedGCPoint <= coalescePoint(i, now: now)
     }
   }
