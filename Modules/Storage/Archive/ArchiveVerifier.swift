@@ -118,7 +118,8 @@ extension ArchiveMap {
 extension ArchiveMap.Stretch {
   /// The restorable times from `start` on, or nil if there are none.
   fileprivate func window(head: ArchivePosition?, since start: UInt64) -> ClosedRange<UInt64>? {
-    guard let base = bases.first, let last = steps.last else { return nil }
+    // The first commit of a volume has no time, so no time selects it.
+    guard let base = bases.first, let last = steps.last, last.layer.lastTime > 0 else { return nil }
     // The commit at the head stays the current state, however old it is.
     let isHead = ArchivePosition(last.upTo, run: last.layer.through.run) == head
     let end = isHead ? max(start, last.layer.lastTime) : last.layer.lastTime
