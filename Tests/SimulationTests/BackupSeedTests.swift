@@ -25,6 +25,18 @@ import Testing
     #expect(Simulation.run(options).violations.isEmpty)
   }
 
+  @Test("I20: a backup whose only commit has no time shows no window")
+  func untimedCommit() { #expect(violations(seed: 273_554_634_931_630).isEmpty) }
+
+  @Test("I1: bit rot on a member that has rejoined is not taken for a new segment")
+  func rotAfterRejoining() { #expect(violations(seed: 273_554_634_931_660).isEmpty) }
+
+  private func violations(seed: UInt64) -> [String] {
+    var options = SimulationOptions(seed: seed)
+    options.isBackedUp = true
+    return Simulation.run(options).violations.map { "\($0)" }
+  }
+
   @Test("I12 to I14, I20, I21, I23: commits are restored, held, cloned and returned to, whatever fails")
   func seedsPass() {
     var sum = SimulationCampaign.Summary()

@@ -40,9 +40,10 @@ struct MonotonyChecker {
       let hasSameList = status.truncationEpoch == segment.truncationEpoch
       // A new segment holds nothing of what an earlier one held.
       if !segment.exists || (hasSameList && status.scl < segment.scl && wasReleased()) {
-        let ever = segment.highestEver
+        // Bit rot lowers SCL too, and does not undo the acknowledgements that the node has sent.
+        let (ever, acknowledged) = (segment.highestEver, segment.exists && hasRot ? segment.highest : .zero)
         segment = SegmentTruth()
-        segment.highestEver = ever
+        (segment.highestEver, segment.highest) = (ever, acknowledged)
       }
       if status.truncationEpoch < segment.truncationEpoch {
         verdicts.require(
