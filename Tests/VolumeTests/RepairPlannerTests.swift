@@ -67,7 +67,7 @@ struct RepairPlannerTests {
     #expect(planner.plan(groups: groups, nodes: nodes(down: [0], silence: 30, upFor: 4), now: now).isEmpty)
   }
 
-  @Test("each node receives at most four copies at a time, those of the most urgent groups; those under way count")
+  @Test("each node receives at most four copies at a time, those of the most urgent groups; running ones count")
   func bound() throws {
     var groups = (0..<12).map { health(configuration($0)) }
     // Zone a has the two spares 2 and 3.

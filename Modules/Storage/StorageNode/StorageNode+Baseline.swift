@@ -13,7 +13,7 @@ import BorealisWire
 // A copy that starts again, after a restart or with another source, therefore transfers no page twice.
 
 extension StorageNode {
-  /// Begins a copy, unless one is under way or the node is busy with those of other segments.
+  /// Begins a copy, unless one is in progress or the node has reached its limit of concurrent copies.
   mutating func hydrate(_ i: Int, from source: NodeID, now: Instant, into out: inout [Outgoing]) {
     guard segments[i].hydration == nil else { return noteAlternative(i, source) }
     guard diskTrouble == nil, let suited = canServe(source, i) ? source : nextSource(i, after: source) else { return }
@@ -67,7 +67,7 @@ extension StorageNode {
     endHydration(i)
     // The next list must include the pages that this source has delivered.
     if copy.cursor != nil { store.pages.endListing(of: segments[i].group) }
-    // This also applies before the first reply, because whoever named a dead source may name it again. If the copy is
+    // This also applies before the first reply, because a recovery may name an unreachable source again. If the copy is
     // no longer needed, the first reply ends it.
     guard diskTrouble == nil, let source = copy.alternative ?? nextSource(i, after: copy.source) else { return }
     segments[i].hydration = Segment.Hydration(source: source, lacksSource: !copy.isSourceBusy)
@@ -150,7 +150,7 @@ extension StorageNode {
       segments[i].hydration?.isSourceBusy = true
       return
     }
-    // The first answer, or the source began anew: so do we.
+    // The copy starts from the first page with the first reply, and whenever the source changes its baseline.
     if baseline != copy.baseline { (copy.baseline, copy.cursor, copy.coveredBytes) = (baseline, nil, 0) }
     (copy.attempts, copy.deadline, copy.alternative, copy.lacksSource) = (0, nil, nil, false)
     copy.lastPageCount = batch.pages.count + batch.unchanged.count

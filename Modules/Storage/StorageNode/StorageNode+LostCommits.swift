@@ -45,7 +45,7 @@ extension StorageNode {
   /// Returns the next encoded records for the file of lost commits, or nil after the last ones.
   ///
   /// A page into which lost commits were already coalesced is returned as an image record with the epoch 0. The call
-  /// reads the disk, and no background job may be under way.
+  /// reads the disk, and no background job may be in progress.
   package mutating func nextLostRecords() throws(StoreReadError) -> [UInt8]? {
     guard var export = lostCommits, export.segment < segments.count else { return nil }
     defer { lostCommits = export }
