@@ -34,6 +34,7 @@ let package = Package(
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
+    .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
     .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
     .library(name: "BorealisRADOS", targets: ["BorealisRADOS"]),
     .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
@@ -54,6 +55,9 @@ let package = Package(
       name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl and libcrypto)",
       enabledTraits: ["CommandLine"]),
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
+    .trait(
+      name: "MySQL", description: "BorealisMySQL: MySQL and MariaDB servers on a cluster (the system's libmariadb)",
+      enabledTraits: ["CommandLine"]),
     .trait(
       name: "Observability", description: "BorealisObservability: swift-log and swift-metrics",
       enabledTraits: ["CommandLine"]),
@@ -170,6 +174,12 @@ let package = Package(
       dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem", "BorealisVolumeHost"],
       path: "Modules/Protocols/ComputeEngine"),
     .target(
+      name: "BorealisDatabaseServer",
+      dependencies: [
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
+        "BorealisVolumeHost", "CBorealisSystem",
+      ], path: "Modules/ControlPlane/DatabaseServer"),
+    .target(
       name: "BorealisInstanceHost",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
@@ -265,9 +275,18 @@ let package = Package(
     .target(
       name: "BorealisPostgreSQL",
       dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
-        "BorealisVolume", "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer", "BorealisFileSystem",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
       ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"]),
+    .systemLibrary(
+      name: "CBorealisMariaDB", path: "Plugins/ComputeEngine/MySQL/C",
+      providers: [.apt(["libmariadb-dev"]), .brew(["mariadb-connector-c"])]),
+    .target(
+      name: "BorealisMySQL",
+      dependencies: [
+        "BorealisArchive", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer",
+        "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisMariaDB",
+      ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisFUSE", path: "Plugins/FileSystemMounter/FUSE/C", pkgConfig: fuse,
       providers: [.apt(["libfuse3-dev"])]),
@@ -353,8 +372,9 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisMachines",
-        "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter",
+        "BorealisSystem",
       ], path: "Modules/Server/Service"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
@@ -371,10 +391,9 @@ let package = Package(
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisEtcd",
-        "BorealisMachines", "BorealisMount", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter",
-        "BorealisSQLShell",
-        "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
+        "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),
 

@@ -83,6 +83,7 @@ for group in "$@"; do
     header sqlite3.h sqlite3 libsqlite3-dev
     header fuse3/fuse_lowlevel.h fuse3 libfuse3-dev
     header postgresql/libpq-fe.h libpq libpq-dev
+    header mariadb/mysql.h libmariadb libmariadb-dev
     header '*/curl/curl.h' libcurl libcurl4-openssl-dev
     header openssl/evp.h libcrypto libssl-dev
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || program postgres postgresql

@@ -65,7 +65,7 @@ import Testing
     ("\"work_mem\": ", "\"WORK_MEM\": \"1MB\", \"work_mem\": ", ["line 6", "twice"]),
     ("\"endpoints\": []", "\"spares\": 1", ["line 5", "'spares' is specified twice"]),
     ("\"writer\"", "\"master\"", ["line 4", "invalid role 'master'", "writer"]),
-    ("postgresql", "mysql", ["line 2", "invalid engine 'mysql'", "sqlite, postgresql"]),
+    ("postgresql", "oracle", ["line 2", "invalid engine 'oracle'", "sqlite, postgresql"]),
     ("\"endpoints\": []", "\"Spares\": 1", ["line 5", "'spares' is specified twice"]),
     ("local.small", "local.smal", ["line 4", "'local.smal' is not an instance class"]),
     ("\"aurora\"", "aurora", ["line 2", "aurora"]),

@@ -99,8 +99,9 @@ extension Cluster {
       case .waits(let name, let reason):
         beginning.enter("\(name) waits for \(reason)")
         if activities.begin(name, reason) { log.add(.waiting(name.name, for: reason)) }
-      case .killed(let name, let message):
-        log.add(ClusterEvent("instanceKilled", message, level: .warning, fields: ["instance": name.name]))
+      case .event(let name, let kind, let level, let message):
+        let kind = ClusterEvent.Name(rawValue: kind)
+        log.add(ClusterEvent(kind, message, level: level, fields: ["instance": name.name]))
       case .backup(let event): log.add(.backup(event))
       case .backupNotice(let notice):
         let name = ClusterEvent.Name(rawValue: notice.name)

@@ -13,8 +13,8 @@ package enum InstanceNotice: Sendable {
   case log(InstanceIdentifier, LogLevel, String)
   /// An instance waits for something; the text is empty when it does not any more.
   case waits(InstanceIdentifier, String)
-  /// An engine was killed because it did not shut down; the text is a message for operators.
-  case killed(InstanceIdentifier, String)
+  /// An event of an engine, with its name and a message for operators.
+  case event(InstanceIdentifier, String, LogLevel, String)
   /// The volume's writer tells something.
   case volume(VolumeEvent)
   /// The archiver tells something.

@@ -131,7 +131,7 @@ package final class LocalInstanceHost: InstanceHost {
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
         onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) })
       start.bounds = order.bounds
-      start.onKill = { tell(.killed(name, $0)) }
+      start.onEvent = { tell(.event(name, $0, $1, $2)) }
       let started = try await engine.start(start)
       state.withLock { state in
         state.running.append(Running(run: run, engine: started, storage: storage, order: order.number))

@@ -62,8 +62,8 @@ public struct InstanceStart: Sendable {
   ///
   /// The phrase completes "NAME waits for …". The closure can be called on any thread and does not block.
   public let onWait: @Sendable (String) -> Void
-  /// Receives a message for operators when a graceful shutdown has ended with a kill; it does not block.
-  package var onKill: @Sendable (String) -> Void = { _ in }
+  /// Posts an event about the instance, after which routers read its address again; it does not block.
+  package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
 
   /// Makes the order to start an instance.
   public init(

@@ -123,10 +123,10 @@ package struct BackupDefinition: Sendable {
   ///
   /// If they are not available, the database keeps its passwords and the cluster creates a new authority.
   package func installSecrets(for file: ClusterFile, in directory: String) throws(ControlError) {
-    guard file.engine != "sqlite" else { return }
+    guard file.engineKind.isServer else { return }
     var files = secretFiles
     if ServerSecrets.password(in: files) == nil { files[ServerSecrets.unknownMark] = "" }
-    do throws(SystemError) { try ServerSecrets(in: "\(directory)/postgresql/\(file.identifier)").write(files) } catch {
+    do throws(SystemError) { try ServerSecrets(in: file.serverFolder(in: directory)).write(files) } catch {
       throw ControlError("cannot store the cluster's secrets: \(error)")
     }
   }
@@ -140,8 +140,8 @@ package struct BackupDefinition: Sendable {
         "These parameters may hold credentials and are not restored without the superuser's password: "
           + "\(lost.joined(separator: ", ")).")
     }
-    guard original.engine != "sqlite" else { return sentences }
-    let folder = "postgresql/\(new.identifier)/secrets"
+    guard original.engineKind.isServer else { return sentences }
+    let folder = "\(new.engineKind.name)/\(new.identifier)/secrets"
     if !isReplacement {
       sentences.append("The superuser's password and the certificate authority are new, and will be in \(folder).")
     } else if secretFiles["ca.key"] == nil {

@@ -91,7 +91,7 @@ extension ClusterFile {
     if let backupTo, backupTo.contains("://"), !backupTo.hasPrefix("s3") { _ = try backup(in: directory) }
     try Self.check(serverNames: serverNames ?? [])
     var plain = self
-    (plain.engine, plain.backupTo) = ("sqlite", Self.noBackup)
+    (plain.engine, plain.backupTo) = (EngineKind.standard.name, Self.noBackup)
     try plain.configuration(in: directory).validate()
   }
 

@@ -35,7 +35,7 @@ extension ClusterFile {
   /// Opens the storage nodes of other machines for somebody who uses the volume without a cluster; blocks.
   package func openNodes(in directory: String) throws -> StorageFleet {
     var plain = self
-    (plain.engine, plain.backupTo) = ("sqlite", Self.noBackup)
+    (plain.engine, plain.backupTo) = (EngineKind.standard.name, Self.noBackup)
     var storage = try plain.configuration(in: directory).storage
     storage.owner = (identifier, engine, zones)
     return try storage.place.open(storage)

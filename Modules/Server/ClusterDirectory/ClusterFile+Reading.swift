@@ -15,8 +15,8 @@ extension ClusterFile {
   private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
   private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
   /// The settings whose value is one of some words.
-  private static let choices = [
-    "engine": ["sqlite", "postgresql"], "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
+  private static let choices: [String: [String]] = [
+    "engine": EngineKind.all.map(\.name), "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
     "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"], "storageTier": storageTiers,
   ]
 

@@ -69,7 +69,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   /// The cluster's name.
   public var identifier: String
   /// The engine.
-  public var engine = "sqlite"
+  public var engine = EngineKind.standard.name
   /// The replication policy, fixed when the volume is made.
   public var replication = "aurora"
   /// Where the volume is, `rados:POOL` or `rados:POOL/NAME`; nil for files in the directory.
@@ -210,7 +210,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   /// Refuses another name than the one whose secrets are there: clients would have a password that the database no
   /// longer takes.
   private func checkName(in directory: String) throws(ControlError) {
-    let servers = directory + "/postgresql"
+    let servers = engineKind.folder(in: directory)
     let names = ((try? FileManager.default.contentsOfDirectory(atPath: servers)) ?? []).filter {
       FileManager.default.fileExists(atPath: "\(servers)/\($0)/secrets/superuser-password")
     }
@@ -240,8 +240,9 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   ) throws(ControlError) -> ClusterConfiguration {
     var configuration = ClusterConfiguration(identifier)
     configuration.zones = zones
-    guard engine == server?.name ?? "sqlite" else {
-      throw ControlError("engine '\(engine)' is not available; the available engine is \(server?.name ?? "sqlite")")
+    let available = server?.name ?? EngineKind.standard.name
+    guard engine == available else {
+      throw ControlError("engine '\(engine)' is not available; the available engine is \(available)")
     }
     configuration.engine = server
     if server != nil, isBegun != true { try checkName(in: directory) }

@@ -40,7 +40,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     FileManager.default.contents(atPath: ClusterFile.path(in: directory)).flatMap(ScriptText.decode)
   }
   private static func servers(of file: ClusterFile, in directory: String) -> ServerSecrets {
-    ServerSecrets(in: "\(directory)/postgresql/\(file.identifier)")
+    ServerSecrets(in: file.serverFolder(in: directory))
   }
   static func secrets(of file: ClusterFile, in directory: String) -> [String: String] {
     servers(of: file, in: directory).read()

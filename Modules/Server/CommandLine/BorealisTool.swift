@@ -1,5 +1,6 @@
 import ArgumentParser
 import Borealis
+import BorealisClusterDirectory
 import BorealisControl
 import BorealisSystem
 
@@ -11,7 +12,7 @@ struct BorealisTool: AsyncParsableCommand {
 
   static let configuration = CommandConfiguration(
     commandName: "borealis",
-    abstract: "Run self-hosted SQLite and PostgreSQL clusters with the architecture of Amazon Aurora.",
+    abstract: "Run self-hosted SQLite, \(EngineKind.serverTitles) clusters with the architecture of Amazon Aurora.",
     discussion: """
       A cluster has one writer and up to 15 readers. They share a log-structured volume, which by default has six \
       copies in three zones.
@@ -22,7 +23,7 @@ struct BorealisTool: AsyncParsableCommand {
         borealis status /tmp/orders
       """,
     version: version,
-    subcommands: [PSQLFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
+    subcommands: [PSQLFeed.self, MySQLFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Backup and restore", subcommands: backups),

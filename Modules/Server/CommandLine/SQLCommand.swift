@@ -17,7 +17,9 @@ struct SQLCommand: ParsableCommand {
       input, with a prompt if that is a terminal. An error stops a script with exit code 1.
 
       On a PostgreSQL cluster, psql handles the interactive prompt, scripts from standard input and backslash \
-      commands, provided that psql is installed and the output format is table.
+      commands, provided that psql is installed and the output format is table. On a MySQL or MariaDB cluster, \
+      the mysql client handles the prompt, scripts and `.read` in the same way. DEFINER clauses, GTID settings and \
+      system databases are then left out, so that the master user can load an ordinary dump.
 
       With --volume, the command opens a SQLite database on a standalone volume (see `borealis format`).
 
@@ -34,8 +36,9 @@ struct SQLCommand: ParsableCommand {
   var volume: String?
   @Option(
     help: """
-      The name of a PostgreSQL database (default: postgres), which requires psql and the format table or csv. With \
-      --volume, the path of the database on the volume (default: /main.db).
+      The name of a database. For PostgreSQL (default: postgres), it requires psql and the format table or csv; for \
+      MySQL and MariaDB (default: main), the mysql client and the format table. With --volume, the path of the \
+      database on the volume (default: /main.db).
       """)
   var database: String?
   @Option(help: "The output format.")
@@ -95,27 +98,28 @@ struct SQLCommand: ParsableCommand {
     // Where it takes no requests, this says why.
     _ = try ControlClient(directory: directory)
     let file = try ClusterFile.load(from: directory)
-    let isServer = file.map { $0.engine == "postgresql" } ?? false
-    var psql = try isServer ? file.flatMap { try PSQL($0, in: directory, endpoint: endpoint) } : nil
+    let kind = file?.engineKind ?? .standard
+    var target = try kind.isServer ? file.flatMap { try ClientTarget($0, in: directory, endpoint: endpoint) } : nil
     // A path is meant for --volume, and has no effect on a cluster.
-    if isServer, let database, !database.hasPrefix("/") {
-      psql?.database = database
-      psql?.isCSV = mode == .csv
-      guard mode == .table || mode == .csv, let isFine = try psql?.run(sql) else {
+    if kind.isServer, let database, !database.hasPrefix("/") {
+      target?.database = database
+      target?.isCSV = mode == .csv
+      guard mode == .table || mode == .csv, let isFine = try target?.client?.run(sql) else {
         throw ControlError(
           """
-          cannot connect to database '\(database)': --database requires psql, an available endpoint and the output \
-          format table or csv
+          cannot connect to database '\(database)': --database requires an available endpoint, and either psql with \
+          the output format table or csv, or the mysql client with the output format table
           """)
       }
       return isFine
     }
-    if mode == .table, let isFine = try psql?.run(sql) { return isFine }
+    let client = target?.client
+    if mode == .table, let isFine = try client?.run(sql) { return isFine }
     let executor = try ControlExecutor(directory: directory, endpoint: endpoint)
     let name = file?.identifier ?? "cluster"
     return ShellRun.run(
       executor, database: name, greeting: "\(name), instance \(executor.instance)", mode: mode, sql: sql,
-      dialect: isServer ? .postgresql : .sqlite, psql: psql)
+      dialect: kind.dialect, client: client)
   }
   /// Starts the cluster for this command alone.
   private func onStopped(_ directory: String) throws -> Bool {
@@ -123,7 +127,7 @@ struct SQLCommand: ParsableCommand {
       throw ControlError(
         "\(directory) does not contain a cluster; check the path, or create a cluster with `borealis up`")
     }
-    guard file.engine == "sqlite" else {
+    guard !file.engineKind.isServer else {
       throw ControlError(
         "the cluster in \(directory) does not run; start it with: borealis up \(ShellWord.quoted(directory))",
         .notRunning)
@@ -158,7 +162,7 @@ enum ShellRun {
   /// Runs `sql`, or what comes from standard input where that is empty; false after an error that ended it.
   static func run(
     _ executor: any SQLExecutor, database: String, greeting: String, mode: ResultFormat, sql: [String],
-    dialect: StatementReader.Dialect = .sqlite, psql: PSQL? = nil
+    dialect: StatementReader.Dialect = .sqlite, client: (any DatabaseClient)? = nil
   ) -> Bool {
     let isInteractive = sql.isEmpty && isatty(STDIN_FILENO) != 0
     let name = URL(filePath: database).deletingPathExtension().lastPathComponent
@@ -170,9 +174,9 @@ enum ShellRun {
         tell(text, terminator: "")
       })
     shell.format = mode
-    if let psql {
-      shell.otherShell = psql.line
-      shell.dump = psql.dump
+    if let client {
+      shell.otherShell = client.target.line
+      shell.dump = { try client.dump($0, hasData: $1) }
     }
     if isInteractive { print("\(greeting); enter .help to list the shell commands") }
     let isFine: Bool

@@ -69,11 +69,11 @@ public final class ControlExecutor: SQLExecutor {
     guard isInterrupted else {
       return SQLiteError(code: 9, message: error.description, sql: sql, isOutcomeUnknown: true)
     }
-    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of PostgreSQL may call a
+    // Within a transaction nothing is committed. A query of SQLite changes nothing; one of a server may call a
     // function that does.
     let isQuery =
       sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
-      && (try? ClusterFile.load(from: directory))?.engine != "postgresql"
+      && (try? ClusterFile.load(from: directory))?.engineKind.isServer != true
     let isHarmless = isInTransaction && ControlSession.boundary(sql) == nil || isQuery
     return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
   }

@@ -26,7 +26,18 @@ extension ControlSession {
       case "reader": cluster.reader
       default: try namedEndpoint(name)
       }
-    return try wait { try await endpoint.connect() }
+    // The connection is not from the endpoint's pool, so its settings affect no other client.
+    let connection = try wait { try await endpoint.connect() }
+    guard let setup = engineKind?.shellSetup else { return connection }
+    do { _ = try wait { try await connection.execute(setup, parameters: []) } } catch {
+      connection.close()
+      throw error
+    }
+    return connection
+  }
+  /// The cluster's engine, or nil if it is an application's own.
+  private var engineKind: EngineKind? {
+    try? EngineKind.named(cluster.configuration.engine?.name ?? EngineKind.standard.name)
   }
 
   /// A custom endpoint, or an instance; what is neither would be waited for in vain.
@@ -122,7 +133,7 @@ extension ControlSession {
       if !part.isEmpty { try socket.write(ControlReply.rows(part)) }
     }
     // SQLite's own question: elsewhere it fails, and with it the transaction under way.
-    guard isFirst, (cluster.configuration.engine?.name ?? "sqlite") == "sqlite", ControlSession.changesRows(sql) else {
+    guard isFirst, engineKind?.isServer == false, ControlSession.changesRows(sql) else {
       return nil
     }
     // The statement is done, whatever becomes of its instance now.

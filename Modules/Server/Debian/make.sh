@@ -17,7 +17,7 @@ trap 'rm -rf "$work"' EXIT
 root=$work/borealis
 mkdir -p "$root"/{DEBIAN,usr/bin,usr/lib/systemd/system,usr/share/man/man1,usr/share/doc/borealis,var/lib/borealis} \
   "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
-chmod 711 "$root/var/lib/borealis" # PostgreSQL's servers, which run as another user, have to get through
+chmod 711 "$root/var/lib/borealis" # Database servers, which run as another user, have to get through
 
 strip -o "$root/usr/bin/borealis" "$binary"
 strip -o "$root/usr/bin/borealis-lab" "$laboratory"
@@ -45,15 +45,16 @@ Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
 Depends: $libraries, ca-certificates, fuse3, iproute2, openssl, tzdata
 Recommends: postgresql, postgresql-client
-Suggests: etcd-server
+Suggests: etcd-server, mariadb-server-core, mariadb-client
 Section: database
 Priority: optional
-Description: self-hosted PostgreSQL and SQLite clusters on replicated storage
+Description: self-hosted PostgreSQL, MySQL and SQLite clusters
  Borealis runs database clusters with the architecture of Amazon Aurora. One
  writer and up to 15 read replicas share a log-structured volume that has six
  copies in three zones. It provides automatic failover, point-in-time recovery,
  copy-on-write clones, serverless scaling and global databases. The database
- engine is either the installed PostgreSQL server or embedded SQLite.
+ engine is an installed PostgreSQL, MySQL or MariaDB server, or embedded
+ SQLite.
  .
  This package contains the borealis command, its systemd units, and
  borealis-lab, which implements the demos, benchmarks and fault tests.

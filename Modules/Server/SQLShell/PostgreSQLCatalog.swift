@@ -1,14 +1,18 @@
 /// What PostgreSQL's catalog says where SQLite's shell asks `sqlite_master`.
-enum PostgreSQLCatalog {
+struct PostgreSQLCatalog: ServerCatalog {
+  let dumpProgram = "pg_dump"
+  let clientAdvice = "psql; run borealis sql without --mode"
+  let importAdvice = "PostgreSQL; use \"\\copy TABLE FROM 'FILE' CSV HEADER\""
+
   /// Tables and views, with their schema where that has to be written.
-  static func tables(_ pattern: String?) -> String { relations("'r', 'p', 'v', 'm', 'f'", "c.relname", pattern) }
+  func tables(_ pattern: String?) -> String { relations("'r', 'p', 'v', 'm', 'f'", "c.relname", pattern) }
   /// Indexes, of one table where that is given.
-  static func indexes(_ table: String?) -> String {
+  func indexes(_ table: String?) -> String {
     relations(
       "'i', 'I'", "(SELECT t.relname FROM pg_index x JOIN pg_class t ON t.oid = indrelid WHERE indexrelid = c.oid)",
       table)
   }
-  private static func relations(_ kinds: String, _ name: String, _ pattern: String?) -> String {
+  private func relations(_ kinds: String, _ name: String, _ pattern: String?) -> String {
     let condition = pattern.map { " AND \(name) ILIKE \(SQLDump.quoted($0))" } ?? ""
     return """
       SELECT CASE WHEN pg_table_is_visible(c.oid) THEN '' ELSE quote_ident(n.nspname) || '.' END || quote_ident(c.relname)

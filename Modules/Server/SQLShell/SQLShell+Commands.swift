@@ -41,7 +41,7 @@ extension SQLShell {
       return arguments.first
     }
     guard let word = words.first else { return }
-    if dialect == .postgresql, try runOther(word.lowercased(), argument) { return }
+    if let catalog = dialect.catalog, try runOther(word.lowercased(), catalog, argument) { return }
     switch word.lowercased() {
     case ".tables", "\\dt": try showTables(try argument())
     case ".schema", "\\d": try showSchema(try argument())
@@ -62,8 +62,8 @@ extension SQLShell {
     case ".quit", ".exit", "\\q": isEnding = true
     default:
       if try set(words) { return }
-      guard dialect == .sqlite || !word.hasPrefix("\\") else {
-        throw ShellError("\(word) requires psql; run borealis sql without --mode, or connect directly: \(otherShell)")
+      if let catalog = dialect.catalog, word.hasPrefix("\\") {
+        throw ShellError("\(word) requires \(catalog.clientAdvice), or connect directly: \(otherShell)")
       }
       throw ShellError("unknown command \(words[0]); enter .help to list the commands")
     }
@@ -95,18 +95,18 @@ extension SQLShell {
 
   // MARK: The schema
 
-  /// Answers what PostgreSQL knows otherwise; false for what is the same everywhere.
-  private func runOther(_ word: String, _ argument: () throws -> String?) throws -> Bool {
+  /// Runs a command that differs on a database server, and returns false for all other commands.
+  private func runOther(_ word: String, _ catalog: any ServerCatalog, _ argument: () throws -> String?) throws -> Bool {
     switch word {
     case ".tables", "\\dt":
-      for name in try names(PostgreSQLCatalog.tables(try argument())) { output(name + "\n") }
+      for name in try names(catalog.tables(try argument())) { output(name + "\n") }
     case ".indexes", ".indices", "\\di":
-      for name in try names(PostgreSQLCatalog.indexes(try argument())) { output(name + "\n") }
+      for name in try names(catalog.indexes(try argument())) { output(name + "\n") }
     case ".schema", "\\d", ".dump":
-      guard let dump else { throw ShellError("\(word) requires pg_dump: \(otherShell)") }
+      guard let dump else { throw ShellError("\(word) requires \(catalog.dumpProgram): \(otherShell)") }
       try dump(try argument(), word == ".dump")
     case ".import":
-      throw ShellError(".import is not supported for PostgreSQL; use \"\\copy TABLE FROM 'FILE' CSV HEADER\"")
+      throw ShellError(".import is not supported for \(catalog.importAdvice)")
     default: return false
     }
     return true

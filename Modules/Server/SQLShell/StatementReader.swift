@@ -9,10 +9,13 @@ public struct StatementReader {
     /// That of psql: `E'…'` has escapes, comments nest, and a semicolon within parentheses or `BEGIN ATOMIC … END` ends
     /// nothing.
     case postgresql
+    /// That of the mysql client: strings have escapes, `#` begins a comment, `/*! … */` is code, and `DELIMITER` sets
+    /// the text that ends a statement.
+    case mysql
   }
   /// A statement as it was written.
   public struct Statement: Equatable, Sendable {
-    /// With its semicolon; without the space before it.
+    /// The text without leading space; it includes the final semicolon, except in the MySQL dialect.
     public var text: String
     /// The line that it begins in, counted from 1.
     public var line: Int
@@ -66,6 +69,11 @@ public struct StatementReader {
   /// Whether what comes next belongs to a text, a name or a comment that has begun.
   var isQuoted: Bool { quote != .none && quote != .lineComment }
 
+  /// The text that ends a MySQL statement.
+  private(set) var delimiter: [UInt8] = [59]
+  /// Whether a backslash escapes the next byte of a MySQL string, which depends on `sql_mode`.
+  private var hasEscapes = true
+
   /// Makes one that has read nothing.
   public init(_ dialect: Dialect = .sqlite) { self.dialect = dialect }
 
@@ -89,6 +97,9 @@ public struct StatementReader {
 
   /// The next complete statement.
   public mutating func next() -> Statement? {
+    guard dialect != .mysql else {
+      return nextMySQL().map { Statement(text: String(decoding: $0.bytes, as: UTF8.self), line: $0.line) }
+    }
     while at < bytes.count {
       let isDone = step()
       guard isDone, let first = start else { continue }
@@ -271,5 +282,81 @@ public struct StatementReader {
     case "explain": return .explain
     default: return .other
     }
+  }
+}
+
+// The MySQL dialect, in which the delimiter ends a statement anywhere outside of quotes and comments.
+extension StatementReader {
+  /// A statement without its delimiter, whose strings may contain any bytes.
+  typealias RawStatement = (bytes: [UInt8], line: Int)
+
+  /// The statement that has begun and has no delimiter yet.
+  var incomplete: RawStatement? { start.map { (Array(bytes[$0...]), startLine) } }
+
+  /// Returns the next complete statement.
+  mutating func nextMySQL() -> RawStatement? {
+    while at < bytes.count {
+      let current = bytes[at]
+      if case .quoted(let end) = quote, end != 96, hasEscapes {
+        skipString(endingWith: end)
+      } else if quote != .none {
+        stepInQuote(current)
+      } else if current == delimiter[0], bytes[at...].starts(with: delimiter) {
+        let statement: RawStatement? = start.map { (Array(bytes[$0..<at]), startLine) }
+        at += delimiter.count
+        forgetStatement()
+        guard let statement else { continue }
+        noteMode(statement.bytes)
+        return statement
+      } else {
+        stepInMySQLCode(current)
+      }
+    }
+    return nil
+  }
+
+  private mutating func stepInMySQLCode(_ current: UInt8) {
+    switch current {
+    case 9...13, 32: skip(1)
+    case 35,
+      45 where byte(at + 1) == 45 && byte(at + 2) <= 32:
+      quote = .lineComment
+      skip(1)
+    case 47 where byte(at + 1) == 42 && MySQLTokens.codeMarker(in: bytes, at: at) == nil:
+      quote = .blockComment(1)
+      skip(2)
+    case 34, 39, 96:
+      begin()
+      quote = .quoted(current)
+      at += 1
+    default:
+      if start == nil, takeDelimiterCommand() { return }
+      begin()
+      at += 1
+    }
+  }
+  private mutating func skipString(endingWith end: UInt8) {
+    var index = at
+    while index < bytes.count, bytes[index] != end { index += bytes[index] == 92 ? 2 : 1 }
+    if index < bytes.count { quote = .none }
+    skip(index + 1 - at)
+  }
+  /// Consumes a `DELIMITER` command with the rest of its line, and returns false if there is none.
+  private mutating func takeDelimiterCommand() -> Bool {
+    guard Self.keyword(bytes[at...].prefix(9)) == "delimiter", [9, 32].contains(byte(at + 9)) else { return false }
+    let rest = bytes[(at + 9)...].prefix { $0 != 10 && $0 != 13 }
+    guard var word = rest.split(maxSplits: 1, whereSeparator: { $0 <= 32 }).first else { return false }
+    if word.count > 2, word.first == word.last, [34, 39, 96].contains(word.first) {
+      word = word.dropFirst().dropLast()
+    }
+    (delimiter, at) = (Array(word), rest.endIndex)
+    return true
+  }
+  /// Follows a change of `sql_mode`, which dumps make around each routine, trigger and event.
+  private mutating func noteMode(_ statement: [UInt8]) {
+    var tokens = MySQLTokens(statement)
+    guard statement.count < 1000, tokens.next()?.text == "set" else { return }
+    let text = String(decoding: statement, as: UTF8.self).lowercased()
+    if text.contains(/[\s,.@]sql_mode\s*=/) { hasEscapes = !text.contains("no_backslash_escapes") }
   }
 }

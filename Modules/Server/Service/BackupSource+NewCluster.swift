@@ -29,7 +29,7 @@ extension BackupSource {
     var new = described
     (new.isBegun, new.backupSources) = (nil, sources.isEmpty ? nil : sources.map(\.location))
     var plain = new
-    plain.engine = "sqlite"
+    plain.engine = EngineKind.standard.name
     let configuration = try plain.configuration(in: directory)
     try configuration.validate()
     let pageSize = try card().pageSize
@@ -97,7 +97,7 @@ extension BackupSource {
         "cannot replace the original cluster, because \(evidence); stop it first, or omit --replace to restore a copy")
     }
     guard !isRunning else { throw refusal("it is still running") }
-    if new.engine != "sqlite", let port = new.ports?["cluster"], PortCheck.failure(port) == EADDRINUSE {
+    if new.engineKind.isServer, let port = new.ports?["cluster"], PortCheck.failure(port) == EADDRINUSE {
       throw refusal("a process on this machine still listens on its port \(port)")
     }
     let before = try wait { try await history.map() }

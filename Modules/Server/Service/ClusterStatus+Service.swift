@@ -15,23 +15,16 @@ extension ClusterStatus {
     }
   }
 
-  /// Adds a libpq connection string to each endpoint that listens.
+  /// Adds a connection string to each endpoint that listens.
   mutating func describeConnections(_ engine: ServerEngine) {
     for (index, endpoint) in endpoints.enumerated() {
       guard let own = endpoint.address else { continue }
-      let addresses = (endpoint.addresses ?? [own]).compactMap { address -> (host: String, port: Substring)? in
-        address.split(separator: ":").last.map { (FleetStatus.machine(at: address), $0) }
+      let addresses = (endpoint.addresses ?? [own]).compactMap { text in
+        EngineAddress(reported: text).map { EngineAddress(host: FleetStatus.machine(at: text), port: $0.port) }
       }
-      let ports = Set(addresses.map(\.port)).count == 1 ? addresses.prefix(1).map(\.port) : addresses.map(\.port)
-      // A client that waits for a machine without power gives up after 5 s when it connects, and after 15 s otherwise.
-      let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
       // At the first format level, a host may run release 0.2.0, whose certificates lack the other machines' names.
       let hasNames = endpoint.addresses != nil && formatLevel ?? FormatLevel.first > FormatLevel.first
-      endpoints[index].connectionString =
-        engine.target(
-          hosts: addresses.map(\.host).joined(separator: ","), ports: ports.joined(separator: ","),
-          hasMachineNames: hasNames)
-        + (engine.isOfHost ? timeouts : "")
+      endpoints[index].connectionString = engine.adapter.connectionString(engine, addresses, hasMachineNames: hasNames)
     }
   }
 

@@ -1,6 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisSystem
 import Foundation
 
@@ -52,7 +52,9 @@ extension DefinitionService {
   func addParameterOperations(to hooks: inout ManagementService.Hooks) {
     hooks.operations[ParameterReport.operationName] = { [self] arguments, _ in
       let changes = try ParameterReport.changes(in: arguments)
-      guard let engine else { throw ManagementError(.refused, "only PostgreSQL clusters have parameters") }
+      guard let engine else {
+        throw ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have parameters")
+      }
       if !changes.isEmpty {
         try await inTurn { [self] in
           do { try await check(changes, engine) } catch {
@@ -71,13 +73,12 @@ extension DefinitionService {
     var report = ParameterReport(snapshot.accepted, revision: snapshot.definition.revision)
     let parameters = snapshot.accepted.engineParameters
     // A query would resume a paused cluster.
-    guard !parameters.isEmpty, await cluster.status().instances.allSatisfy({ $0.state != "paused" }) else {
+    guard !parameters.isEmpty, let query = engine?.adapter.overriddenParametersQuery,
+      await cluster.status().instances.allSatisfy({ $0.state != "paused" })
+    else {
       return report
     }
-    let rows = await askWriter(
-      """
-      select lower(name) from pg_catalog.pg_settings where sourcefile like '%/postgresql.auto.conf' order by 1
-      """)
+    let rows = await askWriter(query)
     report.overridden = (rows ?? []).compactMap { try? $0.get(0, as: String.self) }.filter { parameters[$0] != nil }
     return report
   }
@@ -107,12 +108,7 @@ extension DefinitionService {
     for name in names where changes[ClusterFile.key(ofParameter: name)] != nil {
       parameters[name] = file.parameters?[name] ?? parameters[name]
     }
-    // Without a writer this check is skipped, which is safe: a writer raises what its data requires.
-    if names.contains(where: DataRequirements.names.contains), let row = await askWriter(DataRequirements.query)?.first
-    {
-      try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))
-        .check(parameters, changed: names)
-    }
+    try await engine.adapter.checkData(allows: parameters, changed: names) { await askWriter($0) }
     try await tryOut(parameters, engine)
   }
   private func tryOut(_ parameters: [String: String], _ engine: ServerEngine) async throws {
@@ -146,7 +142,7 @@ extension DefinitionService {
       await onThread { [store] in store.record(changes) }
       report(nil, of: .edits)
     } catch {
-      let isFinal = (error as? PostgreSQLError)?.code == .refusedParameter
+      let isFinal = (error as? ServerError)?.code == .refusedParameter
       state.withLock { state in
         state.refused = (changes, isFinal ? nil : SystemClock.now.advanced(byMilliseconds: Self.rechecking))
         if isFinal { state.startEdits = [:] }

@@ -1,7 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisSystem
 
 /// The operations of `borealis secrets`, which run on the writer's host.
@@ -20,11 +20,11 @@ package enum SecretOperation {
   }
 }
 
-// The certificates and the superuser's password of a running PostgreSQL cluster.
+// The certificates and the superuser's password of a running cluster of servers.
 extension DefinitionService {
   func addSecretOperations(to hooks: inout ManagementService.Hooks) {
     hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
-      let (engine, wanted) = (try postgreSQL(), arguments["password"])
+      let (engine, wanted) = (try serverEngine(), arguments["password"])
       guard arguments.keys.allSatisfy({ $0 == "password" }), (1...1000).contains(wanted?.utf8.count ?? 1),
         wanted?.unicodeScalars.allSatisfy({ $0.value >= 32 }) != false
       else {
@@ -43,7 +43,7 @@ extension DefinitionService {
       return await distributeSecrets()
     }
     hooks.operations[SecretOperation.authorityName] = { [self] arguments, _ in
-      let engine = try postgreSQL()
+      let engine = try serverEngine()
       guard let step = arguments["step"], arguments.count == 1, ["start", "switch", "finish"].contains(step) else {
         throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
       }
@@ -58,13 +58,14 @@ extension DefinitionService {
       }
       await reviewCertificates(engine, now: true)
       cluster.post(
-        "authorityRotated", "the rotation of PostgreSQL's certificate authority has reached the step '\(step)'")
+        "authorityRotated",
+        "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'")
       return await distributeSecrets()
     }
   }
-  private func postgreSQL() throws(ManagementError) -> ServerEngine {
+  private func serverEngine() throws(ManagementError) -> ServerEngine {
     guard let engine else {
-      throw ManagementError(.refused, "only PostgreSQL clusters have passwords and server certificates")
+      throw ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have passwords and server certificates")
     }
     return engine
   }
@@ -93,13 +94,13 @@ extension DefinitionService {
       let names =
         snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (launcher.host?.machineNames ?? [])
         + (launcher.region?.machineNames ?? [])
-      do throws(PostgreSQLError) {
+      do throws(ServerError) {
         try engine.engine.updateCertificates(of: engine.cluster, names: names)
         report(nil, of: .certificates)
       } catch { report("the servers' certificates could not be issued again: \(error)", of: .certificates) }
       let signing = Certificate.all(in: Files.text(of: engine.engine.authorityFile(of: engine.cluster)) ?? "").first
       let problem = signing.flatMap { Certificate.warning(about: $0.expiry) }.map {
-        "the certificate authority of PostgreSQL \($0); replace it with `borealis secrets rotate-authority`"
+        "the certificate authority of \(engine.kind.title) \($0); replace it with `borealis secrets rotate-authority`"
       }
       report(problem, of: .authority)
     }

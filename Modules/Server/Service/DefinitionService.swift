@@ -1,7 +1,7 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisMachines
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisSystem
 
 /// Applies the cluster definition to a running cluster, and sends it to etcd, other hosts and Regions, and the backup.
@@ -165,7 +165,7 @@ final class DefinitionService: Sendable {
     }
     for (key, value) in edits { file.set(key, to: value) }
     let (old, new) = (live.current, file.engineParameters)
-    do throws(PostgreSQLError) {
+    do throws(ServerError) {
       try live.set(new)
       report(nil, of: .reload)
     } catch { report("the parameters could not be reloaded: \(error)", of: .reload) }

@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisMachines
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisRouter
 import BorealisSystem
 import Foundation
@@ -215,12 +215,15 @@ package struct DirectoryService: Sendable {
     if let host = launcher.host { MergedEvents.serve(host, with: &hooks) }
     await availability.start(with: &hooks)
   }
-  /// The psql commands for endpoints that clients reach through several hosts; nil if there are none.
+  /// The client commands for endpoints that clients reach through several hosts; nil if there are none.
   private func connectionHelp(_ status: ClusterStatus, _ engine: ServerEngine) -> String? {
-    let lines = status.endpoints.filter { $0.addresses != nil }.compactMap { endpoint in
-      endpoint.connectionString.map { "endpoint \(endpoint.name):\n  \(engine.psql(target: $0))\n" }
+    let lines = status.endpoints.filter { $0.addresses != nil }.compactMap { endpoint -> String? in
+      guard let text = endpoint.connectionString, let address = EngineAddress(reported: endpoint.address) else {
+        return nil
+      }
+      return "endpoint \(endpoint.name):\n  \(engine.adapter.command(engine, address, connectionString: text))\n"
     }
-    return lines.isEmpty ? nil : "Connect with any PostgreSQL client:\n" + lines.joined()
+    return lines.isEmpty ? nil : "Connect with any \(engine.kind.title) client:\n" + lines.joined()
   }
   private func advice(_ file: ClusterFile) -> String {
     let backup =

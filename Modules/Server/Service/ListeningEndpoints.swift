@@ -2,7 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisMachines
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisRouter
 import BorealisSystem
 import Foundation
@@ -32,7 +32,7 @@ import Foundation
       let host = engine.engine.options.host
       let makeRoute: @Sendable (ClusterEndpoint, UInt16) -> Route = { endpoint, port in
         var route = Route(endpoint, host: host, port: port)
-        route.refusal = PostgreSQLRefusal.refusal(for: endpoint, engine, host: clusterHost)
+        route.refusal = engine.refusal(for: endpoint, host: clusterHost)
         return route
       }
       let loopback = await onThread { [name = file.listeningHost] in
@@ -51,7 +51,7 @@ import Foundation
           ports[name] = route.port
           await open(route, alsoOn: loopback, router)
           cluster.setAddress(route.address, ofEndpoint: name)
-          lines.append("endpoint \(name):\n  \(engine.psql(route.address))")
+          lines.append("endpoint \(name):\n  \(engine.command(route.address))")
         }
         lines += engine.lines(ofInstancesIn: cluster)
         let names = try await explained("the DNS server", advice(directory)) {
@@ -62,7 +62,8 @@ import Foundation
         lines.append(
           "DNS names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
-          router: router, names: names, help: "Connect with any PostgreSQL client:\n\(lines.joined(separator: "\n"))\n",
+          router: router, names: names,
+          help: "Connect with any \(engine.kind.title) client:\n\(lines.joined(separator: "\n"))\n",
           cluster: cluster, makeRoute: makeRoute, loopback: loopback)
       } catch {
         await router.stop()
@@ -163,10 +164,10 @@ import Foundation
 #endif
 
 extension ServerEngine {
-  /// How to connect with psql to each instance that runs, whatever its role.
+  /// Returns the client command for each running instance, whatever its role.
   fileprivate func lines(ofInstancesIn cluster: Cluster) -> [String] {
     cluster.instances.compactMap { instance in
-      cluster.instance(instance).target()?.address.map { "instance \(instance):\n  \(psql($0))" }
+      cluster.instance(instance).target()?.address.map { "instance \(instance):\n  \(command($0))" }
     }
   }
 }

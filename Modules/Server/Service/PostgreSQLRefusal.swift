@@ -24,26 +24,7 @@
     private var input: [UInt8] = []
     private var received = 0
 
-    private init(message: String, tls: ServerTLSSession?) { (self.message, self.tls) = (message, tls) }
-
-    /// Describes how the route of an endpoint refuses clients.
-    static func refusal(for endpoint: ClusterEndpoint, _ engine: ServerEngine, host: ClusterHost?) -> Route.Refusal {
-      let name = "\(endpoint.endpoint)"
-      var refusal = Route.Refusal {
-        var message = "no instance of endpoint '\(name)' of cluster '\(engine.cluster)' is available"
-        if name == "cluster" || name == "reader" {
-          message = "cluster '\(engine.cluster)' has no available \(name == "reader" ? "instance" : "writer")"
-          if let host { message += ": \(host.reasonForNoWriter)" }
-        }
-        return await onThread { [message] in
-          let files = engine.engine.newestCertificate(of: engine.cluster)
-          let tls = files.flatMap { ServerTLSSession(certificate: $0.certificate, key: $0.key) }
-          return PostgreSQLRefusal(message: message, tls: tls)
-        }
-      }
-      refusal.hasOtherHosts = host != nil
-      return refusal
-    }
+    init(message: String, tls: ServerTLSSession?) { (self.message, self.tls) = (message, tls) }
 
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
       received += bytes.count
@@ -73,8 +54,7 @@
     private func number(at offset: Int) -> UInt32 { input[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) } }
 
     private var errorResponse: [UInt8] {
-      let hint = "Try again, and run `borealis status` on a machine of the cluster if the error persists."
-      let fields = Array("SFATAL\0VFATAL\0C57P03\0M\(message)\0H\(hint)\0\0".utf8)
+      let fields = Array("SFATAL\0VFATAL\0C57P03\0M\(message)\0H\(ServerEngine.refusalHint)\0\0".utf8)
       let length: [UInt8] = withUnsafeBytes(of: UInt32(fields.count + 4).bigEndian) { Array($0) }
       return [UInt8(ascii: "E")] + length + fields
     }

@@ -1,76 +1,62 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisControl
-import BorealisMount
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisSystem
 import Foundation
 
 /// The engine of a cluster whose instances are servers.
 package struct ServerEngine: Sendable {
-  /// The ports of the database servers of a host or a Region, which firewall rules rely on.
-  private static let serverPorts: ClosedRange<UInt16> = 7410...7441
-
-  package let engine: PostgreSQLEngine
+  package let engine: any DatabaseServerEngine
+  package let kind: EngineKind
   /// The cluster's name.
   package let cluster: String
   /// Whether its endpoints lead to the servers of other machines, too.
   package let isOfHost: Bool
+  let adapter: any ServerAdapter
+
+  /// The adapters of the engines in this build, by the name of the engine.
+  private static var adapters: [String: any ServerAdapter] {
+    #if MySQL
+      return ["postgresql": PostgreSQLAdapter(), "mysql": MySQLAdapter.mysql, "mariadb": MySQLAdapter.mariadb]
+    #else
+      return ["postgresql": PostgreSQLAdapter()]
+    #endif
+  }
 
   /// Makes the engine that a cluster's file names; nil for SQLite, which needs none.
   ///
   /// - Parameters:
-  ///   - showsLog: every line of the servers' logs is shown, not only what needs an eye.
-  ///   - sharedRoom: tells the room of a volume that is not in the directory, where that is known.
+  ///   - showsLog: Whether to show every line of the servers' logs instead of only the failures.
+  ///   - sharedRoom: Reports the free space of a volume that is not in the directory, if that is known.
   package init?(
     _ file: ClusterFile, in directory: String, showsLog: Bool = false,
     sharedRoom: (@Sendable () -> MountCapacity)? = nil
   ) throws {
-    switch file.engine {
-    case "sqlite": return nil
-    case "postgresql":
-      var options = PostgreSQLOptions()
-      options.hasAddressForEach = file.listeningHost == nil
-      if let host = file.serverHost(in: directory) { (options.host, options.encryptsLocally) = (host, true) }
-      // No firewall stands between processes on the default loopback address, where many clusters may run.
-      if options.host != "127.0.0.1" { options.ports = Self.serverPorts }
-      options.parameters = file.engineParameters
-      let lastTries = Guarded<[String: Substring]>([:])
-      options.onLog = { instance, line in
-        let isShown = ["FATAL:", "PANIC:", "borealis WARNING:"].contains { line.contains($0) }
-        guard showsLog || isShown else { return }
-        // A reader tries ten times a second to reach a writer that is gone.
-        if !showsLog, let text = line.range(of: "could not connect to the primary").map({ line[$0.lowerBound...] }),
-          lastTries.withLock({ $0.updateValue(text, forKey: "\(instance)") }) == text
-        {
-          return
-        }
-        // On the thread that empties the server's pipe.
-        LineWriter.errors.add("\(instance)  \(line)")
-      }
-      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
-      let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
-      options.freeSpace = sharedRoom
-      if file.storage == nil, file.nodes == nil {
-        options.freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
-      }
-      engine = try PostgreSQLEngine(at: path + "/postgresql", mounter: FUSEMounter(), options: options)
-      (cluster, isOfHost) = (file.identifier, file.listeningHost != nil)
-      try ClusterFile.check(serverNames: file.serverNames ?? [])
-      try engine.updateCertificates(of: cluster, names: file.knownServerNames)
-    default:
-      throw ControlError("unknown engine '\(file.engine)'; valid values are sqlite, postgresql")
+    let kind = try EngineKind.named(file.engine)
+    guard kind.isServer else { return nil }
+    guard let adapter = Self.adapters[kind.name] else {
+      throw ControlError(
+        "this build of borealis does not include the \(kind.title) engine; rebuild it with the trait MySQL")
     }
+    let path = URL(fileURLWithPath: directory).standardizedFileURL.path
+    var freeSpace = sharedRoom
+    if file.storage == nil, file.nodes == nil {
+      let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
+      freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
+    }
+    let isFailure = adapter.makeLogFilter()
+    let settings = ServerSettings(
+      file: file, folder: kind.folder(in: path), host: file.serverHost(in: directory), freeSpace: freeSpace,
+      onLog: { instance, line in
+        // This runs on the thread that empties the server's pipe.
+        if showsLog || isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
+      })
+    engine = try adapter.makeEngine(settings)
+    (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, file.listeningHost != nil)
+    try ClusterFile.check(serverNames: file.serverNames ?? [])
+    try engine.updateCertificates(of: cluster, names: file.knownServerNames)
   }
-  /// What psql is told of an address.
-  package func target(_ address: EngineAddress) -> String { target(hosts: address.host, ports: "\(address.port)") }
-  /// Returns the connection string for comma-separated lists of hosts and ports.
-  func target(hosts: String, ports: String, hasMachineNames: Bool = false) -> String {
-    // Another machine's certificate has this machine's name, but not the address that stands for a loopback name.
-    "host=\(hosts) port=\(ports) user=\(engine.options.superuser) dbname=postgres "
-      + "sslmode=\(isOfHost && !hasMachineNames ? "verify-ca" : "verify-full") "
-      + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
-  }
+
   /// The superuser's password.
   package func password() throws -> String {
     let path = engine.passwordFile(of: cluster)
@@ -84,10 +70,34 @@ package struct ServerEngine: Sendable {
     }
     return String(line)
   }
-  /// How to connect with psql to an address, for a shell.
-  package func psql(_ address: EngineAddress) -> String { psql(target: target(address)) }
-  /// Returns the shell command that runs psql with a connection string.
-  func psql(target: String) -> String {
-    "PGPASSWORD=$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster)))) psql \(ShellWord.quoted(target, in: "\""))"
+  /// Returns the shell command that connects the engine's client to an address.
+  package func command(_ address: EngineAddress) -> String { adapter.command(self, address, connectionString: nil) }
+  /// Runs the engine's integrity check on the server at an address, and returns the problems that it finds; blocks.
+  package func integrityProblems(at address: EngineAddress) throws -> [String] {
+    try adapter.integrityProblems(self, at: address)
+  }
+
+  /// The shell expression that yields the superuser's password.
+  var passwordExpression: String { "$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster))))" }
+  /// Returns whether a client can verify the host name in a server's certificate.
+  ///
+  /// Another machine's certificate has this machine's name, but not the address that stands for a loopback name.
+  func verifiesHost(hasMachineNames: Bool = false) -> Bool { !isOfHost || hasMachineNames }
+}
+
+extension DatabaseServerEngine {
+  /// The options that the service sets or reads for every engine.
+  package var options: (superuser: String, host: String, parameters: [String: String]) {
+    (serverOptions.superuser, serverOptions.host, parameters.current)
+  }
+}
+
+extension EngineAddress {
+  /// Parses `host:port`, as a status reports it.
+  package init?(reported text: String?) {
+    guard let text, let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]) else {
+      return nil
+    }
+    self.init(host: String(text[..<colon]), port: port)
   }
 }

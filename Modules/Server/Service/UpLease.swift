@@ -48,7 +48,7 @@ enum UpLease {
   static func checkCopy(_ directory: String, _ file: ClusterFile) throws {
     guard ClusterLease.isCopy(directory) else { return }
     let advice = "copy the directory while the cluster is stopped, or from a snapshot of the whole file system"
-    let home = "\(directory)/postgresql/\(file.identifier)"
+    let home = file.serverFolder(in: directory)
     for instance in names(in: home) {
       for life in names(in: "\(home)/\(instance)") where Int(life) != nil {
         // A mount is no part of a snapshot: only who copied from the running cluster has its files here.

@@ -60,6 +60,8 @@ public struct MountOptions: Sendable {
   /// true, that call fails with `ENOSPC`. Other operations continue, so that an engine can still write its log and free
   /// space. If nil, files may always grow.
   public var refusesGrowth: (@Sendable () -> Bool)?
+  /// Returns whether a file may grow although `refusesGrowth` is true, such as a log that is not preallocated.
+  package var alwaysGrows: @Sendable (InodeNumber) -> Bool = { _ in false }
   /// Is told how files grow and are filled, for whoever answers `refusesGrowth`.
   package var promised: PromisedRoom?
   /// The size below which a file may grow regardless of free space.

@@ -17,12 +17,17 @@ extension OverlaySpace {
   }
   /// Copies a page of the base into the overlay, where it is to be seen and holds anything; whether it was copied.
   ///
+  /// With `next`, the base that is to follow, the page is copied exactly if it differs there, even if it holds zeros.
+  ///
   /// - Throws: `.tooLarge` with `isFull` where that would leave less than a quarter of the limit for changes.
-  func keep(_ page: PageID) throws(VolumeError) -> Bool {
+  @discardableResult
+  func keep(_ page: PageID, unlessSameIn next: (any PageSpace)? = nil) throws(VolumeError) -> Bool {
     let (there, base) = state.withLock { ($0.toCopy(page), $0.base) }
     guard let there else { return false }
-    let bytes = try TreeStore.read(base, there).0
-    guard !isZero(bytes) else { return false }
+    let image = try TreeStore.read(base, there).0
+    if let next, try TreeStore.read(next, there).0 == image { return false }
+    let bytes = try store(image)
+    guard bytes != nil || next != nil else { return false }
     return try turn.withLock { _ throws(VolumeError) in
       try state.withLock { state throws(VolumeError) in
         guard state.toCopy(page) == there else { return false }
@@ -39,6 +44,22 @@ extension OverlaySpace {
         return true
       }
     }
+  }
+  /// Copies what is seen of an object in the base below the page `end`, and fails at the `most`th page.
+  func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max) throws(FileSystemError) {
+    var (at, left) = (UInt64(0), most)
+    do throws(VolumeError) {
+      while at < end, let range = try pagesInUse(of: object, from: at), range.lowerBound < end {
+        for index in range.lowerBound..<min(end, range.upperBound) {
+          guard try keep(PageID(object: object, index: index)) else { continue }
+          left -= 1
+          if left == 0 {
+            throw VolumeError(.tooLarge, operation: "keep", isFull: true, detail: "too many pages are retained")
+          }
+        }
+        at = range.upperBound
+      }
+    } catch { throw FileSystemError(error, operation: "follow") }
   }
   /// From now on only these objects are seen in the base, up to a number of pages each; all else must have been kept.
   func follow(_ objects: [ObjectID: UInt64]) {
@@ -88,8 +109,8 @@ extension OverlaySpace {
   /// The bytes of a page that was written here, where it is still the one of `lsn`, and where the base has it.
   func ownBytes(of page: PageID, at lsn: LSN) -> (bytes: [UInt8], there: PageID)? {
     state.withLock { state in
-      guard let found = state.objects[page.object]?.pages[page.index], found.lsn == lsn, let bytes = found.bytes,
-        let object = state.below(page.object)
+      guard let found = state.objects[page.object]?.pages[page.index], found.lsn == lsn,
+        case .memory(let bytes)? = found.bytes, let object = state.below(page.object)
       else { return nil }
       return (bytes, PageID(object: object, index: page.index))
     }

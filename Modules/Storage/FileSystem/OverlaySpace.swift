@@ -2,11 +2,11 @@ public import BorealisCore
 public import BorealisVolume
 import Synchronization
 
-/// A copy-on-write view: pages of a base, with changes of its own on top, in memory, thrown away in the end.
+/// A copy-on-write view: pages of a base, with changes of its own on top, which are thrown away in the end.
 ///
 /// Bounded: a commit that would take it beyond `limit` fails (`VolumeError.isFull`) and changes nothing. The base
 /// should be still, such as a `ReadPointSpace`; where it moves, so does everything that was not changed here.
-/// `ViewFollower` moves it on purpose.
+/// `ViewFollower` and `ViewPreserver` move it on purpose.
 public final class OverlaySpace: WritablePageSpace {
   /// What the overlay holds.
   public struct Statistics: Sendable, Hashable {
@@ -27,9 +27,13 @@ public final class OverlaySpace: WritablePageSpace {
     /// Pages copied here from a base before that was left.
     public var kept: UInt64 = 0
   }
+  enum Contents: Sendable {
+    case memory([UInt8])
+    case spilled(SpillFile.Page)
+  }
   struct Page: Sendable {
     /// Nil: discarded, or nothing but zeros.
-    var bytes: [UInt8]?
+    var bytes: Contents?
     var lsn: LSN
   }
   /// The pages of one object that were changed here.
@@ -71,10 +75,14 @@ public final class OverlaySpace: WritablePageSpace {
   let state: Mutex<State>
   /// Commits one after the other.
   let turn = Mutex<Void>(())
+  private let spill: SpillFile?
 
-  /// An empty overlay.
-  public init(on base: any PageSpace, limit: ByteCount) {
+  /// Creates an empty overlay that keeps its pages in memory.
+  public convenience init(on base: any PageSpace, limit: ByteCount) { self.init(on: base, limit: limit, spill: nil) }
+  /// Creates an empty overlay that keeps its pages in `spill`, or in memory if that is nil.
+  package init(on base: any PageSpace, limit: ByteCount, spill: SpillFile?) {
     state = Mutex(State(base: base))
+    self.spill = spill
     self.limit = limit
     pageSize = base.pageSize
     isStill = base.isStill
@@ -89,17 +97,24 @@ public final class OverlaySpace: WritablePageSpace {
   ///
   /// The LSN of a page that was changed here has its highest bit set: it is none of the volume's.
   public func read(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
-    let (own, below) = state.withLock { state -> (LSN, (PageID, any PageSpace)?) in
-      if let found = state.objects[page.object]?.pages[page.index] {
-        if let bytes = found.bytes { buffer.copyBytes(from: bytes) } else { zero(buffer) }
-        return (found.lsn, nil)
-      }
-      if let below = state.below(page) { return (.zero, (below, state.base)) }
-      zero(buffer)
-      return (.zero, nil)
+    let (own, below) = state.withLock { state -> (Page?, (PageID, any PageSpace)?) in
+      if let found = state.objects[page.object]?.pages[page.index] { return (found, nil) }
+      return (nil, state.below(page).map { ($0, state.base) })
     }
-    guard let (there, base) = below else { return own }
-    return try base.read(there, into: buffer)
+    if let (there, base) = below { return try base.read(there, into: buffer) }
+    switch own?.bytes {
+    case .memory(let bytes)?: buffer.copyBytes(from: bytes)
+    case .spilled(let spilled)?: try spilled.read(into: buffer)
+    case nil: zero(buffer)
+    }
+    return own?.lsn ?? .zero
+  }
+  /// Stores the bytes of a page, and returns nil if they are all zero.
+  func store(_ bytes: [UInt8]?) throws(VolumeError) -> Contents? {
+    // Servers make files grow by writing zeros, long before they write what belongs there.
+    guard let bytes, !isZero(bytes) else { return nil }
+    guard let spill else { return .memory(bytes) }
+    return .spilled(try spill.add(bytes))
   }
   private func zero(_ buffer: UnsafeMutableRawBufferPointer) {
     UnsafeMutableRawBufferPointer(rebasing: buffer[..<pageSize]).initializeMemory(as: UInt8.self, repeating: 0)
@@ -142,12 +157,12 @@ public final class OverlaySpace: WritablePageSpace {
         }
         changed[page] = .some(image)
       }
-      // Servers make files grow by writing zeros, long before they write what belongs there.
-      for (page, image) in changed where image.map(isZero) == true { changed[page] = .some(nil) }
-      return try state.withLock { state throws(VolumeError) in try apply(changed, to: &state) }
+      var stored: [(PageID, Contents?)] = []
+      for (page, image) in changed { stored.append((page, try store(image))) }
+      return try state.withLock { state throws(VolumeError) in try apply(stored, to: &state) }
     }
   }
-  private func apply(_ changed: [PageID: [UInt8]?], to state: inout State) throws(VolumeError) -> LSN {
+  private func apply(_ changed: [(PageID, Contents?)], to state: inout State) throws(VolumeError) -> LSN {
     var after = state.statistics
     for (page, bytes) in changed {
       if let old = state.objects[page.object]?.pages[page.index] { uncount(old, &after) }
@@ -165,12 +180,12 @@ public final class OverlaySpace: WritablePageSpace {
     state.statistics = after
     return lsn
   }
-  func isZero(_ bytes: [UInt8]) -> Bool {
+  private func isZero(_ bytes: [UInt8]) -> Bool {
     bytes.withUnsafeBytes { raw in
       stride(from: 0, to: raw.count, by: 8).allSatisfy { raw.loadUnaligned(fromByteOffset: $0, as: UInt64.self) == 0 }
     }
   }
-  func count(_ bytes: [UInt8]?, _ statistics: inout Statistics) {
+  func count(_ bytes: Contents?, _ statistics: inout Statistics) {
     statistics.bytes += OverlaySpace.noteBytes
     if bytes == nil {
       statistics.discardedPages += 1

@@ -67,31 +67,15 @@ public final class ViewFollower {
         ends[object] = pages(attributes.size)
         known[object] = Source(inode: attributes.inode, object: object, own: attributes.inode)
       } else if !forgotten.contains(attributes.inode) {
-        try keep(object, upTo: pages(attributes.size))
+        try overlay.keep(object, upTo: pages(attributes.size))
       }
     }
-    try keep(TreeStore.object, upTo: treePages)
+    try overlay.keep(TreeStore.object, upTo: treePages)
     overlay.follow(ends)
     followed = known
     isFollowing = true
   }
   private func pages(_ size: UInt64) -> UInt64 { (size + UInt64(files.pageSize) - 1) / UInt64(files.pageSize) }
-  /// Copies what is seen of an object in the base.
-  private func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max) throws(FileSystemError) {
-    var (at, left) = (UInt64(0), most)
-    do throws(VolumeError) {
-      while at < end, let range = try overlay.pagesInUse(of: object, from: at), range.lowerBound < end {
-        for index in range.lowerBound..<min(end, range.upperBound) {
-          guard try overlay.keep(PageID(object: object, index: index)) else { continue }
-          left -= 1
-          if left == 0 {
-            throw VolumeError(.tooLarge, operation: "keep", isFull: true, detail: "too many pages are retained")
-          }
-        }
-        at = range.upperBound
-      }
-    } catch { throw FileSystemError(error, operation: "follow") }
-  }
 
   /// Puts a newer read point below the view.
   ///
@@ -106,7 +90,7 @@ public final class ViewFollower {
     for (object, source) in followed.sorted(by: { $0.key < $1.key }) {
       if try new.object(of: source.inode) == source.object { continue }
       if try files.object(of: source.own) == object {
-        try keep(object, upTo: pages(VolumeFileSystem.fileSizeMax), most: ViewFollower.keptPagesMax)
+        try overlay.keep(object, upTo: pages(VolumeFileSystem.fileSizeMax), most: ViewFollower.keptPagesMax)
       }
       overlay.unfollow(object)
       followed[object] = nil
@@ -162,7 +146,7 @@ public final class ViewFollower {
 
 extension VolumeFileSystem {
   /// All inodes, and the pages of the tree.
-  fileprivate func everything() throws(FileSystemError) -> ([FileAttributes], treePages: UInt64) {
+  func everything() throws(FileSystemError) -> ([FileAttributes], treePages: UInt64) {
     try query("follow") { core throws(FileSystemError) in
       var found: [FileAttributes] = []
       var failure: DecodeError?
@@ -178,7 +162,7 @@ extension VolumeFileSystem {
     }
   }
   /// The object with the data of an inode; nil where there is no such inode, or nothing was written.
-  fileprivate func object(of inode: InodeNumber) throws(FileSystemError) -> ObjectID? {
+  func object(of inode: InodeNumber) throws(FileSystemError) -> ObjectID? {
     do throws(FileSystemError) { return try attributes(of: inode).dataObject } catch {
       guard error.code == .notFound else { throw error }
       return nil

@@ -98,6 +98,7 @@ extension VolumeReader {
     guard phase == .loading || phase == .attached else { return }
     let hadCatalog = phase == .attached
     phase = .attaching
+    changes?.restart(at: nil)
     lastAppliedIsConsistencyPoint = true
     scannedCount = 0
     applicableCount = 0
@@ -168,6 +169,7 @@ extension VolumeReader {
     guard loader.phase == .done else { return }
     phase = .attached
     appliedVDL = loader.readPoint
+    changes?.restart(at: appliedVDL)
     formerCatalogs.purge(pages.readPoints)
     e.events.append(.attached(vdl: appliedVDL))
     e.vdl = appliedVDL
@@ -282,6 +284,7 @@ extension VolumeReader {
     } catch {
       return "received a malformed record: \(error)"
     }
+    changes?.note(header.page, at: header.lsn)
     groups[number].tail.advance(to: header.lsn, points: pages.readPoints)
     appliedVDL = header.lsn
     lastAppliedIsConsistencyPoint = header.isConsistencyPoint

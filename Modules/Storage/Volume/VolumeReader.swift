@@ -61,6 +61,8 @@ public struct VolumeReader: ~Copyable, Sendable {
   var loader = CatalogLoader()
   var pages: PageReads
   var counters = VolumeReaderStatistics()
+  /// Nil until `trackChanges` is called.
+  var changes: ChangedPages?
 
   /// A reader named `instance` that will attach to `writer`.
   public init(
@@ -118,6 +120,17 @@ public struct VolumeReader: ~Copyable, Sendable {
   }
   /// The lowest read point in use.
   public var lowestReadPoint: LSN { pages.readPoints.lowest.map { min($0, appliedVDL) } ?? appliedVDL }
+
+  /// Records from now on which pages the stream changes, for `pagesChanged`.
+  package mutating func trackChanges() {
+    if changes == nil { changes = ChangedPages(since: phase == .attached ? appliedVDL : nil) }
+  }
+  /// Returns all pages that were changed after an open read point, or nil if the stream has had a gap since then.
+  package mutating func pagesChanged(after readPoint: LSN) -> [PageID]? {
+    let lowest = lowestReadPoint
+    changes?.forget(upTo: lowest)
+    return changes?.pages(after: readPoint)
+  }
 
   // MARK: Pages
 

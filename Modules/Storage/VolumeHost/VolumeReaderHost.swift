@@ -237,6 +237,15 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Gives back a read point of `openReadPoint`.
   public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
+  /// Records from now on which pages the stream changes; call it before you open the first read point.
+  package func trackChanges() { reader.withLock { $0.trackChanges() } }
+  /// Returns the pages that were changed after an open read point, or nil if the stream has had a gap since then.
+  ///
+  /// The pages of a discarded object may be missing.
+  package func pagesChanged(after readPoint: LSN) -> [PageID]? {
+    reader.withLock { $0.pagesChanged(after: readPoint) }
+  }
+
   /// The lowest read point in use, which holds back storage's garbage collection; the applied VDL where none is.
   public var lowestReadPoint: LSN { reader.withLock { $0.lowestReadPoint } }
 

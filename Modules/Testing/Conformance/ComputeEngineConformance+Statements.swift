@@ -32,9 +32,11 @@ extension ComputeEngineConformance {
       let connection = try await writer.connect()
       defer { connection.close() }
       let task = Task {
+        // MySQL limits the depth of a recursive query, so the rows come from a join.
+        let (digits, names) = ((0...9).map { "SELECT \($0)" }, (1...12).map { "t\($0)" })
         _ = try await connection.rows(
-          "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2000000000) SELECT count(*) FROM n",
-          parameters: [])
+          "WITH d(i) AS (\(digits.joined(separator: " UNION ALL "))) SELECT max(\(names.map { $0 + ".i" }.joined(separator: " + "))) "
+            + "FROM \(names.map { "d " + $0 }.joined(separator: ", "))")
       }
       try await Task.sleep(for: .milliseconds(100))
       task.cancel()

@@ -5,7 +5,7 @@ public import BorealisComputeEngine
 ///     @Test(arguments: ComputeEngineConformance.checks)
 ///     func conforms(check: ComputeEngineConformance.Check) async throws { try await check.run(MyEngine()) }
 ///
-/// Each check runs on storage nodes in memory of its own. The SQL is what SQLite and PostgreSQL both take.
+/// Each check runs on storage nodes in memory of its own. The SQL is what SQLite, PostgreSQL and MySQL all take.
 public enum ComputeEngineConformance {
   /// One named check.
   public struct Check: Sendable, CustomStringConvertible {

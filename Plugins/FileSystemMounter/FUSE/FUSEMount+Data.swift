@@ -153,7 +153,7 @@ extension FUSEMount {
     guard let refusesGrowth = options.refusesGrowth else { return }
     let size = try files.attributes(of: file).size
     guard end > size else { return }
-    if size >= options.growingFreely.value, refusesGrowth() {
+    if size >= options.growingFreely.value, refusesGrowth(), !options.alwaysGrows(file.inode) {
       throw FileSystemError(.noSpace, operation: operation, inode: file.inode)
     }
     if offset <= size { options.promised?.grew(file.inode, by: size..<end) }

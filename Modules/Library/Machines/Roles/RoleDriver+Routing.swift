@@ -35,9 +35,12 @@ extension RoleDriver {
     ) -> RemoteInstance {
       let remote =
         known.first {
-          ($0.host, $0.name.name, $0.run, $0.role, $0.address)
-            == (peer, instance.name, instance.run, instance.role, instance.address?.value)
+          ($0.host, $0.name.name, $0.run, $0.role) == (peer, instance.name, instance.run, instance.role)
+            && ($0.role == .reader || $0.address == instance.address?.value)
         } ?? RemoteInstance(instance, of: peer, desk, onPosition: onPosition)
+      if remote.note(address: instance.address?.value), let address = remote.address {
+        cluster.tell("reader \(name) now listens on \(address)", .info)
+      }
       remote.note(connections: instance.connections)
       let member = EndpointMember(
         InstanceIdentifier(name), role: remote.role, zone: ZoneID(instance.zone), isAvailable: instance.isAvailable)

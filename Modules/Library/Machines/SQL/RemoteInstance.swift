@@ -9,10 +9,10 @@ final class RemoteInstance: EngineInstance {
     var position: LSN?
     var sessions: Set<UInt64> = []
     var hasEnded = false
+    var address: EngineAddress?
   }
   let name: InstanceIdentifier
   let role: InstanceRole
-  let address: EngineAddress?
   let run: UInt64
   let desk: RPCEndpoint
   /// The desk of its host.
@@ -25,10 +25,9 @@ final class RemoteInstance: EngineInstance {
     _ instance: HostReport.Instance, of host: PeerID, _ desk: RPCEndpoint, onPosition: (@Sendable (LSN) -> Void)? = nil
   ) {
     self.onPosition = onPosition
-    (name, role, address, run) = (
-      InstanceIdentifier(instance.name), instance.role, instance.address?.value, instance.run
-    )
+    (name, role, run) = (InstanceIdentifier(instance.name), instance.role, instance.run)
     (self.host, self.desk) = (host, desk)
+    _ = note(address: instance.address?.value)
   }
 
   var statistics: EngineStatistics { state.withLock { $0.statistics } }
@@ -37,6 +36,14 @@ final class RemoteInstance: EngineInstance {
   /// The numbers of the connections to it.
   var sessions: [UInt64] { state.withLock { $0.sessions.sorted() } }
   var hasEnded: Bool { state.withLock { $0.hasEnded } }
+  var address: EngineAddress? { state.withLock { $0.address } }
+  /// Records where the instance listens, and returns whether that has changed, as when a reader's server is replaced.
+  func note(address: EngineAddress?) -> Bool {
+    state.withLock { state in
+      defer { state.address = address }
+      return state.address != address
+    }
+  }
   func note(connections: Int) { state.withLock { $0.statistics.connections = connections } }
   func note(_ position: LSN) {
     if let onPosition { return onPosition(position) }

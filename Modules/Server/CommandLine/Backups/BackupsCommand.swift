@@ -64,9 +64,9 @@ struct BackupsCommand: ParsableCommand {
       commandName: "commits", abstract: "List the commits around a point in time, with their sizes.",
       discussion: """
         Use this command to find the moment before a mistake: a large update writes many pages, and a dropped \
-        PostgreSQL table frees them. The last column is the point to pass to `at`, `restore` or `backtrack` in order to leave out a \
-        commit and all later ones. These are commits of the volume. With PostgreSQL, one of them can contain several \
-        transactions, a part of a large transaction, or the writes of a checkpoint.
+        table of a database server frees them. The last column is the point to pass to `at`, `restore` or `backtrack` \
+        in order to leave out a commit and all later ones. These are commits of the volume. With a database server, \
+        one of them can contain several transactions, a part of a large transaction, or the writes of a checkpoint.
         """)
     @OptionGroup var source: SourceOptions
     @Option(help: ArgumentHelp("The point in time: \(PointInTimeParser.forms).", valueName: "when"))

@@ -2,11 +2,11 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 
-/// Overrides the PostgreSQL parameters that a cluster takes from a backup.
+/// Overrides the server parameters that a cluster takes from a backup.
 struct ParameterOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Set a PostgreSQL parameter, overriding the original's value. You can repeat this option.",
+      "Set a server parameter, overriding the original's value. You can repeat this option.",
       valueName: "name=value"))
   var parameter: [String] = []
 
@@ -17,12 +17,13 @@ struct ParameterOptions: ParsableArguments {
   }
   /// Sets the parameters; unless the cluster `isLive`, it first disables whatever would act on behalf of the original.
   func apply(to file: inout ClusterFile, isLive: Bool) throws(ControlError) {
-    guard file.engine == "postgresql" else {
+    guard file.engineKind.isServer else {
       guard !parameter.isEmpty else { return }
-      throw ControlError("--parameter applies only to PostgreSQL, and this backup belongs to a SQLite cluster; omit it")
+      throw ControlError(
+        "--parameter applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
     }
     var parameters = file.parameters ?? [:]
-    if !isLive { (parameters["archive_mode"], parameters["max_logical_replication_workers"]) = ("off", "0") }
+    if !isLive { parameters.merge(file.engineKind.copyParameters) { $1 } }
     for text in parameter {
       let name = text.prefix { $0 != "=" }
       parameters[name.lowercased()] = String(text.dropFirst(name.count + 1))
@@ -39,7 +40,7 @@ struct NewClusterOptions: ParsableArguments {
   var readers: Int?
   @Option(
     help: """
-      The port of the cluster (writer) endpoint; the reader endpoint uses the next port (PostgreSQL only). Default: \
+      The port of the cluster (writer) endpoint; the reader endpoint uses the next port (not for SQLite). Default: \
       any free ports, or the original's with --replace.
       """)
   var port: UInt16?
@@ -53,8 +54,8 @@ struct NewClusterOptions: ParsableArguments {
   @OptionGroup var parameters: ParameterOptions
   @Flag(
     help: """
-      Keep the PostgreSQL subscriptions and archive_command of the source cluster active. By default they are \
-      disabled in the new cluster.
+      Keep the source cluster's subscriptions and archive_command (PostgreSQL), or its scheduled events and \
+      replication channels (MySQL and MariaDB), active. By default they are disabled in the new cluster.
       """)
   var live = false
   @Option(

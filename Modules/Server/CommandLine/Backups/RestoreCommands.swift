@@ -116,7 +116,7 @@ struct CloneCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "clone", abstract: "Create a copy-on-write clone of a cluster from its backup.",
     discussion: """
-      The clone reads pages from the backup until it modifies them, and has the original's PostgreSQL parameters. \
+      The clone reads pages from the backup until it modifies them, and has the original's server parameters. \
       Start it with `borealis up`. `borealis detach` makes it independent later.
 
       Examples:

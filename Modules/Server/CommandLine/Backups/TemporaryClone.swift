@@ -2,7 +2,6 @@ import Borealis
 import BorealisArchive
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisPostgreSQL
 import BorealisSQLShell
 import BorealisService
 import BorealisSystem
@@ -47,7 +46,7 @@ struct TemporaryClone {
       guard up.waitForEnd(milliseconds: 10) == nil else {
         throw ControlError(
           "could not start a temporary cluster from the backup:\n" + said.withLock { $0.joined(separator: "\n") }
-            + "\nIf the log names a PostgreSQL parameter, override it with --parameter NAME=VALUE. If it names a "
+            + "\nIf the log names a server parameter, override it with --parameter NAME=VALUE. If it names a "
             + "library or a version, install that on this machine. `borealis backups verify` finds damaged objects.")
       }
     }
@@ -63,22 +62,11 @@ struct TemporaryClone {
       }
       return found
     }
-    var address: [Substring] = []
+    var address: EngineAddress?
     try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
-      if case .status(let status) = reply { address = status.instances.first?.address?.split(separator: ":") ?? [] }
+      if case .status(let status) = reply { address = EngineAddress(reported: status.instances.first?.address) }
     }
-    let environment = [
-      "PGHOST=\(address.first ?? "")", "PGPORT=\(address.last ?? "")", "PGUSER=\(server.engine.options.superuser)",
-      "PGPASSWORD=\(try server.password())",
-    ]
-    let program = Program(
-      path: try PostgreSQLInstallation.find().directory + "/pg_amcheck",
-      arguments: ["--all", "--install-missing", "--heapallindexed"], environment: environment)
-    do throws(SystemError) {
-      _ = try ChildProcess.run(program, milliseconds: 8_640_000, failing: SystemError.self)
-    } catch {
-      return ["\(error)"]
-    }
-    return []
+    guard let address else { throw ControlError("the temporary cluster has no running instance; try again") }
+    return try server.integrityProblems(at: address)
   }
 }

@@ -82,7 +82,7 @@ struct AtCommand: ParsableCommand {
   @Argument(help: "The point in time: \(PointInTimeParser.forms).") var when: String
   @Option(help: "The output format.")
   var mode = ResultFormat.table
-  @Option(help: "The PostgreSQL database to query. It requires psql and the format table or csv. Default: postgres.")
+  @Option(help: "The database to query, as for `borealis sql --database`. It does not apply to SQLite.")
   var database: String?
   @OptionGroup var parameters: ParameterOptions
   @Argument(help: "SQL statements or dot commands to run.") var sql: [String] = []
@@ -91,8 +91,9 @@ struct AtCommand: ParsableCommand {
     let moment = try PointInTime.echoing(when)
     let opened = try source.open(for: moment)
     let point = try opened.resolve(moment)
-    if database != nil, try opened.card().engine == "sqlite" {
-      throw ControlError("--database applies only to PostgreSQL, and this backup belongs to a SQLite cluster; omit it")
+    if database != nil, try !EngineKind.named(opened.card().engine).isServer {
+      throw ControlError(
+        "--database applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
     }
     tell("at \(point.described)")
     try TemporaryClone.with(opened, at: point, readers: 1, parameters) { past in

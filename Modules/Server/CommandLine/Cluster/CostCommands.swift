@@ -49,8 +49,11 @@ struct CostCommand: ParsableCommand {
     let month = tier.amounts(of: Bill(usage.month, prices: book)).total
     let estimate = usage.isTooShortToExtrapolate ? "" : " A full month of this usage would cost \(fixed(month, 2))."
     print("The cluster uses the \(tier == .standard ? "Standard" : "I/O-Optimized") tier.\(estimate)")
-    if file.engine == "postgresql" {
-      print("The write count includes PostgreSQL's WAL and its data pages. Aurora would count only the log.")
+    if let log = file.engineKind.logName {
+      print(
+        "The write count includes \(file.engineKind.title)'s \(log) and its data pages. "
+          + "Aurora would count only the log."
+      )
     }
   }
 }

@@ -12,7 +12,7 @@ struct EndpointCommand: ParsableCommand {
     discussion: """
       A custom endpoint routes connections either to the instances in a list (--static-members) or to all instances \
       except those in a list (--excluded-members). With an exclusion list, instances that you add later join the \
-      endpoint automatically. In a PostgreSQL cluster, a new endpoint immediately gets a port and a DNS name.
+      endpoint automatically. Except with SQLite, a new endpoint immediately gets a port and a DNS name.
 
       Examples:
         borealis endpoint add /srv/orders analytics --static-members demo-2
@@ -54,7 +54,7 @@ struct EndpointCommand: ParsableCommand {
     @Argument(help: "The cluster directory.") var directory: String
     @Argument(help: "The name of the endpoint.") var name: String
     @OptionGroup var members: Members
-    @Option(help: "The port of the endpoint (PostgreSQL only). Default: any free port.") var port: UInt16?
+    @Option(help: "The port of the endpoint (not for SQLite). Default: any free port.") var port: UInt16?
 
     func run() throws {
       let client = try ControlClient(directory: directory)
@@ -125,8 +125,10 @@ struct EndpointCommand: ParsableCommand {
   /// `borealis endpoint connection-string`.
   struct ConnectionString: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "connection-string", abstract: "Print the libpq connection string of a PostgreSQL endpoint.",
+      commandName: "connection-string", abstract: "Print the connection string of an endpoint.",
       discussion: """
+        The string has libpq's format for PostgreSQL, and is a mysql:// URL for MySQL and MariaDB.
+
         In a multi-host cluster, the string lists all hosts, and has timeouts with which a client moves on from a \
         machine that does not respond. It contains no password.
         """)

@@ -8,11 +8,11 @@ import Foundation
 /// What `borealis up` is told of a cluster that is to be made; later `cluster.json` says it.
 struct FirstStartOptions: ParsableArguments {
   @Option(help: "The name of the cluster. Default: demo.") var name: String?
-  @Option(help: "The database engine: sqlite or postgresql. Default: sqlite.") var engine: String?
+  @Option(help: "The database engine: \(EngineKind.names). Default: sqlite.") var engine: String?
   @Option(help: "The number of readers, from 0 to 15. Default: 1.") var readers: Int?
   @Option(
     help: """
-      The port of the cluster (writer) endpoint; the reader endpoint uses the next port (PostgreSQL only). Default: \
+      The port of the cluster (writer) endpoint; the reader endpoint uses the next port (not for SQLite). Default: \
       any free ports.
       """)
   var port: UInt16?
@@ -77,11 +77,15 @@ struct FirstStartOptions: ParsableArguments {
       return known
     }
     if known == nil { try RestoreTarget.checkNoneIsUnfinished(in: directory) }
-    if known == nil, engine ?? "sqlite" == "sqlite", FileManager.default.fileExists(atPath: directory + "/postgresql") {
+    let kind = try EngineKind.named(engine ?? EngineKind.standard.name)
+    let present = EngineKind.all.filter {
+      $0.isServer && FileManager.default.fileExists(atPath: $0.folder(in: directory))
+    }
+    if known == nil, let other = present.first, !present.contains(where: { $0.name == kind.name }) {
       throw ControlError(
         """
-        \(directory) contains a PostgreSQL cluster, but its cluster.json is missing; restore that file, or \
-        specify --engine postgresql and the original --name, --replication and --spares
+        \(directory) contains a \(other.title) cluster, but its cluster.json is missing; restore that file, or \
+        specify --engine \(other.name) and the original --name, --replication and --spares
         """)
     }
     let readers = readers ?? defaultReaders
@@ -93,7 +97,7 @@ struct FirstStartOptions: ParsableArguments {
     file.spares = spares ?? 0
     (file.nodes, file.bundle, file.insecure) = (known?.nodes, known?.bundle, known?.insecure)
     file.region = known?.region
-    file.engine = engine ?? file.engine
+    file.engine = kind.name
     file.isBegun = true
     if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }
     // The first start has failed after it had made the volume, perhaps.
@@ -143,7 +147,7 @@ struct FirstStartOptions: ParsableArguments {
         """
       )
     }
-    if let port, port > 0, known.engine != "sqlite", known.ports?["cluster"] != port {
+    if let port, port > 0, known.engineKind.isServer, known.ports?["cluster"] != port {
       ignored("--port", "stop the cluster and edit \"ports\" in \(ClusterFile.path(in: directory))")
     }
   }

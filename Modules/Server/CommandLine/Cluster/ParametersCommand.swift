@@ -2,18 +2,18 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisService
 import Foundation
 
 /// `borealis parameters`.
 struct ParametersCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "parameters", abstract: "List, set and reset the PostgreSQL parameters of a cluster.",
+    commandName: "parameters", abstract: "List, set and reset the server parameters of a cluster.",
     discussion: """
       Parameters belong to the cluster: run this command on any host or in any Region, and all of them and the \
       backup receive the change. A change is first tried on a temporary server, which takes a few seconds, and is \
-      refused if PostgreSQL does not start with it. Running instances reload what they can. For the other \
+      refused if the server does not start with it. Running instances reload what they can. For the other \
       parameters, this command and `borealis status` show which instances wait for a restart; `borealis failover` \
       restarts all instances.
 
@@ -90,7 +90,9 @@ struct ParametersCommand: ParsableCommand {
     guard let known = try ClusterFile.load(from: directory) else {
       throw ControlError("\(directory) contains no cluster; create one with `borealis up`")
     }
-    guard known.engine != "sqlite" else { throw ControlError("only PostgreSQL clusters have parameters") }
+    guard known.engineKind.isServer else {
+      throw ControlError("only \(EngineKind.serverTitles) clusters have parameters")
+    }
     if action == .reset { noteUnset(changes, ParameterReport(known)) }
     var file = known
     for (name, value) in changes { file.set(ClusterFile.key(ofParameter: name), to: value) }

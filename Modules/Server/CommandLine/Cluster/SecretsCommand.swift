@@ -3,7 +3,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisMachines
-import BorealisPostgreSQL
+import BorealisDatabaseServer
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -12,7 +12,7 @@ import Foundation
 struct SecretsCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "secrets",
-    abstract: "Show when certificates expire, and rotate PostgreSQL's superuser password and certificate authority.",
+    abstract: "Show when certificates expire, and rotate the servers' superuser password and certificate authority.",
     discussion: """
       Run it on any host. The other hosts and Regions and the backup receive a change. For the certificates that the \
       machines use among themselves, see `borealis certs`.
@@ -34,11 +34,11 @@ struct SecretsCommand: ParsableCommand {
         rows += all.enumerated().map { certificateRow([$0 == 0 ? first : others, $1.name], $1.serial, $1.expiry) }
       }
       if case .mutualTLS(let bundle) = file.security(in: directory) { try add(bundle, "bundle", "cluster authority") }
-      let servers = "\(directory)/postgresql/\(file.identifier)"
-      if file.engine != "sqlite" { try add(servers + "/secrets/ca.crt", "PostgreSQL authority", "also trusted") }
+      let (servers, kind) = (file.serverFolder(in: directory), file.engineKind)
+      if kind.isServer { try add(servers + "/secrets/ca.crt", "\(kind.title) authority", "also trusted") }
       for path in file.instances.map({ "\(servers)/\($0.identifier)/certificates/server.crt" }) where Files.exists(path)
       {
-        try add(path, "PostgreSQL server", "")
+        try add(path, "\(kind.title) server", "")
       }
       guard !rows.isEmpty else { return print("The cluster in \(directory) uses no certificates.") }
       print(table(["use", "name", "serial", "expires", "state"], rows).joined(separator: "\n"))
@@ -47,7 +47,7 @@ struct SecretsCommand: ParsableCommand {
 
   struct RotatePassword: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rotate-password", abstract: "Give PostgreSQL's superuser a new password.",
+      commandName: "rotate-password", abstract: "Give the superuser or master user a new password.",
       discussion: """
         The command changes the password in the database and in the file superuser-password of every host. Open \
         connections stay open. The old password is not needed.
@@ -61,7 +61,7 @@ struct SecretsCommand: ParsableCommand {
       try perform(SecretOperation.rotate(password: stdin ? readLine() ?? "" : nil), in: directory)
       print(
         """
-        The superuser has a new password, which is in \(directory)/postgresql/\(file.identifier)/secrets/superuser-password.
+        The superuser has a new password, which is in \(file.serverFolder(in: directory))/secrets/superuser-password.
         Keep a copy outside the cluster, because a restore needs it to recover the secrets from the backup.
         """)
     }
@@ -69,7 +69,7 @@ struct SecretsCommand: ParsableCommand {
 
   struct RotateAuthority: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "rotate-authority", abstract: "Replace the certificate authority of PostgreSQL's servers.",
+      commandName: "rotate-authority", abstract: "Replace the certificate authority of the database servers.",
       discussion: """
         The step start adds a new authority to ca.crt; give that file to all clients. The step switch makes the \
         running servers use certificates of the new authority. The step finish removes the old one from ca.crt; give \
@@ -79,7 +79,7 @@ struct SecretsCommand: ParsableCommand {
     @Argument(help: "The step to take.") var step: RotationStep
 
     func run() throws {
-      let path = "\(directory)/postgresql/\(try load(directory).identifier)/secrets/ca.crt"
+      let path = try load(directory).serverFolder(in: directory) + "/secrets/ca.crt"
       try perform(SecretOperation.rotate(authority: step.rawValue), in: directory)
       switch step {
       case .start: print("\(path) has both authorities. Give it to all clients, and then run the step switch.")

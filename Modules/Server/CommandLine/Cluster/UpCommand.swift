@@ -2,7 +2,6 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisPostgreSQL
 import BorealisRouter
 import BorealisService
 import BorealisSystem
@@ -18,8 +17,8 @@ struct UpCommand: AsyncParsableCommand {
       Options that define the cluster apply only when it is created. The backup options, --reader-scaling and \
       --tier apply whenever you specify them, and are saved.
 
-      With --engine postgresql, each instance is a server of the installed PostgreSQL that runs on a mount of the \
-      volume.
+      With --engine postgresql, mysql or mariadb, each instance is a process of the installed database server that \
+      runs on a mount of the volume.
 
       With --storage, the volume and cluster.json are stored in Ceph. If this process fails or stops responding, \
       run the same command with a new directory on another machine to take over the cluster. The takeover is \
@@ -67,7 +66,7 @@ struct ServiceOptions: ParsableArguments {
   #if Router
     @Option(
       help: """
-        How endpoints forward connections to PostgreSQL instances: kernel (requires Linux and root, and is as fast \
+        How endpoints forward connections to database servers: kernel (requires Linux and root, and is as fast \
         as a direct connection), relay (through this process), or automatic (kernel if possible). This setting is \
         not saved. Default: automatic.
         """) var forwarding: Forwarding?
@@ -80,7 +79,7 @@ struct ServiceOptions: ParsableArguments {
     help: ArgumentHelp(
       "Append the load to a trace file every second, for use with `borealis capacity`.", valueName: "file"))
   var recordLoad: String?
-  @Flag(help: "Print the complete PostgreSQL server logs instead of only the failures.") var verbose = false
+  @Flag(help: "Print the complete database server logs instead of only the failures.") var verbose = false
 
   /// The names of the settings that these options specify, which a new directory does not take from the cluster.
   private var givenSettings: Set<String> {
@@ -117,7 +116,7 @@ struct ServiceOptions: ParsableArguments {
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
-        if file.engine == "sqlite" { tellUnused(forServers, file, in: directory) }
+        if !file.engineKind.isServer { tellUnused(forServers, file, in: directory) }
         return file
       }
     } catch let error as ControlError where error.reason == .taken {
@@ -130,7 +129,8 @@ struct ServiceOptions: ParsableArguments {
     let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
     for option in options + parameters {
       LineWriter.errors.add(
-        "warning: \(option) applies only to PostgreSQL and is ignored, because SQLite runs inside this process")
+        "warning: \(option) applies only to \(EngineKind.serverTitles) and is ignored, because "
+          + "SQLite runs inside this process")
     }
   }
 }

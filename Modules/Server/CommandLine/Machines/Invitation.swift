@@ -17,18 +17,15 @@ struct Invitation: Codable, Equatable {
     func at(_ port: UInt16) -> String { TCPAddress(host: address, port: port).description }
   }
   private static let mark = "borealis-invitation "
-  /// The ports of the storage nodes, the host, etcd's clients and its members, and of a server engine's writer
-  /// endpoint.
-  static let (node, host, etcd, etcdPeers, endpoint): (UInt16, UInt16, UInt16, UInt16, UInt16) = (
-    7400, 7401, 7402, 7403, 5432
-  )
+  /// The ports of the storage nodes, the host, and etcd's clients and members.
+  static let (node, host, etcd, etcdPeers): (UInt16, UInt16, UInt16, UInt16) = (7400, 7401, 7402, 7403)
 
   /// 2 if release 0.2.0 would misread the file, and otherwise 1.
   var format = 1
   var cluster: String
   var engine: String
   var backupTo: String?
-  /// Further names for the certificates of PostgreSQL's servers.
+  /// Further names for the certificates of the database servers.
   var serverNames: [String]?
   var machines: [Machine]
   /// The name of the one that is invited.
@@ -67,9 +64,7 @@ struct Invitation: Codable, Equatable {
         "specify three machines with different names and addresses, for example a=10.0.0.1 b=10.0.0.2 c=10.0.0.3; "
           + "a further machine needs --zone with the name of one of the first three")
     }
-    guard ["sqlite", "postgresql"].contains(engine) else {
-      throw ControlError("unknown engine '\(engine)'; use sqlite or postgresql")
-    }
+    _ = try EngineKind.named(engine)
     guard (backupTo ?? "").allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-?=&+".contains($0)) }) else {
       throw ControlError("the backup destination may contain only letters, digits and / : . _ - ? = & +")
     }
@@ -90,11 +85,12 @@ struct Invitation: Codable, Equatable {
         file.setOptions(["--etcd": etcdMachines.map { $0.at(Self.etcd) }.joined(separator: ",")], in: variable)
       }
     }
-    let isServer = engine != "sqlite"
+    let port = (try? EngineKind.named(engine))?.defaultPort.map { file.option("--port", in: "HOST_OPTIONS") ?? "\($0)" }
     file.setOptions(
       [
-        "--host-name": own.name, "--zone": own.zone, "--listen": own.at(Self.host), "--engine": isServer ? engine : nil,
-        "--port": isServer ? file.option("--port", in: "HOST_OPTIONS") ?? "\(Self.endpoint)" : nil,
+        "--host-name": own.name, "--zone": own.zone, "--listen": own.at(Self.host),
+        "--engine": port == nil ? nil : engine,
+        "--port": port,
         "--backup-to": backupTo, "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
       ], in: "HOST_OPTIONS")
     applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations)

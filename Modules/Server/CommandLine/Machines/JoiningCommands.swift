@@ -37,7 +37,7 @@ struct CertsCommand: ParsableCommand {
   var machines: [String] = []
   @Option(help: "The zone of a further machine, for `borealis machine add`.") var zone: String?
   @Option(help: "The cluster's name. Default: demo.") var name: String?
-  @Option(help: "The SQL engine: sqlite or postgresql. Default: sqlite.") var engine: String?
+  @Option(help: "The SQL engine: \(EngineKind.names). Default: sqlite.") var engine: String?
   @Option(
     help: ArgumentHelp(
       "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
@@ -171,7 +171,8 @@ struct CertsCommand: ParsableCommand {
       if creates || !changesOptions { return nil }
       throw ControlError("\(directory) describes no machines to which the options could apply")
     }
-    var cluster = known ?? Invitation(cluster: name ?? "demo", engine: "sqlite", machines: [], machine: "")
+    var cluster =
+      known ?? Invitation(cluster: name ?? "demo", engine: EngineKind.standard.name, machines: [], machine: "")
     guard given.isEmpty || name ?? cluster.cluster == cluster.cluster else {
       throw ControlError("\(directory) belongs to cluster '\(cluster.cluster)'; omit --name, or use another directory")
     }

@@ -50,12 +50,12 @@ struct NodesOptions: ParsableArguments {
   }
 }
 
-/// The further names in the certificates of PostgreSQL's servers.
+/// The further names in the certificates of the database servers.
 struct ServerNamesOption: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      Further host names or IP addresses for PostgreSQL's certificates, such as that of a load balancer, \
+      Further host names or IP addresses for the servers' certificates, such as that of a load balancer, \
       comma-separated, or "none". The names of all machines are always included.
       """, valueName: "names"))
   var serverNames: String?

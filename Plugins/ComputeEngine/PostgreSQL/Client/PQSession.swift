@@ -1,51 +1,11 @@
 import BorealisComputeEngine
 import BorealisCore
 import CBorealisPQ
-import Synchronization
 import BorealisSystem
 
 /// A connection of libpq, for the one thread that uses it: every call blocks.
-final class PQSession: SQLSession {
-  /// Cuts the network below a connection, from any thread: the call under way fails at once.
-  final class Cutter: Sendable {
-    private struct State: Sendable {
-      /// A second descriptor of the socket: libpq closes its own when it likes, and the number may then be another
-      /// file's.
-      var socket: Int32 = -1
-      var isCut = false
-    }
-    private let state = Mutex(State())
-    deinit { forget() }
-
-    func follow(_ socket: Int32) {
-      state.withLock { state in
-        if state.socket >= 0 { Self.end(state.socket) }
-        state.socket = fcntl(socket, F_DUPFD_CLOEXEC, 3)
-        if state.isCut { shutdown(state.socket, Int32(SHUT_RDWR)) }
-      }
-    }
-    func forget() {
-      state.withLock { state in
-        if state.socket >= 0 { Self.end(state.socket) }
-        state.socket = -1
-      }
-    }
-    private static func end(_ descriptor: Int32) {
-      #if canImport(Glibc)
-        _ = Glibc.close(descriptor)
-      #elseif canImport(Musl)
-        _ = Musl.close(descriptor)
-      #else
-        _ = Darwin.close(descriptor)
-      #endif
-    }
-    func cut() {
-      state.withLock { state in
-        state.isCut = true
-        if state.socket >= 0 { shutdown(state.socket, Int32(SHUT_RDWR)) }
-      }
-    }
-  }
+final class PQSession: ServerSession {
+  typealias Cutter = SocketCutter
 
   /// Removes from this process's environment what libpq would take from there and cannot be told otherwise.
   ///
@@ -265,24 +225,7 @@ final class PQSession: SQLSession {
         values: columns.indices.map { PQValues.value(result, row, Int32($0), columns[$0].type) })
     }
   }
-
-  /// Runs `body` as one transaction: it is committed, or, where `body` throws, rolled back.
-  func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
-    guard !isInTransaction else {
-      throw SQLError(
-        .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
-    }
+  func begin(_ kind: TransactionKind) throws(SQLError) {
     _ = try execute(kind == .read ? "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY" : "BEGIN", parameters: [])
-    // The end of what only reads has no outcome that could be unknown.
-    let wasReadOnly = isReadOnly
-    isReadOnly = wasReadOnly || kind == .read
-    defer { isReadOnly = wasReadOnly }
-    let value: T
-    do { value = try body(self) } catch {
-      if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
-      throw error
-    }
-    _ = try execute("COMMIT", parameters: [])
-    return value
   }
 }

@@ -150,15 +150,6 @@ extension VolumeFileSystem {
     }
     return found
   }
-  /// All entries of a directory.
-  func all(of directory: InodeNumber) throws(FileSystemError) -> [DirectoryEntry] {
-    var found: [DirectoryEntry] = []
-    while true {
-      let more = try list(directory, after: found.last?.cookie ?? 0)
-      if more.isEmpty { return found }
-      found += more
-    }
-  }
   /// The files of the log, by their names.
   fileprivate func logSegments() throws(FileSystemError) -> [(name: [UInt8], inode: InodeNumber)] {
     let data = try lookup(ServedDatabase.folder, in: .root).inode

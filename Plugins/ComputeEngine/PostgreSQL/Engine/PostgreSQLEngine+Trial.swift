@@ -11,7 +11,7 @@ extension PostgreSQLEngine {
   /// - Throws: `.refusedParameter` with PostgreSQL's explanation, or another code if the check could not be made.
   package func check(parameters: [String: String], of cluster: String) throws(PostgreSQLError) {
     for (name, value) in parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
-    let running = self.parameters.servers
+    let running = servers
     if running.contains(where: { $0.configuration.parameters == parameters }) { return }
     let path = "\(directory)/\(cluster)/.trial"
     SystemFiles.removeAll(path)
@@ -38,7 +38,7 @@ extension PostgreSQLEngine {
 
   /// Creates an empty database below `path`, and returns the configuration of a server for it.
   private func trialConfiguration(in path: String, of cluster: String) throws(PostgreSQLError) -> ServerConfiguration {
-    let version = directories.version(of: cluster)
+    let version = notes.version(of: cluster)
     let places = [try PostgreSQLInstallation.find(version: version == 0 ? nil : version, in: options.places).directory]
     let password = (0..<3).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }.joined()
     // The server runs as the cluster's own do, so it can load the same files and is as isolated as they are.

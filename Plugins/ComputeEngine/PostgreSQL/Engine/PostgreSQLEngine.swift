@@ -12,11 +12,12 @@ public struct PostgreSQLEngine: ComputeEngine {
   public let directory: String
   /// The options of the engine.
   public let options: PostgreSQLOptions
-  let mounter: any FileSystemMounter
-  let directories: EngineDirectories
+  package let mounter: any FileSystemMounter
+  package let directories: ServerDirectories
+  let notes: ClusterNotes
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
-  let liveNames = LiveNames()
+  package let liveNames = LiveNames()
 
   /// Creates the engine without accessing the disk.
   ///
@@ -30,7 +31,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   public init(
     at directory: String, mounter: any FileSystemMounter, options: PostgreSQLOptions = PostgreSQLOptions()
   ) throws(PostgreSQLError) {
-    for (name, value) in options.parameters.sorted(by: { $0.key < $1.key }) { try ServerParameter.check(name, value) }
+    parameters = try LiveParameters(options.parameters, check: ServerParameter.check)
     guard options.superuser != ClusterRole.name else {
       throw PostgreSQLError(
         .refusedParameter, "superuser",
@@ -44,7 +45,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     self.mounter = mounter
     self.options = options
     directories = EngineDirectories(directory)
-    parameters = LiveParameters(options.parameters)
+    notes = ClusterNotes(directories)
   }
   /// The name of the engine, `postgresql`.
   public var name: String { "postgresql" }
@@ -70,7 +71,7 @@ public struct PostgreSQLEngine: ComputeEngine {
     }
     let verifier = try session.verifier(of: password, for: ClusterRole.name)
     try ClusterRole.make(verifier, on: session)
-    directories.note(verifier: verifier, of: cluster)
+    notes.note(verifier: verifier, of: cluster)
   }
   /// Returns the path of the file with a cluster's superuser password, which only its owner can read.
   public func passwordFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/superuser-password" }
@@ -85,15 +86,31 @@ public struct PostgreSQLEngine: ComputeEngine {
   }
 }
 
-extension PostgreSQLEngine: SecretKeepingEngine {
-  package func secrets(of cluster: String) -> ServerSecrets { ServerSecrets(in: "\(directory)/\(cluster)") }
+extension PostgreSQLEngine: DatabaseServerEngine {
+  package var serverOptions: any ServerOptions { options }
+  /// The servers that are running.
+  var servers: [PostgreSQLServer] { parameters.servers.compactMap { $0 as? PostgreSQLServer } }
+
+  /// Returns a password, which is generated if `wanted` is nil, and the statement that gives it to the superuser.
+  ///
+  /// The statement contains only a SCRAM verifier, so that the password appears in no log.
+  package func passwordChange(to wanted: String?) throws(SQLError) -> (password: String, statement: String) {
+    guard let server = servers.first else {
+      throw SQLError(.engine, "no server is running in this directory; `borealis status` shows why")
+    }
+    let (password, name) = (wanted ?? ServerDirectories.randomPassword(), options.superuser)
+    let session = try PQSession(server.ownTarget(for: .role))
+    defer { session.close() }
+    let verifier = try session.verifier(of: password, for: name)
+    return (password, "ALTER ROLE \"\(name.replacing("\"", with: "\"\""))\" PASSWORD '\(verifier)'")
+  }
 
   package func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? {
     var target = ConnectionTarget(
       host: address.host, port: address.port, user: options.superuser, password: password,
       security: certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue
-    ).orElse(directories.databases(of: cluster), version: directories.version(of: cluster))
+    ).orElse(notes.databases(of: cluster), version: notes.version(of: cluster))
     // A server checks the password before the database, so one attempt is enough.
     target.otherDatabases = []
     do throws(SQLError) { try PQSession(target).close() } catch {

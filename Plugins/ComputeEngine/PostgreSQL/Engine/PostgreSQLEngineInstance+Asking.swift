@@ -78,7 +78,7 @@ extension PostgreSQLEngineInstance {
   private func newProbe(_ attachment: Attachment, _ timeoutMilliseconds: UInt64) async throws(SQLError)
     -> SessionThread?
   {
-    guard !engine.directories.isHomeless(cluster) else { return nil }
+    guard !engine.notes.isHomeless(cluster) else { return nil }
     let server = attachment.database.server
     let attempt = state.withLock { state in
       if let known = state.own.attempt, known.server === server { return known.result }
@@ -99,7 +99,7 @@ extension PostgreSQLEngineInstance {
     defer { state.withLock { if $0.own.attempt?.server === server { $0.own.attempt = nil } } }
     let new: SessionThread
     do throws(SQLError) { new = try await connectProbe(server, timeoutMilliseconds: Self.attemptMilliseconds) } catch {
-      if error.isAnswer, error.code != .tooManyConnections { engine.directories.noteHomeless(cluster) }
+      if error.isAnswer, error.code != .tooManyConnections { engine.notes.noteHomeless(cluster) }
       return .failure(error)
     }
     // A connection that is not kept closes when the checks that waited for it have released it.
@@ -148,7 +148,7 @@ extension PostgreSQLEngineInstance {
   }
   private func answer(of server: PostgreSQLServer, to sql: String) async -> Result<[SQLRow], SQLError> {
     let target = server.ownTarget(for: .health).orElse(
-      engine.directories.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
+      engine.notes.databases(of: cluster).filter { $0 != PostgreSQLServer.ownDatabase },
       version: server.installation.version)
     var result: Result<[SQLRow], SQLError>
     do throws(SQLError) {

@@ -99,7 +99,7 @@ extension PostgreSQLEngineInstance {
   func reserveSession(_ server: PostgreSQLServer, anywhere: Bool = false) async {
     var target = server.ownTarget(for: .handover)
     if anywhere {
-      target = target.orElse(engine.directories.databases(of: cluster), version: server.installation.version)
+      target = target.orElse(engine.notes.databases(of: cluster), version: server.installation.version)
     }
     let session = try? await SessionThread.connect(target, instance: identifier.name, timeoutMilliseconds: 10_000)
     guard let session else { return }

@@ -92,9 +92,9 @@ extension PostgreSQLEngineInstance {
     }
     guard isDue, let rows = try? await ask(ClusterRole.verifierQuery, timeoutMilliseconds) else { return }
     if let names = try? await ask(Self.databaseQuery, timeoutMilliseconds) {
-      engine.directories.note(databases: names.compactMap { try? $0.get(0, as: String.self) }, of: cluster)
+      engine.notes.note(databases: names.compactMap { try? $0.get(0, as: String.self) }, of: cluster)
     }
-    if let known = engine.directories.verifier(of: cluster), rows.first?[0] == .text(known) { return }
+    if let known = engine.notes.verifier(of: cluster), rows.first?[0] == .text(known) { return }
     state.withLock { $0.own.isMendingRole = true }
     Task { [weak self, engine, cluster, identifier] in
       let session = try? await SessionThread.connect(
@@ -200,7 +200,7 @@ extension PostgreSQLEngineInstance {
       host: writer.host, port: writer.port, user: database.server.configuration.login.user,
       password: database.server.configuration.login.password,
       security: authority.map { .verified(authority: $0) } ?? .plain, application: OwnConnection.position.rawValue
-    ).orElse(engine.directories.databases(of: cluster), version: database.server.installation.version)
+    ).orElse(engine.notes.databases(of: cluster), version: database.server.installation.version)
     let (own, name) = (database.server.ownTarget(for: .position), identifier.name)
     let (isVisible, showsAll) = await onThread { () -> (Bool, Bool) in
       do throws(SQLError) {

@@ -8,7 +8,12 @@ extension PostgreSQLEngineInstance {
   /// The processor time of the server and its mount; its `shared_buffers`, and what its processes have for themselves.
   public func measure() async -> EngineUsage {
     guard let server = attachment()?.database.server else { return EngineUsage() }
-    return await onThread { server.meter.withLock { $0.measure(server.pid, server.configuration) } }
+    return await onThread {
+      let (threads, bounds) = (server.configuration.mountThreads(), server.configuration.bounds)
+      return server.meter.withLock {
+        $0.measure(server.pid, mountThreads: threads, sharedBytes: UInt64(bounds.sharedMebibytes) << 20)
+      }
+    }
   }
 
   /// Whether a client of another process is connected or logging in, or the server is doing work of its own.

@@ -13,7 +13,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     let generation: AttachmentGeneration
   }
   /// What the instance keeps about its server, beside what `InstanceState` keeps for every engine.
-  struct ServerState: Sendable {
+  struct ServerState: ServerInstanceState {
     var role = InstanceRole.reader
     /// Where it listens; kept while it is given other storage.
     var address: EngineAddress?
@@ -72,7 +72,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     cluster = start.cluster
     onLog = start.onLog
     onWait = start.onWait
-    onKill = start.onKill
+    onKill = { [onEvent = start.onEvent] in onEvent("instanceKilled", .warning, $0) }
     state = InstanceState(start, own: ServerState())
   }
   deinit { terminate() }
@@ -127,10 +127,10 @@ public final class PostgreSQLEngineInstance: EngineInstance {
 
   /// A new connection, as the superuser, to the database `postgres`; to `template1` where that does not exist.
   public func connect() async throws(SQLError) -> any SQLConnection {
-    try state.admitConnection()
-    let connection = PostgreSQLConnection(self)
-    do throws(SQLError) { try await connection.open() } catch { throw connection.told(error, isTerminated) }
-    return connection
+    try await ServerConnection(to: self, state) { [identifier] attachment, onCommitSent throws(SQLError) in
+      try await SessionThread.connect(
+        attachment.database.server.ownTarget(), instance: identifier.name, onCommitSent: onCommitSent)
+    }
   }
 
   // MARK: Its end
@@ -206,14 +206,6 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   }
   /// Plays a fault; the next commit is the next one of a connection of this process.
   public func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
-  /// A commit was sent to the server, and its answer not looked at.
-  func commitSent() {
-    let fires = state.withLock { state in
-      defer { state.isArmed = false }
-      return state.isArmed
-    }
-    if fires { terminate() }
-  }
 
   /// Takes a size outside of its bounds for new bounds.
   public func resize(to capacity: InstanceCapacity) async { state.withLock { $0.resize(to: capacity) } }

@@ -101,7 +101,7 @@ public struct PostgreSQLOptions: Sendable {
   /// servers' keys.
   public var serviceUser = "postgres" { didSet { hasServiceUser = true } }
   /// Whether `serviceUser` was assigned.
-  private(set) var hasServiceUser = false
+  package private(set) var hasServiceUser = false
   /// The time without progress after which a writer that is shutting down is killed.
   ///
   /// A shutdown that makes progress may take any time. A pause applies this timeout only when a client, a change or

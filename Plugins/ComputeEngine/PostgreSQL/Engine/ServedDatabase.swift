@@ -46,7 +46,7 @@ final class ServedDatabase: Sendable {
     order.prepareWriter(storage)
     let view: View
     do throws(FileSystemError) { view = try View(storage) { order.engine.options.overlayLimit } } catch {
-      throw order.error(error, storage)
+      throw EngineError(error, starting: order.instance, on: storage)
     }
     let path = order.engine.directories.claim(order.cluster, order.instance, order.engine.mounter)
     let directories = order.engine.directories
@@ -55,11 +55,7 @@ final class ServedDatabase: Sendable {
       let account = try directories.account(of: order.cluster, order.engine.options, order.engine.mounter)
       let isNew = try view.prepare(account?.named)
       // Somebody has changed the engine's name: an empty server would start beside the data.
-      if isNew, let other = try? view.files.attributes(at: "/main.db"), other.size > 0 {
-        throw PostgreSQLError(
-          .unusableData, "the volume of \(order.cluster)",
-          "contains a SQLite database (/main.db); start this cluster with the sqlite engine")
-      }
+      if isNew { try order.engine.checkVolume(view.files, of: order.cluster, isFreeFor: Self.folder) }
       // What a reader writes is in its overlay, which has a limit of its own.
       let onWait = order.onWait
       let promised = PromisedRoom(pageSize: view.files.pageSize)
@@ -81,7 +77,7 @@ final class ServedDatabase: Sendable {
     } catch {
       mounted?.abort()
       directories.release(path)
-      throw order.error(error, storage)
+      throw EngineError(error, starting: order.instance, on: storage)
     }
     self.storage = storage
     files = view.files

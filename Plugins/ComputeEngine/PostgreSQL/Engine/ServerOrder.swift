@@ -17,11 +17,6 @@ struct ServerOrder: Sendable {
 
   /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
-  /// Threads of a mount: a server that recovers asks for many pages at once.
-  ///
-  /// With more, each request wakes another thread; with 40, the checkpoint that ends a recovery took most of its time
-  /// for that.
-  private static let mountThreads = 8
   /// How far behind its writer a reader of the volume may be, in milliseconds.
   private static let lagMilliseconds: UInt64 = 20
 
@@ -45,7 +40,7 @@ struct ServerOrder: Sendable {
     ConnectionTarget(
       host: writer.host, port: writer.port, user: login.user, password: login.password, security: security,
       application: use.rawValue
-    ).orElse(engine.directories.databases(of: cluster), version: engine.directories.version(of: cluster))
+    ).orElse(engine.notes.databases(of: cluster), version: engine.notes.version(of: cluster))
   }
   /// What moves a reader's view; nil for a writer.
   func upkeep(
@@ -68,7 +63,7 @@ struct ServerOrder: Sendable {
     throws
   {
     let (options, password) = (engine.options, try engine.directories.password(of: cluster))
-    try checkRoom()
+    try engine.checkRoom(of: cluster, mebibytes: Self.newDatabaseMebibytes)
     onWait("initdb to create the database")
     // Other servers may run under the account that `initdb` uses.
     try account?.restrict(directory)
@@ -88,31 +83,17 @@ struct ServerOrder: Sendable {
     _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
     refusesLinks: @escaping @Sendable () -> Bool
   ) throws -> any MountedFileSystem {
-    let path = directory + "/data-mount"
-    if !SystemFiles.exists(path) || SystemFiles.names(in: path).isEmpty {
-      // Left as it is where something is mounted there: that is the mounter's to clean away.
-      try? SystemFiles.makeDirectory(path, mode: 0o755)
+    try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
+      options.wholeBlocks = DataLayout.wholeBlocks
+      options.refusesLinks = refusesLinks
+      // A reader's, too: they need no room in its overlay.
+      var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
+      if let room = GrowthLimit(engine.options, promised: limit?.promised) {
+        room.begin()
+        scratch.refusesGrowth = { room.refusesGrowth }
+      }
+      options.scratch = scratch
     }
-    var options = MountOptions()
-    options.source = "borealis:\(cluster)"
-    options.allowsOtherUsers = owners != nil
-    options.ownerMapping = owners
-    options.wholeBlocks = DataLayout.wholeBlocks
-    options.threads = Self.mountThreads
-    options.refusesLinks = refusesLinks
-    // A reader's, too: they need no room in its overlay.
-    var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
-    if let room = GrowthLimit(engine.options, promised: limit?.promised) {
-      room.begin()
-      scratch.refusesGrowth = { room.refusesGrowth }
-    }
-    options.scratch = scratch
-    if let limit {
-      options.capacity = engine.options.freeSpace
-      options.refusesGrowth = { limit.refusesGrowth }
-      options.promised = limit.promised
-    }
-    return try engine.mounter.mount(files, at: path, options: options)
   }
 
   /// Starts the server; `isNew` says that the database has just been created.
@@ -124,42 +105,27 @@ struct ServerOrder: Sendable {
     let data = "\(mount.path)/\(ServedDatabase.folder)"
     let password = try engine.directories.password(of: cluster)
     if let warning = account?.warning { onLog("[\(getpid())] borealis WARNING:  \(warning)") }
-    var certificates: ServerCertificates?
-    let fixed = options.addresses[instance]
-    var last: PostgreSQLError?
-    // Between the look for a free port and the server's own use of it somebody else may take it.
-    var taken: [EngineAddress] = []
-    for _ in 0..<max(3, options.ports?.count ?? 0) {
-      let address = try fixed ?? engine.directories.address(of: cluster, instance, options, taken: taken)
-      taken.append(address)
-      if case .ownAuthority = options.encryption {
-        certificates = try engine.certificates(of: cluster, instance, at: address, account)
-      }
+    return try engine.withAddress(of: cluster, instance) { error in
+      error.detail.contains("could not bind") && error.detail.contains("Address already in use")
+    } start: { address in
       var configuration = ServerConfiguration(
         instance, dataDirectory: data, runDirectory: path, address: address, password: password.text)
-      configuration.certificates = certificates
+      if case .ownAuthority = options.encryption {
+        configuration.certificates = try engine.certificates(of: cluster, instance, at: address, account)
+      }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
-      do throws(PostgreSQLError) {
-        let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {
-          !storage.hasEnded
-        }
-        engine.directories.note(version: server.installation.version, of: cluster)
-        if isNew || password.isNew, case .writer = storage {
-          try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
-          engine.directories.passwordIsSet(of: cluster)
-        }
-        engine.parameters.add(server)
-        return (server, certificates)
-      } catch {
-        last = error
-        guard fixed == nil, error.detail.contains("could not bind"), error.detail.contains("Address already in use")
-        else {
-          throw error
-        }
+      let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {
+        !storage.hasEnded
       }
+      engine.notes.note(version: server.installation.version, of: cluster)
+      if isNew || password.isNew, case .writer = storage {
+        try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
+        engine.directories.passwordIsSet(of: cluster)
+      }
+      engine.parameters.add(server)
+      return (server, configuration.certificates)
     }
-    throw last ?? PostgreSQLError(.notStarted, "instance \(instance)", "no free port is available")
   }
   /// Fills in what the options, the volume's files and the instance's role say of a server.
   private func complete(
@@ -179,7 +145,7 @@ struct ServerOrder: Sendable {
     configuration.onLog = onLog
     configuration.onWait = onWait
     configuration.hasOwnTablespaces = try !isNew && files.hasOwnTablespaces()
-    configuration.databases = { [engine, cluster] in engine.directories.databases(of: cluster) }
+    configuration.databases = { [engine, cluster] in engine.notes.databases(of: cluster) }
     configuration.mountThreads = { [weak mount] in mount?.threads ?? [] }
     configuration.readData = { name in
       let file = try? files.file(at: "/\(ServedDatabase.folder)/\(name)")
@@ -198,16 +164,6 @@ struct ServerOrder: Sendable {
   /// What one copy of a new database takes, with its log and what the storage nodes reserve, in MiB.
   private static let newDatabaseMebibytes: UInt64 = 128
 
-  /// Refuses a new database where it would not fit: the first flush would wait for room without a word.
-  private func checkRoom() throws(PostgreSQLError) {
-    guard let free = engine.options.freeSpace.map({ $0().free.value >> 20 }), free < Self.newDatabaseMebibytes else {
-      return
-    }
-    throw PostgreSQLError(
-      .notStarted, "the database of \(cluster)",
-      "a new database needs \(Self.newDatabaseMebibytes) MiB per copy, but only \(free) MiB is available; "
-        + "free up disk space, or choose another directory")
-  }
   /// Makes the cluster's own role in a new database, before there are readers.
   ///
   /// - Parameter superuser: the superuser's password, where the database came from elsewhere and has another one; else
@@ -226,23 +182,6 @@ struct ServerOrder: Sendable {
     } catch {
       server.terminate()
       throw PostgreSQLError(.notStarted, "the roles of \(cluster)", "could not set their passwords: \(error)")
-    }
-  }
-
-  /// An error in the terms of the seam.
-  func error(_ error: any Error, _ storage: EngineStorage) -> EngineError {
-    if case .writer(let volume) = storage, volume.isFenced {
-      return EngineError(.fenced, instance, "another writer has opened the volume: \(error)")
-    }
-    switch error {
-    case let error as EngineError: return error
-    case let error as FileSystemError:
-      return EngineError(
-        error.volumeError == nil ? .unusableStorage : .volume, instance, "could not access the volume's files: \(error)"
-      )
-    case let error as PostgreSQLError:
-      return EngineError(error.code == .unusableData ? .unusableStorage : .cannotStart, instance, "\(error)")
-    default: return EngineError(.cannotStart, instance, "\(error)")
     }
   }
 }

@@ -3,7 +3,7 @@ import BorealisCore
 /// How the room that tables leave for the log is shared out among those who keep log.
 struct LogRoom: Sendable {
   /// Of all the room, what tables leave for the log at most; and replication slots may keep as much besides.
-  static let part: UInt64 = 16
+  private static let part = GrowthLimit.logPart
   /// What the log needs where there is enough room.
   private static let (checkpointsMax, readersMax): (UInt64, UInt64) = (512, 256)
   /// The least, in MiB: a checkpoint has two segments of 16 MiB, and a reader is a moment behind.

@@ -134,7 +134,7 @@ package final class PostgreSQLServer: Sendable {
     process.signal(SIGHUP)
   }
   /// Has the server read its certificate again; open connections are not affected.
-  func reloadCertificate() { process.signal(SIGHUP) }
+  package func reloadCertificate() { process.signal(SIGHUP) }
 
   /// How long a start may take before it is told what it waits for.
   private static let quietMilliseconds: UInt64 = 3000

@@ -1,0 +1,72 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisSystem
+
+/// The names that the servers' certificates have in addition to those of the options, which can change at run time.
+package final class LiveNames: Sendable {
+  fileprivate let names = Guarded<[String]>([])
+  /// Everything that the certificates depended on when they were last brought up to date.
+  fileprivate let checked = Guarded<[String]>([])
+
+  package init() {}
+}
+
+// Certificates and passwords that change while the servers run. All calls block.
+extension DatabaseServerEngine {
+  /// Returns a server's certificate, which is issued again if its names or its authority have changed.
+  package func certificates(
+    of cluster: String, _ instance: InstanceIdentifier, at address: EngineAddress, _ account: ServerAccount?
+  )
+    throws(ServerError) -> ServerCertificates
+  {
+    // The name server answers for the two endpoints, custom endpoints, and the instance.
+    let served = [cluster, "\(cluster)-ro", "*.\(cluster)", instance.name].map { "\($0).\(serverOptions.domain)" }
+    return try directories.certificates(
+      of: cluster, names: serverOptions.serverNames + liveNames.names.withLock { $0 } + [address.host] + served,
+      in: directories.home(cluster, instance) + "/certificates", owner: account?.user)
+  }
+
+  /// Sets the additional names, and gives running servers a new certificate if theirs is old or no longer fits.
+  ///
+  /// Call it repeatedly, with the servers of one cluster only.
+  package func updateCertificates(of cluster: String, names: [String]) throws(ServerError) {
+    let names = Set(names).sorted()
+    liveNames.names.withLock { $0 = names }
+    let servers = parameters.servers.filter { $0.certificates != nil }
+    func inputs() -> [String] {
+      let files =
+        [authorityFile(of: cluster), directories.secrets(of: cluster) + "/ca.key"]
+        + servers.compactMap { $0.certificates?.certificate }
+      return files.map { "\(SystemFiles.version(of: $0).hashValue)" } + servers.map { "\($0.pid)" } + names
+        + ["\(SystemClock.wallClock / 86_400_000_000_000)"]
+    }
+    let before = inputs()
+    guard before != liveNames.checked.withLock({ $0 }) else { return }
+    for server in servers {
+      let old = server.certificates.flatMap { SystemFiles.version(of: $0.certificate) }
+      let new = try certificates(of: cluster, server.instance, at: server.address, server.account)
+      if SystemFiles.version(of: new.certificate) != old { server.reloadCertificate() }
+    }
+    liveNames.checked.withLock { $0 = before }
+  }
+
+  /// Takes the step `start`, `switch` or `finish` of replacing a cluster's certificate authority.
+  package func rotateAuthority(_ step: String, of cluster: String) throws(ServerError) {
+    try directories.rotateAuthority(step, of: cluster)
+  }
+
+  /// Stores a password that the database has accepted for the superuser; durable on return.
+  package func store(password: String, of cluster: String) throws(SystemError) {
+    try secrets(of: cluster).write(password: password)
+    directories.passwordIsSet(of: cluster)
+    Files.removeAll(directories.secrets(of: cluster) + "/" + ServerSecrets.unknownMark)
+  }
+  /// Returns the files of the newest certificate among a cluster's servers on this machine, if there is one; blocks.
+  package func newestCertificate(of cluster: String) -> (certificate: String, key: String)? {
+    let folders = SystemFiles.names(in: "\(directory)/\(cluster)").map { "\(directory)/\(cluster)/\($0)/certificates" }
+    let aged = folders.compactMap { folder in
+      SystemFiles.age(of: folder + "/server.crt").map { (folder: folder, age: $0) }
+    }
+    return aged.min { $0.age < $1.age }.map { ($0.folder + "/server.crt", $0.folder + "/server.key") }
+  }
+}

@@ -1,0 +1,103 @@
+import BorealisFileSystem
+import BorealisSystem
+
+/// The operating-system identity of one cluster's servers, when this process runs as root.
+///
+/// A database administrator can do whatever the server's user can. Each cluster directory therefore gets a user ID and a
+/// group ID of its own, which closes the files, sockets, shared memory and processes of all other servers to it. The
+/// ID needs no account, so a temporary cluster leaves nothing in `/etc/passwd`.
+package struct ServerAccount: Sendable {
+  /// IDs above the ranges of `useradd`, systemd and SSSD, and below 2^31, which some programs mishandle.
+  package static let range: Range<UInt32> = 2_001_000_000..<2_147_000_000
+  /// The directory that has, for each ID in use since the machine started, a link to its cluster's directory.
+  package static let reservations = "/run/borealis-users"
+
+  /// The user that runs the servers.
+  package let user: ServiceUser
+  /// The account that owns the files on the volume, and that runs `initdb`, which requires an account.
+  package let named: ServiceUser
+  /// Why the cluster did not get an ID of its own although it should have.
+  package var warning: String?
+
+  /// Whether no other cluster has this user.
+  package var isPrivate: Bool { user.user != named.user }
+  /// The user that runs `initdb`.
+  ///
+  /// The private group keeps other processes of that account from tracing it and from reaching its files.
+  package var initializer: ServiceUser { ServiceUser(name: named.name, user: named.user, group: user.group) }
+
+  /// Chooses the identity for a cluster's directory, and returns nil unless this process runs as root.
+  static func choose(
+    for directory: String, _ options: any ServerOptions, _ mounter: any FileSystemMounter
+  ) throws(ServerError) -> ServerAccount? {
+    let written = SystemFiles.text(of: directory + "/service-user")?.split(whereSeparator: \.isWhitespace).first
+    let chosen = options.hasServiceUser ? options.serviceUser : written.map(String.init)
+    guard let named = try ServiceUser.needed(chosen ?? options.serviceUser) else { return nil }
+    var shared = ServerAccount(user: named, named: named)
+    guard chosen == nil else { return shared }
+    if !SystemFiles.exists(directory) { try SystemFiles.makeDirectory(directory, mode: 0o711) }
+    let id = reserve(for: resolved(directory))
+    let user = ServiceUser(name: "\(id)", user: id, group: id)
+    let note = directory + "/user-id"
+    let obstacle: String
+    if !(mounter is any OwnerMappingMounter) {
+      obstacle = "the mounter cannot change the owner that it shows"
+    } else if !isMapped(id) {
+      obstacle = "this container does not have the user ID \(id)"
+    } else if let closed = SystemFiles.impassable(note, for: user) {
+      obstacle = "other users cannot enter \(closed) (run 'chmod o+x \(closed)' and restart the cluster)"
+    } else {
+      // Only operators read the file, so a full disk must not prevent the start.
+      if SystemFiles.text(of: note) != "\(id)\n" { try? SystemFiles.write("\(id)\n", to: note, mode: 0o644) }
+      return ServerAccount(user: user, named: named)
+    }
+    shared.warning =
+      "the servers run as the user \(named.name), so this cluster is not isolated from other database servers on "
+      + "this machine, because \(obstacle)"
+    return shared
+  }
+
+  /// Returns the ID of a directory, which depends only on its path unless another directory has reserved that ID.
+  ///
+  /// A copy of a directory thus gets another ID, and a cluster that is restored to the same path keeps its own.
+  package static func reserve(for path: String, in reservations: String = reservations) -> UInt32 {
+    // FNV-1a, which is the same in every process.
+    let hash = path.utf8.reduce(UInt64(0xcbf2_9ce4_8422_2325)) { ($0 ^ UInt64($1)) &* 0x100_0000_01b3 }
+    var id = range.lowerBound + UInt32(hash % UInt64(range.count))
+    mkdir(reservations, 0o700)
+    while symlink(path, "\(reservations)/\(id)") != 0, errno == EEXIST,
+      SystemFiles.target(of: "\(reservations)/\(id)") != path
+    {
+      id = id + 1 < range.upperBound ? id + 1 : range.lowerBound
+    }
+    return id
+  }
+  private static func resolved(_ path: String) -> String {
+    guard let real = realpath(path, nil) else { return path }
+    defer { free(real) }
+    return String(cString: real)
+  }
+  /// Returns whether the user namespace of this process has the ID, as a user and as a group.
+  private static func isMapped(_ id: UInt32) -> Bool {
+    ["uid_map", "gid_map"].allSatisfy { name in
+      // user_namespaces(7): each line has the first ID inside, the first ID outside, and a count.
+      SystemFiles.text(of: "/proc/self/" + name)?.split(separator: "\n").contains { line in
+        let numbers = line.split(separator: " ").compactMap { UInt64($0) }
+        return numbers.count == 3 && (numbers[0]..<numbers[0] + numbers[2]).contains(UInt64(id))
+      } ?? true
+    }
+  }
+
+  /// Returns the mapping with which a mount shows the database as belonging to `owner`.
+  package func mapping(to owner: ServiceUser) -> OwnerMapping {
+    OwnerMapping(
+      shown: .init(user: owner.user, group: owner.group), stored: .init(user: named.user, group: named.group))
+  }
+  /// Closes a directory of this process to all users but those of the servers' group.
+  package func restrict(_ path: String) throws(ServerError) {
+    try SystemFiles.makeOwnDirectory(path)
+    guard lchown(path, geteuid(), user.group) == 0, chmod(path, 0o710) == 0 else {
+      throw ServerError(.file, path, "could not set permissions: \(SystemFiles.reason())")
+    }
+  }
+}

@@ -1,0 +1,121 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+
+/// What an instance of a database server keeps beside its `InstanceState`.
+package protocol ServerInstanceState: Sendable {
+  var role: InstanceRole { get }
+  /// Whether `attach` is replacing the server.
+  var isChanging: Bool { get }
+}
+
+/// A connection of this process to an instance of a database server; `InstanceConnection` does its accounting.
+package final class ServerConnection<
+  Attachment: EngineAttachment, Own: ServerInstanceState, Session: ServerSession & SendableMetatype
+>: InstanceConnection {
+  package typealias Thread = ServerSessionThread<Session>
+  /// Opens a session on a server, which calls the function whenever it has sent a statement that may commit.
+  package typealias Opener = @Sendable (Attachment, @escaping @Sendable () -> Void) async throws(SQLError) -> Thread
+
+  package static var keepsClosedThread: Bool { false }
+  /// How long a connection waits for an instance that is given other storage, in milliseconds.
+  private static var changeMilliseconds: UInt64 { 30_000 }
+
+  package let state = ConnectionState<Thread>()
+  package let instanceState: InstanceState<Attachment, Own>
+  private let owner: any EngineInstance
+  private let opener: Opener
+
+  /// Connects to `owner`, whose state is `instanceState`.
+  package init(
+    to owner: any EngineInstance, _ instanceState: InstanceState<Attachment, Own>, opener: @escaping Opener
+  ) async throws(SQLError) {
+    try instanceState.admitConnection()
+    (self.owner, self.instanceState, self.opener) = (owner, instanceState, opener)
+    do throws(SQLError) { try await open() } catch { throw told(error, instanceState.isTerminated) }
+  }
+  deinit { close() }
+
+  package func settledAttachment() async -> Attachment? {
+    let deadline = SystemClock.now.advanced(byMilliseconds: Self.changeMilliseconds)
+    while instanceState.withLock({ $0.own.isChanging && !$0.isTerminated }), SystemClock.now < deadline {
+      try? await Task.sleep(for: .milliseconds(2))
+    }
+    return instanceState.attachment
+  }
+  package func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread {
+    try await opener(attachment) { [owner, instanceState] in
+      let isArmed = instanceState.withLock { state in
+        defer { state.isArmed = false }
+        return state.isArmed
+      }
+      if isArmed { owner.terminate() }
+    }
+  }
+  /// Does nothing, since `end` cuts the socket, and with it the statement.
+  package func interrupt(_ thread: Thread) {}
+  package func end(_ thread: Thread) { thread.close() }
+
+  package func run<T: Sendable>(
+    _ sql: String?, isQuery: Bool, _ body: @escaping @Sendable (Session) throws -> T
+  ) async throws -> T {
+    let wasIn = isInTransaction
+    try begin(sql, wasIn: wasIn)
+    let began = SystemClock.now.nanoseconds
+    let (result, isIn, isGone): (Result<T, any Error>, Bool, Bool)
+    do {
+      let thread = try await current()
+      (result, isIn, isGone) = try await thread.perform { session in
+        (Result { try body(session) }, session.isInTransaction, session.isLost)
+      }
+    } catch { (result, isIn, isGone) = (.failure(error), false, false) }
+    let failed = if case .failure = result { true } else { false }
+    let took = isQuery || failed || isIn ? nil : SystemClock.now.nanoseconds - began
+    settle(wasIn: wasIn, isIn: isIn, isQuery: isQuery, failed: failed, commitNanoseconds: took)
+    let isEnded = instanceState.isTerminated
+    if isGone || isEnded { close() }
+    do {
+      let value = try result.get()
+      // After `terminate` nothing is acknowledged, whatever the server had answered.
+      guard isEnded, owner.role == .writer else { return value }
+      throw lost("the instance has stopped", sql, isOutcomeUnknown: true)
+    } catch let error as SQLError { throw told(error, isEnded) }
+  }
+  /// An error as the caller is to see it: that the instance has ended is the reason for all others.
+  private func told(_ error: SQLError, _ isEnded: Bool) -> SQLError {
+    guard isEnded, error.code != .connectionLost else { return error }
+    return SQLError(
+      .connectionLost, "the instance has stopped: \(error.message)", engineCode: error.engineCode, sql: error.sql,
+      instance: instance.name, isOutcomeUnknown: error.isOutcomeUnknown)
+  }
+
+  package func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
+    try await runStatement(sql, isQuery: false) { try $0.execute(sql, parameters: parameters) }
+  }
+  package func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
+  }
+  package func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
+    let wasIn = isInTransaction
+    try begin(sql, wasIn: wasIn)
+    let feed = try await currentForQuery(wasIn: wasIn).feed(sql, parameters: parameters) { [self] isIn, error in
+      settle(wasIn: wasIn, isIn: isIn, isQuery: true, failed: error != nil)
+      let isEnded = instanceState.isTerminated
+      if isEnded { close() }
+      return error.map { told($0, isEnded) }
+    }
+    return Source(feed)
+  }
+  package func transaction<T: Sendable>(
+    _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
+  ) async throws -> T {
+    try await run(nil, isQuery: kind == .read) { session in try session.transaction(kind, body) }
+  }
+
+  private final class Source: SQLRowSource {
+    private let feed: RowFeed<SQLRow, SQLError>
+    init(_ feed: RowFeed<SQLRow, SQLError>) { self.feed = feed }
+    func next() async throws(SQLError) -> [SQLRow] { try await feed.next() }
+  }
+}

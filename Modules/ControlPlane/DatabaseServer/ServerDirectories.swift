@@ -1,0 +1,237 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import Synchronization
+
+/// Where clusters and instances have their directories, and who uses which of them.
+///
+///     DIRECTORY/CLUSTER/secrets/                  superuser-password, cluster-password, ca.crt, ca.key, databases
+///     DIRECTORY/CLUSTER/user-id                   the private user ID of the servers, for operators
+///     DIRECTORY/CLUSTER/service-user              optional: an account that the operator has chosen instead
+///     DIRECTORY/CLUSTER/INSTANCE/address          where it listens, kept over restarts
+///     DIRECTORY/CLUSTER/INSTANCE/certificates/    its certificate: to make one takes longer than to start a server
+///     DIRECTORY/CLUSTER/INSTANCE/log              what its servers say; log.1 is the one before
+///     DIRECTORY/CLUSTER/INSTANCE/0/data-mount/    the mount
+///     DIRECTORY/CLUSTER/INSTANCE/0/server/        the server's configuration
+///     DIRECTORY/CLUSTER/INSTANCE/0/socket/        its socket; in /tmp where that path is too long for one
+///
+/// A life of an instance has the first of 0, 1, … that no other life in this process has: one that was abandoned may
+/// still run when the next one of its name starts.
+package final class ServerDirectories: Sendable {
+  private let root: String
+  /// Directories of lives, and the home of each instance that ever had one here.
+  private let taken = Mutex<Set<String>>([])
+  /// The identity of each cluster's servers, once one has started here.
+  private let accounts = Mutex<[String: ServerAccount]>([:])
+  /// Secrets are made by one at a time.
+  private let turn = Mutex<Void>(())
+  /// Addresses are chosen by one at a time.
+  private let addressing = Mutex<Void>(())
+  /// Logs are written by one at a time: two lives of an instance have the same one.
+  private let logging = Mutex<Void>(())
+  private let madePasswords = Atomic(0)
+  private let leftovers: Leftovers
+
+  /// How an engine removes what its servers have left behind because this process was killed.
+  package struct Leftovers: Sendable {
+    /// Kills the processes that still work below an instance's directory.
+    package var killProcesses: @Sendable (_ home: String) -> Void = { _ in }
+    /// Removes what is recorded in the directory of a server's configuration.
+    package var removeFiles: @Sendable (_ directory: String) -> Void = { _ in }
+    package init() {}
+  }
+
+  package init(_ root: String, leftovers: Leftovers) { (self.root, self.leftovers) = (root, leftovers) }
+
+  package func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
+  package func home(_ cluster: String, _ instance: InstanceIdentifier) -> String { "\(root)/\(cluster)/\(instance)" }
+
+  /// Returns the identity of a cluster's servers, or nil unless this process runs as root; blocks.
+  package func account(
+    of cluster: String, _ options: any ServerOptions, _ mounter: any FileSystemMounter
+  ) throws(ServerError) -> ServerAccount? {
+    try accounts.withLock { accounts throws(ServerError) in
+      if let known = accounts[cluster] { return known }
+      let directory = "\(root)/\(cluster)"
+      guard let account = try ServerAccount.choose(for: directory, options, mounter) else { return nil }
+      // Instances that do not start again may have left keys and passwords that an earlier user can read.
+      for home in SystemFiles.names(in: directory).map({ "\(directory)/\($0)" }) {
+        let folders = ["certificates"] + SystemFiles.names(in: home).filter { Int($0) != nil }.map { $0 + "/server" }
+        for folder in folders where SystemFiles.exists("\(home)/\(folder)") {
+          try account.restrict("\(home)/\(folder)")
+        }
+      }
+      accounts[cluster] = account
+      return account
+    }
+  }
+
+  /// Takes a directory for a life of an instance.
+  ///
+  /// The first time, what a process that was killed has left in the others is taken away; blocks meanwhile.
+  package func claim(_ cluster: String, _ instance: InstanceIdentifier, _ mounter: any FileSystemMounter) -> String {
+    let home = home(cluster, instance)
+    return taken.withLock { taken in
+      // Of a process that ended before; while their mount is there, they can be told by it.
+      if !taken.contains(where: { $0.hasPrefix(home + "/") }) { leftovers.killProcesses(home) }
+      var number = 0
+      while !taken.insert("\(home)/\(number)").inserted { number += 1 }
+      if taken.insert(home).inserted {
+        for other in SystemFiles.names(in: home).compactMap({ Int($0) }) where other != number {
+          clean("\(home)/\(other)", mounter)
+        }
+      }
+      return "\(home)/\(number)"
+    }
+  }
+  /// Takes away what a process that was killed has left in a directory that no life of this one may ever have.
+  private func clean(_ path: String, _ mounter: any FileSystemMounter) {
+    // Where it is to mount something, the mounter takes a dead mount away, and refuses if a process serves one: an
+    // empty file system for a moment is enough.
+    guard let nothing = try? VolumeFileSystem.format(on: InMemoryPageSpace()),
+      let mount = try? mounter.mount(nothing, at: path + "/data-mount", options: MountOptions())
+    else { return }
+    leftovers.removeFiles(path + "/server")
+    mount.abort()
+  }
+  /// Gives it back: nothing of that life runs any more.
+  package func release(_ path: String) { _ = taken.withLock { $0.remove(path) } }
+
+  /// Bytes of a log after which the next one is begun.
+  private static let logBytesMax = 16 << 20
+  /// Adds a line to the log of an instance's servers.
+  package func log(_ line: String, of cluster: String, _ instance: InstanceIdentifier) {
+    logging.withLock { _ in
+      SystemFiles.append(line, to: home(cluster, instance) + "/log", bytesMax: Self.logBytesMax)
+    }
+  }
+
+  // MARK: Secrets
+
+  /// The superuser's password, made where there is none; new, until `passwordIsSet`: the database may have another one.
+  ///
+  /// The text is empty if the database has a password that must be kept although it is not known here.
+  package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
+    try turn.withLock { _ throws(ServerError) in
+      let path = secrets(of: cluster) + "/superuser-password"
+      if let text = SystemFiles.text(of: path)?.split(separator: "\n").first {
+        return (String(text), SystemFiles.exists(unset(cluster)))
+      }
+      if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
+      try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
+      // First: a start that fails, or this process's end, leaves it.
+      try SystemFiles.write("", to: unset(cluster), mode: 0o600)
+      return (try Self.makePassword(in: path), true)
+    }
+  }
+  package static func randomPassword() -> String {
+    let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789")
+    // 190 bits of the system's own randomness; letters and digits need no quoting anywhere.
+    return String((0..<32).map { _ in letters[Int.random(in: letters.indices)] })
+  }
+  private static func makePassword(in path: String) throws(ServerError) -> String {
+    let new = randomPassword()
+    try SystemFiles.write(new + "\n", to: path, mode: 0o600)
+    return new
+  }
+  /// The password of the cluster's own account, made where there is none.
+  package func clusterPassword(of cluster: String) throws(ServerError) -> String {
+    try turn.withLock { _ throws(ServerError) in
+      let path = secrets(of: cluster) + "/cluster-password"
+      if let text = SystemFiles.text(of: path)?.split(separator: "\n").first { return String(text) }
+      try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
+      // The writer has to be told.
+      madePasswords.wrappingAdd(1, ordering: .relaxed)
+      return try Self.makePassword(in: path)
+    }
+  }
+  /// The number of times that `clusterPassword` has generated a password.
+  package var clusterPasswordCount: Int { madePasswords.load(ordering: .relaxed) }
+  /// The database has the password.
+  package func passwordIsSet(of cluster: String) { SystemFiles.removeAll(unset(cluster)) }
+  /// There while the database may have another password than the file.
+  private func unset(_ cluster: String) -> String { secrets(of: cluster) + "/superuser-password-unset" }
+  /// A server's certificates, signed by the cluster's authority, which is made where there is none.
+  package func certificates(
+    of cluster: String, names: [String], in path: String, owner: ServiceUser?
+  ) throws(ServerError) -> ServerCertificates {
+    try turn.withLock { _ throws(ServerError) in
+      try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
+      _ = try ServerCertificates.makeAuthority(in: secrets(of: cluster), cluster: cluster)
+      return try ServerCertificates.make(in: path, authority: secrets(of: cluster), names: names, owner: owner)
+    }
+  }
+  /// Takes a step of replacing the cluster's authority.
+  package func rotateAuthority(_ step: String, of cluster: String) throws(ServerError) {
+    try turn.withLock { _ throws(ServerError) in
+      try ServerCertificates.rotateAuthority(step, in: secrets(of: cluster), cluster: cluster)
+    }
+  }
+
+  // MARK: Addresses
+
+  /// Returns the address at which an instance listened before if that is free, or else another one.
+  ///
+  /// - Parameter taken: Addresses to which the server has just failed to bind.
+  package func address(
+    of cluster: String, _ instance: InstanceIdentifier, _ options: any ServerOptions, taken: [EngineAddress] = []
+  ) throws(ServerError) -> EngineAddress {
+    // One after the other: several are started side by side, and each sees what was given to those before.
+    try addressing.withLock { _ throws(ServerError) in try nextAddress(of: cluster, instance, options, taken) }
+  }
+  private func nextAddress(
+    of cluster: String, _ instance: InstanceIdentifier, _ options: any ServerOptions, _ taken: [EngineAddress]
+  ) throws(ServerError) -> EngineAddress {
+    let path = home(cluster, instance) + "/address"
+    let before = Self.address(in: path).flatMap { before in
+      let isAllowed = before.host == options.host && options.ports?.contains(before.port) != false
+      return isAllowed || options.hasAddressForEach && before.host.hasPrefix("127.") ? before : nil
+    }
+    if let before, !taken.contains(before), ListeningAddress.isFree(before.host, before.port) { return before }
+    let own = options.hasAddressForEach ? ownAddress(cluster, port: options.standardPort, taken) : nil
+    guard let new = own ?? freeAddress(cluster, options, taken) else {
+      let range = options.ports.map { " from \($0.lowerBound) to \($0.upperBound)" } ?? ""
+      throw ServerError(.notStarted, "instance \(instance)", "no free port\(range) is available on \(options.host)")
+    }
+    // Who has the place of before only for now does not keep the instance from it for ever.
+    if before == nil {
+      try SystemFiles.makeDirectory(home(cluster, instance), mode: 0o711)
+      try SystemFiles.write("\(new)\n", to: path, mode: 0o644)
+    }
+    return new
+  }
+  /// Returns a free port on `options.host`, preferring one that no other instance of the cluster has had.
+  private func freeAddress(_ cluster: String, _ options: any ServerOptions, _ taken: [EngineAddress]) -> EngineAddress?
+  {
+    guard let ports = options.ports else {
+      return ListeningAddress.freePort(on: options.host).map { EngineAddress(host: options.host, port: $0) }
+    }
+    let others = knownAddresses(cluster)
+    let free = ports.lazy.map { EngineAddress(host: options.host, port: $0) }
+      .filter { !taken.contains($0) && ListeningAddress.isFree($0.host, $0.port) }
+    return free.first { !others.contains($0) } ?? free.first
+  }
+  private func knownAddresses(_ cluster: String) -> [EngineAddress] {
+    SystemFiles.names(in: "\(root)/\(cluster)").compactMap { Self.address(in: "\(root)/\(cluster)/\($0)/address") }
+  }
+  private static func address(in file: String) -> EngineAddress? {
+    guard let line = SystemFiles.text(of: file)?.split(separator: "\n").first, let colon = line.lastIndex(of: ":"),
+      let port = UInt16(line[line.index(after: colon)...])
+    else { return nil }
+    return EngineAddress(host: String(line[..<colon]), port: port)
+  }
+  /// An address of the loopback network that no other instance of this cluster has, with the standard port; nil where
+  /// that is taken on all of them, or this system has but one.
+  private func ownAddress(_ cluster: String, port: UInt16, _ taken: [EngineAddress]) -> EngineAddress? {
+    // Clusters are apart by their directories' names: FNV-1a, the same at each start.
+    let hash = "\(root)/\(cluster)".utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+    let network = "127.\(1 + hash % 254).\(hash >> 8 & 255)"
+    let others = knownAddresses(cluster)
+    let free = (1...64).lazy.map { EngineAddress(host: "\(network).\($0)", port: port) }
+      .filter { !taken.contains($0) && ListeningAddress.isFree($0.host, $0.port) }
+    // Those of instances that were removed long ago are taken when there is nothing else.
+    return free.first { !others.contains($0) } ?? free.first
+  }
+}

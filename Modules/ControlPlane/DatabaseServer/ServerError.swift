@@ -1,0 +1,35 @@
+/// An error from finding, initializing, starting or querying a database server.
+public struct ServerError: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The kinds of failure.
+  public enum Code: String, Hashable, Sendable, CaseIterable {
+    /// The server, or the version that created the data directory, is not installed.
+    case notInstalled
+    /// A parameter is managed by the cluster, would weaken durability, or is invalid.
+    case refusedParameter
+    /// The data directory does not hold a database of this engine, or is damaged.
+    case unusableData
+    /// A file or directory could not be created or read.
+    case file
+    /// A program of the server or of OpenSSL exited with an error.
+    case program
+    /// The server exited before it accepted connections.
+    case notStarted
+    /// The operation timed out.
+    case timedOut
+  }
+  /// The kind of failure.
+  public let code: Code
+  /// The affected file, directory, program or parameter.
+  public let subject: String
+  /// The cause and the recommended action.
+  public let detail: String
+
+  /// Creates an error about `subject`.
+  public init(_ code: Code, _ subject: String, _ detail: String) {
+    self.code = code
+    self.subject = subject
+    self.detail = detail
+  }
+  /// A one-line message, followed by the last lines of the server log if there are any.
+  public var description: String { "\(subject): \(detail)" }
+}

@@ -1,0 +1,54 @@
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+
+/// Measures a server's processes through `/proc`, without a control group.
+package struct ServerMeter: Sendable {
+  /// Time between two looks at their memory, which takes a file for each.
+  private static let memoryMilliseconds: UInt64 = 5000
+
+  /// The processes of the machine, and whether each is the server's: only new ones are looked at.
+  private var isOwn: [pid_t: Bool] = [:]
+  private var usage = EngineUsage()
+  private var nextMemory = Instant.zero
+
+  package init() {}
+
+  /// The processes that the server has started, and that are there now.
+  package mutating func children(of server: pid_t) -> [pid_t] {
+    var found: [pid_t: Bool] = [:]
+    found.reserveCapacity(isOwn.count)
+    for name in SystemFiles.names(in: "/proc") {
+      guard let pid = pid_t(name) else { continue }
+      found[pid] = isOwn[pid] ?? (ProcessTree.parent(of: pid) == server)
+    }
+    isOwn = found
+    return found.filter(\.value).map(\.key)
+  }
+
+  /// The time of the server's processes, those that have ended too, and of the threads that serve its mount.
+  package mutating func measure(_ server: pid_t, mountThreads: [Int32], sharedBytes: UInt64) -> EngineUsage {
+    // Those that have ended come first: one that ends in between is missed once, and never counted twice.
+    var time = Self.endedNanoseconds(below: server)
+    let processes = [server] + children(of: server)
+    for pid in processes { time += ProcessorTime.ofProcess(pid) ?? 0 }
+    for thread in mountThreads { time += ProcessorTime.ofThread(thread) ?? 0 }
+    usage.processorNanoseconds = max(usage.processorNanoseconds, time)
+    if SystemClock.now >= nextMemory {
+      nextMemory = SystemClock.now.advanced(byMilliseconds: Self.memoryMilliseconds)
+      usage.memoryBytes = processes.reduce(sharedBytes) { $0 + Self.privateBytes(of: $1) }
+    }
+    return usage
+  }
+  private static func endedNanoseconds(below server: pid_t) -> UInt64 {
+    guard let text = SystemFiles.text(of: "/proc/\(server)/stat"), let end = text.lastIndex(of: ")") else { return 0 }
+    // proc(5): the 16th and 17th field, of which two were before.
+    let ticks = text[end...].split(separator: " ").dropFirst(14).prefix(2).compactMap { UInt64($0) }.reduce(0, +)
+    return ticks * (1_000_000_000 / UInt64(max(1, sysconf(Int32(_SC_CLK_TCK)))))
+  }
+  private static func privateBytes(of pid: pid_t) -> UInt64 {
+    // proc(5): all pages, the resident ones, and those of them that are shared.
+    let pages = (SystemFiles.text(of: "/proc/\(pid)/statm") ?? "").split(separator: " ").compactMap { UInt64($0) }
+    return pages.count > 2 ? (pages[1] - min(pages[1], pages[2])) * UInt64(sysconf(Int32(_SC_PAGESIZE))) : 0
+  }
+}

@@ -1,0 +1,41 @@
+import BorealisComputeEngine
+
+/// A client library's connection to a database server, for the one thread that uses it; every call blocks.
+package protocol ServerSession: SQLSession, AnyObject {
+  /// The name of the instance, for errors.
+  var instance: String? { get }
+  /// Whether the connection is closed or broken.
+  var isLost: Bool { get }
+  /// Whether a transaction is open.
+  var isInTransaction: Bool { get }
+  /// Whether nothing that is sent now can be committed.
+  var isReadOnly: Bool { get set }
+  /// Starts a transaction.
+  func begin(_ kind: TransactionKind) throws(SQLError)
+  /// Runs one statement and passes its rows to `body` as they arrive, until that returns false.
+  func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError)
+  /// Ends the connection, after which the server rolls back its open transaction.
+  func close()
+}
+
+extension ServerSession {
+  /// Runs `body` as one transaction: it is committed, or, where `body` throws, rolled back.
+  package func transaction<T>(_ kind: TransactionKind, _ body: (any SQLSession) throws -> T) throws -> T {
+    guard !isInTransaction else {
+      throw SQLError(
+        .invalidArgument, "a transaction is already in progress; commit it or roll it back first", instance: instance)
+    }
+    try begin(kind)
+    // The end of what only reads has no outcome that could be unknown.
+    let wasReadOnly = isReadOnly
+    isReadOnly = wasReadOnly || kind == .read
+    defer { isReadOnly = wasReadOnly }
+    let value: T
+    do { value = try body(self) } catch {
+      if !isLost { _ = try? execute("ROLLBACK", parameters: []) }
+      throw error
+    }
+    _ = try execute("COMMIT", parameters: [])
+    return value
+  }
+}

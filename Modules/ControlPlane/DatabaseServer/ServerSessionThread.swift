@@ -1,0 +1,68 @@
+import BorealisComputeEngine
+
+/// A connection to a database server on a thread of its own.
+package final class ServerSessionThread<Session: ServerSession & SendableMetatype>: Sendable {
+  package let cutter = SocketCutter()
+  private let queue = SessionQueue<Session>()
+  private let cancel: @Sendable () -> Void
+  private let cancelled: SQLError
+
+  private init(cancellation: String, cancel: @escaping @Sendable () -> Void) {
+    self.cancel = cancel
+    cancelled = SQLError(.engine, "the task was cancelled", engineCode: cancellation)
+  }
+  /// Whoever gives up waiting for a connection never learns of it.
+  deinit { close() }
+
+  /// Opens a session on a new thread.
+  ///
+  /// - Parameters:
+  ///   - cancellation: The engine's error code for a cancelled statement.
+  ///   - cancel: Asks the server to end the running statement; it is called on another thread, and may block.
+  ///   - open: Connects, and gives the session's socket to the cutter.
+  package static func start(
+    cancellation: String, cancel: @escaping @Sendable () -> Void,
+    open: @escaping @Sendable (SocketCutter) throws(SQLError) -> Session
+  ) async throws(SQLError) -> ServerSessionThread {
+    let thread = ServerSessionThread(cancellation: cancellation, cancel: cancel)
+    try await thread.queue.start { [cutter = thread.cutter] () throws(SQLError) in
+      try open(cutter)
+    } end: {
+      $0.close()
+    }
+    return thread
+  }
+
+  /// Runs `body` on the thread, and gives what it gives.
+  ///
+  /// When the task is cancelled, the server is asked to end the statement that runs.
+  package func perform<T: Sendable>(_ body: @escaping @Sendable (Session) throws -> T) async throws -> T {
+    try await queue.perform(
+      closed: SQLError(.connectionLost, "the connection is closed"), cancelled: cancelled, interruption(), body)
+  }
+  private func interruption() -> Interruption { Interruption(intervalMilliseconds: 100, cancel) }
+  /// Ends the connection; the running statement fails.
+  package func close() {
+    queue.close()
+    cutter.cut()
+  }
+  /// Runs a statement that gives its rows as they are asked for.
+  ///
+  /// - Parameter finished: see `RowFeed`; it is told whether a transaction is open then.
+  package func feed(
+    _ sql: String, parameters: [SQLValue],
+    finished: @escaping @Sendable (_ isInTransaction: Bool, _ error: SQLError?) -> SQLError?
+  ) -> RowFeed<SQLRow, SQLError> {
+    let closed = SQLError(.connectionLost, "the connection is closed", sql: sql)
+    return RowFeed(queue, batch: 256, closed: closed, cancelled: cancelled, interruption()) {
+      session, sink throws(SQLError) in
+      try session.forEachRow(sql, parameters: parameters) { more in
+        sink.rows += more
+        return sink.handOverBatch()
+      }
+    } finished: { [self] session, error in
+      // The connection lasts as long as its rows are read.
+      withExtendedLifetime(self) { finished(session?.isInTransaction ?? false, error) }
+    }
+  }
+}

@@ -1,0 +1,76 @@
+#if MySQL
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisMySQL
+  import BorealisSQLShell
+  import BorealisService
+  import Foundation
+
+  /// The client programs of MySQL or MariaDB on an endpoint of a running cluster.
+  struct MySQLClient: DatabaseClient {
+    private static let sessionOptions = ["--default-character-set=utf8mb4", "--max-allowed-packet=1G"]
+    let target: ClientTarget
+
+    func run(_ sql: [String]) throws -> Bool? {
+      if target.database != nil, let words = try Self.dumpCommand(sql) {
+        try dump(words.dropFirst().first, hasData: words[0] == ".dump")
+        return true
+      }
+      guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
+      let database = "--database=\(target.database ?? client.defaultDatabase)"
+      let options = client.arguments + Self.sessionOptions + ["--comments", database]
+      if sql.isEmpty {
+        if isatty(STDIN_FILENO) != 0 { return try start(client.path, options) }
+        guard try ClientInput.isForClient(translates: { _ in false }) else { return nil }
+      } else if sql.count == 1, let path = ClientInput.file(read: sql[0]) {
+        try ClientInput.take(file: path)
+      } else if target.database != nil {
+        if let command = sql.first(where: { $0.hasPrefix(".") }) {
+          throw ControlError("'\(command)' cannot be combined with --database; use SQL, such as SHOW TABLES")
+        }
+        try ClientInput.take(text: sql.joined(separator: "\n;\n") + "\n")
+      } else {
+        return nil
+      }
+      try providePassword()
+      let feed = try ClientInput.translate(with: [MySQLFeed.name])
+      // After a reconnection, the rest of a script would run without its transaction and its session settings.
+      guard try start(client.path, options + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]) else {
+        return false
+      }
+      return ClientInput.finish(feed)
+    }
+
+    func dump(_ table: String?, hasData: Bool) throws {
+      guard let program = target.engine.mySQLProgram(.dump, at: target.address) else {
+        throw ControlError(
+          "neither mysqldump nor mariadb-dump is installed; install the \(target.engine.kind.title) client programs")
+      }
+      var options =
+        program.arguments + Self.sessionOptions + ["--single-transaction", "--no-tablespaces", "--hex-blob"]
+      if !program.isMariaDB { options += ["--set-gtid-purged=OFF", "--column-statistics=0"] }
+      if !hasData { options += ["--no-data", "--compact"] }
+      if table == nil { options += ["--routines", "--events"] }
+      options += ["--", target.database ?? program.defaultDatabase]
+      if let table { options.append(table) }
+      guard try start(program.path, options) else {
+        throw ControlError("\(program.path) failed; see its messages above")
+      }
+    }
+
+    /// Returns the words of the only argument if it is `.dump` or `.schema`.
+    private static func dumpCommand(_ sql: [String]) throws -> [String]? {
+      guard sql.count == 1, sql[0].hasPrefix(".") else { return nil }
+      let words = try SQLShell.words(sql[0])
+      return words.count <= 2 && [".dump", ".schema"].contains(words[0]) ? words : nil
+    }
+    /// Passes the password of the secrets file to the programs, unless the user has set another one.
+    private func providePassword() throws {
+      if getenv("MYSQL_PWD") == nil { setenv("MYSQL_PWD", try target.engine.password(), 1) }
+    }
+    private func start(_ program: String, _ arguments: [String]) throws -> Bool {
+      try providePassword()
+      return try ForegroundProcess(program, arguments).wait()
+    }
+  }
+#endif

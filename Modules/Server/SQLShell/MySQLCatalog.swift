@@ -1,0 +1,19 @@
+/// The catalog of the current database of MySQL or MariaDB.
+struct MySQLCatalog: ServerCatalog {
+  let dumpProgram = "mysqldump or mariadb-dump"
+  let clientAdvice = "the prompt of the mysql client; run borealis sql in a terminal without --mode"
+  let importAdvice = "MySQL and MariaDB; use LOAD DATA LOCAL INFILE in the mysql client"
+
+  func tables(_ pattern: String?) -> String { names("table_name", in: "tables", pattern) }
+  /// The names include the table, because an index name is unique only within its table.
+  func indexes(_ table: String?) -> String { names("CONCAT(table_name, '.', index_name)", in: "statistics", table) }
+
+  private func names(_ name: String, in view: String, _ pattern: String?) -> String {
+    // A hexadecimal literal has the same meaning in every sql_mode.
+    let digits = (pattern ?? "%").utf8.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    return """
+      SELECT DISTINCT CAST(\(name) AS CHAR) FROM information_schema.\(view) WHERE table_schema = DATABASE()
+      AND CONVERT(table_name USING utf8mb4) COLLATE utf8mb4_general_ci LIKE _utf8mb4 X'\(digits)' ORDER BY 1
+      """
+  }
+}

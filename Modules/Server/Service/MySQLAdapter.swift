@@ -1,0 +1,132 @@
+#if MySQL
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisDatabaseServer
+  import BorealisMount
+  import BorealisMySQL
+  import BorealisRouter
+  import BorealisSystem
+  import Foundation
+
+  /// The parts of the service that are specific to MySQL and MariaDB.
+  struct MySQLAdapter: ServerAdapter {
+    static var mysql: MySQLAdapter { MySQLAdapter(flavor: .mysql) }
+    static var mariadb: MySQLAdapter { MySQLAdapter(flavor: .mariadb) }
+
+    let flavor: MySQLFlavor
+    /// The database that is created with the cluster.
+    var database: String { MySQLOptions(flavor: flavor).database }
+
+    func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
+      // A missing server is reported before the volume of a new cluster is created.
+      if settings.file.isBegun == true { _ = try MySQLInstallation.find(flavor) }
+      var options = MySQLOptions(flavor: flavor)
+      options.hasAddressForEach = settings.file.listeningHost == nil
+      if let host = settings.host { (options.host, options.encryptsLocally) = (host, true) }
+      if let ports = settings.ports { options.ports = ports }
+      options.parameters = settings.file.engineParameters
+      options.freeSpace = settings.freeSpace
+      options.onLog = settings.onLog
+      return try MySQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
+    }
+    func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
+      { _, line in line.contains("[ERROR]") || line.contains("[Borealis]") }
+    }
+
+    func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {
+      let hosts = addresses.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0)" }.joined(separator: ",")
+      let user = server.engine.options.superuser
+      let mode = server.verifiesHost(hasMachineNames: hasMachineNames) ? "VERIFY_IDENTITY" : "VERIFY_CA"
+      guard addresses.count == 1 else {
+        // Connector/J would apply `user@` to one host only, and make sessions on all but the first one read-only.
+        return "mysql://\(hosts)/\(database)?user=\(user)&sslMode=\(mode)&failOverReadOnly=false&connectTimeout=5000"
+      }
+      let unreserved = CharacterSet.alphanumerics.union(CharacterSet(charactersIn: "-._~"))
+      let authority = server.engine.authorityFile(of: server.cluster)
+      let encoded = authority.addingPercentEncoding(withAllowedCharacters: unreserved) ?? authority
+      return "mysql://\(user)@\(hosts)/\(database)?ssl-mode=\(mode)&ssl-ca=\(encoded)"
+    }
+    func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String {
+      let client = MySQLInstallation.client(.shell, for: flavor)
+      // The options depend on the client, and another directory's client may not be the one in the user's PATH.
+      let program = String((client?.path ?? flavor.name).trimmingPrefix("/usr/bin/"))
+      let words = [program] + server.mySQLLogin(address, client: client?.flavor ?? flavor) + [database]
+      let line = "MYSQL_PWD=\(server.passwordExpression) " + words.map { ShellWord.quoted($0) }.joined(separator: " ")
+      // The client takes only one host.
+      return line + (connectionString.map { "\n  \($0)" } ?? "")
+    }
+
+    func integrityProblems(_ server: ServerEngine, at address: EngineAddress) throws -> [String] {
+      guard let check = server.mySQLProgram(.check, at: address) else {
+        throw ControlError(
+          "neither mysqlcheck nor mariadb-check is installed; install the \(flavor.title) client programs")
+      }
+      let program = Program(
+        path: check.path, arguments: check.arguments + ["--all-databases", "--check"],
+        environment: ["MYSQL_PWD=\(try server.password())"])
+      do throws(SystemError) {
+        return Self.problems(in: try ChildProcess.run(program, milliseconds: 8_640_000, failing: SystemError.self))
+      } catch {
+        return ["\(error)"]
+      }
+    }
+    /// Extracts the failures from the output of the check program, which exits with 0 even if tables are damaged.
+    ///
+    /// A table's name is followed either by its status on the same line, or by lines of the form `kind : message`.
+    private static func problems(in lines: [String]) -> [String] {
+      var (table, problems) = ("", [String]())
+      for line in lines {
+        if let match = line.wholeMatch(of: /(\w+) *: (.*)/) {
+          let kind = match.1.lowercased()
+          if kind == "error" || kind == "status" && match.2 != "OK" { problems.append("\(table): \(match.2)") }
+        } else if let match = line.wholeMatch(of: /(.*?) +(Corrupt|Operation failed)/) {
+          problems.append("\(match.1): \(match.2)")
+        } else {
+          table = line
+        }
+      }
+      return problems
+    }
+
+    /// The master user lacks the privilege for `SET PERSIST`.
+    var overriddenParametersQuery: String? { nil }
+    /// No parameter that a user may set depends on the data.
+    func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async {}
+
+    #if Router
+      func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue {
+        MySQLRefusal(message: "\(reason). \(ServerEngine.refusalHint)")
+      }
+    #endif
+  }
+
+  /// An installed client program with the arguments that connect it to a server; the password is in `MYSQL_PWD`.
+  package struct MySQLProgram {
+    package let path: String
+    package let arguments: [String]
+    /// Whether the program belongs to MariaDB, whose options differ from those of MySQL's programs.
+    package let isMariaDB: Bool
+    /// The database that is created with the cluster.
+    package let defaultDatabase: String
+  }
+
+  // The client programs of a MySQL or MariaDB cluster.
+  extension ServerEngine {
+    /// Returns a client program that logs in at `address` as the master user, or nil if it is not installed.
+    package func mySQLProgram(_ tool: MySQLInstallation.Client, at address: EngineAddress) -> MySQLProgram? {
+      guard let adapter = adapter as? MySQLAdapter, let client = MySQLInstallation.client(tool, for: adapter.flavor)
+      else { return nil }
+      return MySQLProgram(
+        path: client.path, arguments: ["--no-defaults", "--protocol=TCP"] + mySQLLogin(address, client: client.flavor),
+        isMariaDB: client.flavor == .mariadb, defaultDatabase: adapter.database)
+    }
+    fileprivate func mySQLLogin(_ address: EngineAddress, client: MySQLFlavor) -> [String] {
+      let mode = verifiesHost() ? "VERIFY_IDENTITY" : "VERIFY_CA"
+      return [
+        "-h", address.host, "-P", "\(address.port)", "-u", engine.options.superuser,
+        client == .mariadb ? "--ssl-verify-server-cert" : "--ssl-mode=\(mode)",
+        "--ssl-ca=\(engine.authorityFile(of: cluster))",
+      ]
+    }
+  }
+#endif

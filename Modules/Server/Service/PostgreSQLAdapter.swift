@@ -1,0 +1,96 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisMount
+import BorealisPostgreSQL
+import BorealisRouter
+import BorealisSystem
+import Foundation
+
+/// The parts of the service that are specific to PostgreSQL.
+struct PostgreSQLAdapter: ServerAdapter {
+  func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
+    var options = PostgreSQLOptions()
+    options.hasAddressForEach = settings.file.listeningHost == nil
+    if let host = settings.host { (options.host, options.encryptsLocally) = (host, true) }
+    if let ports = settings.ports { options.ports = ports }
+    options.parameters = settings.file.engineParameters
+    options.freeSpace = settings.freeSpace
+    options.onLog = settings.onLog
+    return try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
+  }
+  func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
+    let lastTries = Guarded<[String: Substring]>([:])
+    return { instance, line in
+      guard ["FATAL:", "PANIC:", "borealis WARNING:"].contains(where: { line.contains($0) }) else { return false }
+      // A reader tries ten times a second to reach a writer that is gone.
+      guard let text = line.range(of: "could not connect to the primary").map({ line[$0.lowerBound...] }) else {
+        return true
+      }
+      return lastTries.withLock { $0.updateValue(text, forKey: "\(instance)") } != text
+    }
+  }
+
+  func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {
+    // A client that waits for a machine without power gives up after 5 s when it connects, and after 15 s otherwise.
+    let timeouts = " connect_timeout=5 keepalives_idle=10 keepalives_interval=5 tcp_user_timeout=15000"
+    return server.libpqTarget(addresses, hasMachineNames: hasMachineNames) + (server.isOfHost ? timeouts : "")
+  }
+  func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String {
+    server.psql(address, connectionString: connectionString)
+  }
+
+  func integrityProblems(_ server: ServerEngine, at address: EngineAddress) throws -> [String] {
+    let environment = [
+      "PGHOST=\(address.host)", "PGPORT=\(address.port)", "PGUSER=\(server.engine.options.superuser)",
+      "PGPASSWORD=\(try server.password())",
+    ]
+    let program = Program(
+      path: try PostgreSQLInstallation.find().directory + "/pg_amcheck",
+      arguments: ["--all", "--install-missing", "--heapallindexed"], environment: environment)
+    do throws(SystemError) {
+      _ = try ChildProcess.run(program, milliseconds: 8_640_000, failing: SystemError.self)
+    } catch {
+      return ["\(error)"]
+    }
+    return []
+  }
+
+  var overriddenParametersQuery: String? {
+    "select lower(name) from pg_catalog.pg_settings where sourcefile like '%/postgresql.auto.conf' order by 1"
+  }
+  func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
+  {
+    // Without a writer this check is skipped, which is safe: a writer raises what its data requires.
+    guard changed.contains(where: DataRequirements.names.contains), let row = await ask(DataRequirements.query)?.first
+    else { return }
+    try DataRequirements(slots: row.get(0), logicalSlots: row.get(1), preparedTransactions: row.get(2))
+      .check(parameters, changed: changed)
+  }
+
+  #if Router
+    func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue {
+      let files = server.engine.newestCertificate(of: server.cluster)
+      let tls = files.flatMap { ServerTLSSession(certificate: $0.certificate, key: $0.key) }
+      return PostgreSQLRefusal(message: reason, tls: tls)
+    }
+  #endif
+}
+
+// The connection strings and commands for a PostgreSQL cluster.
+extension ServerEngine {
+  /// Returns the libpq connection string for a list of addresses.
+  package func libpqTarget(_ addresses: [EngineAddress], hasMachineNames: Bool = false) -> String {
+    let hosts = addresses.map(\.host).joined(separator: ",")
+    let all = addresses.map { "\($0.port)" }
+    let ports = Set(all).count == 1 ? all[0] : all.joined(separator: ",")
+    return "host=\(hosts) port=\(ports) user=\(engine.options.superuser) dbname=postgres "
+      + "sslmode=\(verifiesHost(hasMachineNames: hasMachineNames) ? "verify-full" : "verify-ca") "
+      + "sslrootcert=\(ConnectionTarget.quoted(engine.authorityFile(of: cluster)))"
+  }
+  /// Returns the shell command that runs psql with `connectionString`, or on `address` if that is nil.
+  package func psql(_ address: EngineAddress, connectionString: String? = nil) -> String {
+    "PGPASSWORD=\(passwordExpression) psql \(ShellWord.quoted(connectionString ?? libpqTarget([address]), in: "\""))"
+  }
+}

@@ -1,0 +1,66 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisRouter
+import BorealisSystem
+
+/// The parts of the service that differ between server engines.
+protocol ServerAdapter: Sendable {
+  func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine
+  /// Returns a function that decides whether a line of an instance's log is shown without `--verbose`.
+  func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool
+  /// Returns the connection string, without a password, for an endpoint with these addresses.
+  func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String
+  /// Returns the shell command that connects to `address`, or to any host of `connectionString` if there is one.
+  func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String
+  /// Checks all databases of the server at `address`, and returns the problems; blocks.
+  func integrityProblems(_ server: ServerEngine, at address: EngineAddress) throws -> [String]
+  /// The query for the names of the parameters that a user has overridden in the database, if that is possible.
+  var overriddenParametersQuery: String? { get }
+  /// Refuses parameters that the database's contents do not allow; `ask` returns nil if there is no writer.
+  func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
+  #if Router
+    /// Returns the dialogue that tells a client why it is refused; blocks.
+    func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue
+  #endif
+}
+
+/// The values from which an adapter creates its engine.
+struct ServerSettings {
+  let file: ClusterFile
+  /// The absolute path of the servers' folder.
+  let folder: String
+  /// The address on which the servers listen, or nil for the default loopback address.
+  let host: String?
+  let freeSpace: (@Sendable () -> MountCapacity)?
+  let onLog: @Sendable (InstanceIdentifier, String) -> Void
+
+  /// The ports of the servers of a host or a Region, which firewall rules rely on.
+  ///
+  /// It is nil on the default loopback address, where no firewall applies and many clusters may run.
+  var ports: ClosedRange<UInt16>? { host == nil || host == "127.0.0.1" ? nil : 7410...7441 }
+}
+
+#if Router
+  extension ServerEngine {
+    /// The advice that follows the reason for a refusal.
+    static let refusalHint = "Try again, and run `borealis status` on a machine of the cluster if the error persists."
+
+    /// Describes how the route of an endpoint refuses clients.
+    func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?) -> Route.Refusal {
+      let name = "\(endpoint.endpoint)"
+      var refusal = Route.Refusal {
+        var reason = "no instance of endpoint '\(name)' of cluster '\(cluster)' is available"
+        if name == "cluster" || name == "reader" {
+          reason = "cluster '\(cluster)' has no available \(name == "reader" ? "instance" : "writer")"
+          if let host { reason += ": \(host.reasonForNoWriter)" }
+        }
+        let dialogue: any RefusalDialogue = await onThread { [reason] in adapter.refusalDialogue(self, reason: reason) }
+        return dialogue
+      }
+      refusal.hasOtherHosts = host != nil
+      return refusal
+    }
+  }
+#endif

@@ -1,0 +1,29 @@
+import BorealisCore
+
+/// The pages that a reader's stream has changed, each with the LSN of its last change.
+struct ChangedPages: Sendable {
+  /// The number of pages beyond which the list starts again, because nobody has asked for it.
+  private static let countMax = 1 << 20
+
+  private var last: [PageID: LSN] = [:]
+  /// The list has every change after this LSN; nil while the stream is interrupted.
+  private var since: LSN?
+
+  init(since: LSN?) { self.since = since }
+
+  mutating func restart(at lsn: LSN?) { self = ChangedPages(since: lsn) }
+  mutating func note(_ page: PageID, at lsn: LSN) {
+    last[page] = lsn
+    if last.count > Self.countMax { restart(at: lsn) }
+  }
+  mutating func forget(upTo lsn: LSN) {
+    guard let known = since, known < lsn else { return }
+    last = last.filter { $0.value > lsn }
+    since = lsn
+  }
+  /// Returns the pages that were changed after `lsn` in no particular order, or nil if they are not all known.
+  func pages(after lsn: LSN) -> [PageID]? {
+    guard let since, since <= lsn else { return nil }
+    return last.compactMap { $0.value > lsn ? $0.key : nil }
+  }
+}

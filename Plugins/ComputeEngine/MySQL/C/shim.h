@@ -1,0 +1,14 @@
+// MariaDB Connector/C, which also connects to MySQL. Only a build with the trait MySQL imports this.
+#ifndef BOREALIS_MARIADB_H
+#define BOREALIS_MARIADB_H
+
+#include <mariadb/mysql.h>
+
+// Swift cannot call functions with a variable number of arguments.
+static inline unsigned int borealis_mariadb_status(MYSQL *connection) {
+  unsigned int status = 0;
+  mariadb_get_infov(connection, MARIADB_CONNECTION_SERVER_STATUS, &status);
+  return status;
+}
+
+#endif

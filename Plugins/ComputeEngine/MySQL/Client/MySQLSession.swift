@@ -1,0 +1,216 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+  import BorealisSystem
+  import CBorealisMariaDB
+
+  /// A server and the account with which to connect to it.
+  struct MySQLTarget: Sendable {
+    enum Place: Sendable {
+      case socket(String)
+      /// An address that is reached through TLS, with the file of the authority that must have signed its certificate.
+      case network(EngineAddress, authority: String)
+    }
+    var place: Place
+    var user: String
+    var password: String
+    /// The instance's name, for errors.
+    var instance: String?
+    /// The time after which the server counts as lost if it does not answer a statement, or nil for no limit.
+    var answerSeconds: UInt32?
+  }
+
+  /// A connection of the client library, for one thread at a time; every call blocks.
+  final class MySQLSession: ServerSession {
+    private static let initializesLibrary: Void = { _ = mysql_server_init(0, nil, nil) }()
+
+    let instance: String?
+    var isReadOnly = false
+    /// Called when a statement that may commit has been sent, before its result is read.
+    var onCommitSent: (() -> Void)?
+    /// Called with a single statement that has set the SQL mode.
+    var onModeChange: ((String) -> Void)?
+    /// Asks the server to end the running statement.
+    var cancel: (() -> Void)?
+    private(set) var isLost = false
+    private let cutter: SocketCutter
+    private let connection: UnsafeMutablePointer<MYSQL>
+    private var isClosed = false
+    /// Whether `begin` has started the open transaction.
+    private var hasBegun = false
+    /// The error with which the server has rolled that transaction back, after which statements would commit singly.
+    private var abort: SQLError?
+
+    /// Connects to a server.
+    ///
+    /// - Throws: `.unavailable` if nobody answers in time, or the server's refusal.
+    init(_ target: MySQLTarget, cutter: SocketCutter = SocketCutter(), connectSeconds: UInt32 = 10) throws(SQLError) {
+      Self.initializesLibrary
+      guard let connection = mysql_init(nil) else { throw SQLError(.engine, "the client library is out of memory") }
+      func set<Value: BitwiseCopyable>(_ option: mysql_option, _ value: Value) {
+        withUnsafeBytes(of: value) { _ = mysql_options(connection, option, $0.baseAddress) }
+      }
+      set(MYSQL_OPT_CONNECT_TIMEOUT, connectSeconds)
+      set(MYSQL_OPT_LOCAL_INFILE, UInt32(0))
+      if let seconds = target.answerSeconds {
+        for option in [MYSQL_OPT_READ_TIMEOUT, MYSQL_OPT_WRITE_TIMEOUT] { set(option, seconds) }
+      }
+      mysql_options(connection, MYSQL_SET_CHARSET_NAME, "utf8mb4")
+      let flags = UInt(CLIENT_FOUND_ROWS) | Self.severalStatements
+      let opened: UnsafeMutablePointer<MYSQL>?
+      switch target.place {
+      case .socket(let path):
+        opened = mysql_real_connect(connection, "localhost", target.user, target.password, nil, 0, path, flags)
+      case .network(let address, let authority):
+        set(MYSQL_OPT_PROTOCOL, MYSQL_PROTOCOL_TCP.rawValue)
+        mysql_options(connection, MYSQL_OPT_SSL_CA, authority)
+        for option in [MYSQL_OPT_SSL_ENFORCE, MYSQL_OPT_SSL_VERIFY_SERVER_CERT] { set(option, my_bool(1)) }
+        opened = mysql_real_connect(
+          connection, address.host, target.user, target.password, nil, UInt32(address.port), nil, flags)
+      }
+      guard opened != nil else {
+        defer { mysql_close(connection) }
+        let failure = ServerFailure(of: connection)
+        throw failure.error(failure.endsConnection ? .unavailable : failure.code, sql: nil, instance: target.instance)
+      }
+      (self.connection, self.cutter, instance) = (connection, cutter, target.instance)
+      _ = fcntl(mysql_get_socket(connection), F_SETFD, FD_CLOEXEC)
+      cutter.follow(mysql_get_socket(connection))
+    }
+    deinit { close() }
+    /// The capabilities `CLIENT_MULTI_STATEMENTS` and `CLIENT_MULTI_RESULTS`.
+    private static let severalStatements: UInt = 3 << 16
+
+    func close() {
+      guard !isClosed else { return }
+      (isClosed, isLost) = (true, true)
+      cutter.forget()
+      mysql_close(connection)
+    }
+    /// The number by which `KILL` knows this connection.
+    var identifier: UInt { mysql_thread_id(connection) }
+    var isInTransaction: Bool { !isLost && (abort != nil || hasStatus(SERVER_STATUS_IN_TRANS)) }
+    /// Whether a backslash in a string is an escape character in the session's SQL mode.
+    var hasEscapes: Bool { !hasStatus(SERVER_STATUS_NO_BACKSLASH_ESCAPES) }
+    private func hasStatus(_ flag: Int32) -> Bool {
+      !isClosed && borealis_mariadb_status(connection) & UInt32(flag) != 0
+    }
+
+    func begin(_ kind: TransactionKind) throws(SQLError) {
+      if kind == .read { try execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ") }
+      try execute(kind == .read ? "START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT" : "START TRANSACTION")
+      hasBegun = true
+    }
+    @discardableResult
+    func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
+      try run(sql, parameters, onRow: nil)
+    }
+    func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
+      var rows: [SQLRow] = []
+      try forEachRow(sql, parameters: parameters) { more in
+        rows += more
+        return true
+      }
+      return rows
+    }
+    func forEachRow(_ sql: String, parameters: [SQLValue], _ body: ([SQLRow]) -> Bool) throws(SQLError) {
+      let result = withoutActuallyEscaping(body) { body in
+        Result { () throws(SQLError) in try run(sql, parameters) { body([$0]) } }
+      }
+      _ = try result.get()
+    }
+
+    /// Sends statements and reads all their results, and returns the number of rows that the last one changed.
+    private func run(_ sql: String, _ parameters: [SQLValue], onRow: ((SQLRow) -> Bool)?) throws(SQLError) -> Int {
+      guard !isLost else {
+        throw SQLError(
+          .connectionLost, "the connection was lost; reconnect and try again", sql: sql, instance: instance)
+      }
+      if let error = abort {
+        if sql == "COMMIT" || sql == "ROLLBACK" { abort = nil }
+        if sql != "ROLLBACK" { throw error }
+      }
+      let statement = try BoundStatement(sql, parameters, hasEscapes: hasEscapes)
+      let wasInTransaction = isInTransaction
+      let mayCommit = !isReadOnly && statement.mayCommit(isInTransaction: wasInTransaction)
+      var isFine = statement.bytes.withUnsafeBytes {
+        mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
+      }
+      if isFine, mayCommit { onCommitSent?() }
+      isFine = isFine && mysql_read_query_result(connection) == 0
+      var (changed, wantsRows, wasCancelled) = (0, onRow != nil, false)
+      while isFine {
+        changed = mysql_field_count(connection) == 0 ? Int(clamping: mysql_affected_rows(connection)) : 0
+        if let result = mysql_use_result(connection) {
+          let columns = ResultColumns(of: result)
+          while let row = mysql_fetch_row(result) {
+            guard wantsRows, onRow?(columns.row(row, of: result)) == false else { continue }
+            (wantsRows, wasCancelled) = (false, !wasInTransaction)
+            if wasCancelled { cancel?() }
+          }
+          mysql_free_result(result)
+        }
+        isFine = mysql_errno(connection) == 0
+        guard isFine, mysql_more_results(connection) != 0 else { break }
+        isFine = mysql_next_result(connection) == 0
+      }
+      defer { hasBegun = hasBegun && hasStatus(SERVER_STATUS_IN_TRANS) }
+      if isFine, statement.isSingle, parameters.isEmpty, sql.hasPrefix("SET SESSION sql_mode") { onModeChange?(sql) }
+      if isFine { return changed }
+      let error = failure(of: sql, mayCommit: mayCommit)
+      guard wasCancelled, !isLost else { throw error }
+      return changed
+    }
+    private func failure(of sql: String, mayCommit: Bool) -> SQLError {
+      let failure = ServerFailure(of: connection)
+      // An error does not report whether the transaction is still open, but the answer to a ping does.
+      isLost = failure.endsConnection || mysql_ping(connection) != 0
+      let error = failure.error(
+        failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)
+      if hasBegun, sql != "COMMIT", !isLost, !hasStatus(SERVER_STATUS_IN_TRANS) { abort = error }
+      return error
+    }
+  }
+
+  /// A connection that several threads use in turn, and that is opened again after it was lost.
+  final class KeptConnection: @unchecked Sendable {
+    // @unchecked: `session` is used only while `turn` is held.
+    private let target: MySQLTarget
+    private let cutter = SocketCutter()
+    private let turn = Guarded(())
+    private var session: MySQLSession?
+
+    init(_ target: MySQLTarget) {
+      var target = target
+      target.answerSeconds = target.answerSeconds ?? 10
+      self.target = target
+    }
+    /// Runs statements that can safely be repeated, and returns their rows; blocks.
+    @discardableResult
+    func query(_ sql: String, _ parameters: SQLValue...) throws(SQLError) -> [SQLRow] {
+      let result = turn.withLock(within: 10_000) { _ in
+        Result { () throws(SQLError) in
+          if let session, !session.isLost {
+            do throws(SQLError) { return try session.query(sql, parameters: parameters) } catch {
+              guard session.isLost else { throw error }
+            }
+          }
+          session = nil
+          let new = try MySQLSession(target, cutter: cutter, connectSeconds: 3)
+          session = new
+          return try new.query(Self.preamble, parameters: []) + new.query(sql, parameters: parameters)
+        }
+      }
+      guard let result else { throw SQLError(.unavailable, "the server does not respond", instance: target.instance) }
+      return try result.get()
+    }
+    /// Ends the connection for good, including a statement that is running.
+    func close() { cutter.cut() }
+
+    /// Makes a session of the cluster independent of the user's parameters.
+    static let preamble = """
+      SET SESSION sql_mode = '', autocommit = 1, lock_wait_timeout = 2, wait_timeout = 31536000, \
+      sql_select_limit = 18446744073709551615, sql_safe_updates = 0
+      """
+  }
+#endif

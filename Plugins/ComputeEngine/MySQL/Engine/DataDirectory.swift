@@ -1,0 +1,99 @@
+#if MySQL
+  import BorealisDatabaseServer
+  import BorealisFileSystem
+  import BorealisSystem
+
+  /// The files of a database on the volume or in a reader's view, accessed directly and not through a mount.
+  struct DataDirectory: Sendable {
+    let files: VolumeFileSystem
+    let flavor: MySQLFlavor
+    var folder: FileName { flavor == .mysql ? "mysql" : "mariadb" }
+    private var recordPath: String { "/\(folder).record" }
+
+    /// Returns the record of the database, or nil if there is no database.
+    func record() throws -> DatabaseRecord? {
+      guard try lookup(folder, in: .root) != nil else { return nil }
+      let file = try files.file(at: recordPath)
+      defer { try? files.close(file) }
+      return try DatabaseRecord(String(decoding: try files.read(file, at: 0, count: 4096), as: UTF8.self))
+    }
+    /// Replaces the record atomically; it and all earlier changes are durable on return.
+    func write(_ record: DatabaseRecord) throws {
+      let file = try files.file(at: recordPath + ".new", .openExisting)
+      defer { try? files.close(file) }
+      try files.truncate(file, to: 0)
+      _ = try files.write(file, at: 0, Array(record.text.utf8))
+      try files.rename(
+        try files.parent(of: recordPath + ".new").name, in: .root, to: try files.parent(of: recordPath).name, in: .root)
+      try files.syncAll()
+    }
+    /// Makes the next server generate a new `server_uuid`.
+    func removeServerUUID() throws(FileSystemError) {
+      let data = try files.lookup(folder, in: .root).inode
+      if try lookup("auto.cnf", in: data) != nil { try files.unlink("auto.cnf", in: data) }
+    }
+
+    /// Returns whether a file is a log or a system tablespace, which the server cannot do without extending.
+    func isEssential(_ inode: InodeNumber) -> Bool {
+      guard let data = try? files.lookup(folder, in: .root).inode else { return true }
+      let folders = [data] + ["#innodb_redo", "mysql"].compactMap { try? files.lookup($0, in: data).inode }
+      return folders.contains { folder in
+        guard let name = (try? files.all(of: folder))?.first(where: { $0.inode == inode })?.name.description else {
+          return false
+        }
+        return name == "mysql.ibd" || folder != data || !name.hasSuffix(".ibd")
+      }
+    }
+
+    /// Copies a new database from the local disk; after a crash, it is complete or absent.
+    func create(from source: String, _ record: DatabaseRecord, owner: ServiceUser?) throws {
+      let staging: FileName = "database.new"
+      try remove(staging, in: .root)
+      var change = AttributeChange()
+      (change.uid, change.gid) = (geteuid(), getegid())
+      try files.setAttributes(of: .root, change)
+      try copy(source, to: "/\(staging)", user: owner?.user ?? geteuid(), group: owner?.group ?? getegid())
+      try write(record)
+      try files.rename(staging, in: .root, to: folder, in: .root)
+    }
+    private func copy(_ source: String, to path: String, user: UInt32, group: UInt32) throws {
+      let descriptor = open(source, O_RDONLY | O_NOFOLLOW | O_CLOEXEC)
+      var status = stat()
+      guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
+        throw ServerError(.file, source, "could not be opened: \(SystemFiles.reason())")
+      }
+      defer { close(descriptor) }
+      guard status.st_mode & S_IFMT != S_IFDIR else {
+        let (parent, name) = try files.parent(of: path)
+        _ = try files.makeDirectory(name, in: parent, owner: FileOwner(mode: 0o700, uid: user, gid: group))
+        for name in SystemFiles.names(in: source) {
+          try copy("\(source)/\(name)", to: "\(path)/\(name)", user: user, group: group)
+        }
+        return
+      }
+      let file = try files.file(at: path, .exclusive, owner: FileOwner(mode: 0o600, uid: user, gid: group))
+      defer { try? files.close(file) }
+      let zeros = [UInt8](repeating: 0, count: 64 << 10)
+      var (chunk, offset) = (zeros, UInt64(0))
+      while case let count = read(descriptor, &chunk, chunk.count), count != 0 {
+        guard count > 0 else { throw ServerError(.file, source, "could not be read: \(SystemFiles.reason())") }
+        // Most of a new database is zeros, which take no space on a volume.
+        if memcmp(chunk, zeros, count) != 0 { _ = try files.write(file, at: offset, Array(chunk[..<count])) }
+        offset += UInt64(count)
+      }
+      try files.truncate(file, to: offset)
+    }
+    private func remove(_ name: FileName, in parent: InodeNumber) throws(FileSystemError) {
+      guard let found = try lookup(name, in: parent) else { return }
+      guard found.type == .directory else { return try files.unlink(name, in: parent) }
+      for entry in try files.all(of: found.inode) { try remove(entry.name, in: found.inode) }
+      try files.removeDirectory(name, in: parent)
+    }
+    private func lookup(_ name: FileName, in directory: InodeNumber) throws(FileSystemError) -> FileAttributes? {
+      do throws(FileSystemError) { return try files.lookup(name, in: directory) } catch {
+        guard error.code == .notFound else { throw error }
+        return nil
+      }
+    }
+  }
+#endif

@@ -1,0 +1,46 @@
+#if MySQL
+  import BorealisDatabaseServer
+
+  /// What the cluster records about a database, in a text file on the volume beside the data directory.
+  struct DatabaseRecord: Equatable, Sendable {
+    private static let header = "borealis-mysql 1"
+
+    /// The release series that has created the database.
+    var series: String
+    /// The `server_id` of every writer of this history.
+    var serverID: UInt32 = 0
+    /// The volume on which the last writer ran.
+    var volume: UInt64 = 0
+    /// The last restore, clone or backtrack of that volume, or 0 if there was none.
+    var generation: UInt64 = 0
+    /// The `SystemObjects.version` that is installed, or 0 before the database is set up.
+    var setup = 0
+
+    init(series: String) { self.series = series }
+    init(_ text: String) throws(ServerError) {
+      let lines = text.split(separator: "\n")
+      func field(_ name: String) -> Substring {
+        lines.first { $0.hasPrefix(name + " ") }?.dropFirst(name.count + 1) ?? ""
+      }
+      guard lines.first == Self.header[...], !field("series").isEmpty, let serverID = UInt32(field("server-id")),
+        let volume = UInt64(field("volume")), let generation = UInt64(field("generation")),
+        let setup = Int(field("setup"))
+      else {
+        throw ServerError(
+          .unusableData, "the record of the database", "is damaged, or was written by a newer version of Borealis")
+      }
+      (series, self.serverID, self.volume) = (String(field("series")), serverID, volume)
+      (self.generation, self.setup) = (generation, setup)
+    }
+    var text: String {
+      "\(Self.header)\nseries \(series)\nserver-id \(serverID)\nvolume \(volume)\ngeneration \(generation)\nsetup \(setup)\n"
+    }
+
+    /// Returns whether a writer starts another history than the last one did, so that it must not continue its GTIDs.
+    ///
+    /// `generation` is nil once a restored volume has copied all its pages.
+    func isForked(volume: UInt64, generation: UInt64?) -> Bool {
+      volume != self.volume || generation ?? self.generation != self.generation
+    }
+  }
+#endif

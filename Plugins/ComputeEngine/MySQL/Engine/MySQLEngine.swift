@@ -1,0 +1,113 @@
+#if MySQL
+  public import BorealisComputeEngine
+  @_exported public import BorealisDatabaseServer
+  public import BorealisFileSystem
+  import BorealisSystem
+
+  /// A compute engine that runs the installed, unmodified MySQL or MariaDB server on mounts of the volume.
+  ///
+  ///     let engine = try MySQLEngine(at: "/var/lib/borealis", mounter: FUSEMounter())
+  ///
+  /// Connections of this process belong to the master user, start in `MySQLOptions.database`, and have `ANSI_QUOTES`
+  /// in their SQL mode, so that double quotes enclose a name as they do with the other engines.
+  public struct MySQLEngine: ComputeEngine {
+    /// The directory in which each cluster has a subdirectory for its secrets and its instances.
+    public let directory: String
+    /// The options of the engine.
+    public let options: MySQLOptions
+    package let mounter: any FileSystemMounter
+    package let directories: ServerDirectories
+    package let parameters: LiveParameters
+    package let liveNames = LiveNames()
+    /// Whether the server of a reader is being replaced, which readers do one at a time.
+    let isReplacing = Guarded(false)
+
+    /// Creates the engine without accessing the disk.
+    ///
+    /// - Parameters:
+    ///   - directory: An absolute local path, which is created if necessary. It holds the master user's password, the
+    ///     certificate authority, logs, and the private pages of readers.
+    ///   - mounter: Exposes the volume's files to the servers.
+    ///   - options: The options of the engine.
+    /// - Throws: `.refusedParameter` for a parameter or a name that cannot be used; `.file` if `directory` is relative.
+    public init(at directory: String, mounter: any FileSystemMounter, options: MySQLOptions = MySQLOptions())
+      throws(ServerError)
+    {
+      parameters = try LiveParameters(options.parameters, check: ServerSettings.check)
+      for (option, name) in [("superuser", options.superuser), ("database", options.database)] {
+        guard (1...32).contains(name.count),
+          name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || $0 == "_" }),
+          ![Accounts.clusterUser, "root", "mysql", "sys"].contains(name.lowercased())
+        else {
+          throw ServerError(
+            .refusedParameter, option,
+            "use 1 to 32 letters, digits and underscores, and none of \(Accounts.clusterUser), root, mysql and sys")
+        }
+      }
+      guard directory.hasPrefix("/") else {
+        throw ServerError(
+          .file, directory, "the path must be absolute, because the servers run in a different working directory")
+      }
+      (self.directory, self.mounter, self.options) = (directory, mounter, options)
+      directories = ServerDirectories(directory, leftovers: ServerDirectories.Leftovers())
+    }
+    /// The name of the engine, `mysql` or `mariadb`.
+    public var name: String { options.flavor.name }
+
+    /// Starts an instance; the first writer creates the file system and the database.
+    public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
+      let instance = MySQLEngineInstance(engine: self, start)
+      try await instance.attach(start.storage)
+      return instance
+    }
+    /// Returns the path of the file with the password of a cluster's master user, which only its owner can read.
+    public func passwordFile(of cluster: String) -> String {
+      directories.secrets(of: cluster) + "/" + ServerSecrets.passwordName
+    }
+    /// Returns the path of a cluster's CA certificate, for clients that verify the server.
+    public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }
+    /// Returns the path of a cluster's CA certificate.
+    public func certificateAuthority(of cluster: String) -> String? { authorityFile(of: cluster) }
+
+    /// Throws `.refusedParameter` if a user may not set a parameter to a value.
+    package static func check(parameter name: String, _ value: String) throws(ServerError) {
+      try ServerSettings.check(name, value)
+    }
+    func accounts(of cluster: String) throws(ServerError) -> Accounts {
+      Accounts(
+        flavor: options.flavor, master: options.superuser, clusterPassword: try directories.clusterPassword(of: cluster)
+      )
+    }
+  }
+
+  extension MySQLEngine: DatabaseServerEngine {
+    package var serverOptions: any ServerOptions { options }
+    /// The servers that are running.
+    var servers: [MySQLServer] { parameters.servers.compactMap { $0 as? MySQLServer } }
+
+    package func passwordChange(to wanted: String?) throws(SQLError) -> (password: String, statement: String) {
+      guard let server = servers.first else {
+        throw SQLError(.engine, "no server is running in this directory; `borealis status` shows why")
+      }
+      let password = wanted ?? ServerDirectories.randomPassword()
+      let session = try MySQLSession(server.target())
+      var secret = BoundStatement.quoted(password, hasEscapes: session.hasEscapes)
+      // MySQL replaces the password by its hash in every log, and MariaDB does not.
+      if options.flavor == .mariadb, let row = try session.query("SELECT PASSWORD($1)", password).first {
+        secret = "PASSWORD '\(try row.get(0, as: String.self))'"
+      }
+      return (password, "ALTER USER '\(options.superuser)'@'%' IDENTIFIED BY \(secret)")
+    }
+    package func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? {
+      let place = MySQLTarget.Place.network(address, authority: authorityFile(of: cluster))
+      do throws(SQLError) {
+        try MySQLSession(MySQLTarget(place: place, user: options.superuser, password: password)).close()
+      } catch { return error.has(ServerFailure.accessDenied) ? false : nil }
+      return true
+    }
+  }
+#else
+  /// A placeholder for the type that the package trait `MySQL` enables.
+  @available(*, unavailable, message: "add traits: [\"MySQL\"] to the .package line of borealis")
+  public enum MySQLEngine {}
+#endif

@@ -1,0 +1,98 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisSystem
+
+  // Planned failovers, and the end of an instance.
+  extension MySQLEngineInstance {
+    /// Writes the dirty pages for up to five seconds, so that the next writer has little to recover.
+    func prepareHandover() async {
+      guard let server = database?.server, role == .writer else { return }
+      await onThread {
+        guard let before = (try? server.admin.query("SELECT @@innodb_max_dirty_pages_pct"))?.first?[0] else { return }
+        // MariaDB takes 0 for no limit.
+        _ = try? server.admin.query(
+          "SET GLOBAL innodb_max_dirty_pages_pct = 0.001, innodb_max_dirty_pages_pct_lwm = 0.001")
+        defer { _ = try? server.admin.query("SET GLOBAL innodb_max_dirty_pages_pct = $1", before) }
+        var least = Int.max
+        for _ in 0..<5 {
+          let row = (try? server.admin.query("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_pages_dirty'"))?.first
+          guard let dirty = row.flatMap({ Int("\($0[1])") }), dirty > 500, dirty < least else { return }
+          least = dirty
+          usleep(1_000_000)
+        }
+      }
+    }
+
+    /// Waits for the transactions that are open now, and then makes the server refuse later commits.
+    ///
+    /// Clients thus get a definite error, and no commit is in progress when the server ends.
+    func drain(timeoutMilliseconds: UInt64) async -> Bool {
+      let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+      let isIdle = await state.drain(until: deadline)
+      guard let database else { return isIdle }
+      let isDrained = await withTimeLimit(milliseconds: timeoutMilliseconds + 1000) {
+        await onThread { [admin = database.server.admin] in
+          let query = """
+            SELECT CONCAT(id, ' ', trx_started, ' ', IF(trx_rows_modified > 0, trx_id, '')) \
+            FROM information_schema.innodb_trx JOIN information_schema.processlist ON id = trx_mysql_thread_id \
+            WHERE \(Self.isOtherClient)
+            """
+          func open() -> Set<SQLValue> { Set(((try? admin.query(query)) ?? []).map { $0[0] }) }
+          var waiting = open()
+          while !waiting.isEmpty, SystemClock.now < deadline {
+            // The server refreshes this table only after 100 ms in which nobody has read it.
+            usleep(110_000)
+            waiting.formIntersection(open())
+          }
+          if database.replica == nil { _ = try? admin.query("SET GLOBAL read_only = ON") }
+          return waiting.isEmpty
+        }
+      }
+      return isIdle && isDrained == true
+    }
+    /// Kills the server, because recovery loses nothing and takes less time than a normal shutdown.
+    func finishHandover(timeoutMilliseconds: UInt64) async {
+      guard let server = database?.server else { return }
+      server.terminate()
+      _ = await onThread { server.waitForEnd(milliseconds: timeoutMilliseconds) }
+    }
+
+    func stop() async {
+      _ = await drain(timeoutMilliseconds: 1000)
+      guard let database = end() else { return }
+      let isClean = await onThread { [timeout = engine.options.progressMilliseconds] in
+        defer { database.storage.close() }
+        return database.stop(timeoutMilliseconds: timeout)
+      }
+      guard !isClean else { return }
+      context.onEvent(
+        "instanceKilled", .warning,
+        "\(context.instance) was killed because its shutdown made no progress. Committed transactions are safe, and the "
+          + "next writer performs crash recovery.")
+    }
+    func terminate() {
+      let database = end()
+      // The server goes first, because it must not acknowledge anything from now on.
+      database?.terminate()
+      database?.storage.close()
+    }
+    /// Terminates the instance unless it has another server by now, and returns whether it did.
+    func terminate(ifStill attachment: Attachment) -> Bool {
+      let isSame = state.withLock { !$0.own.isChanging && $0.attachment?.generation == attachment.generation }
+      if isSame { terminate() }
+      return isSame
+    }
+    /// Marks the instance as ended, and returns the database that the caller has to end.
+    private func end() -> ServedDatabase? {
+      let (database, retiring, probe) = state.withLock { state in
+        defer { (state.isTerminated, state.attachment, state.own.retiring, state.own.probe) = (true, nil, nil, nil) }
+        return (state.attachment?.database, state.own.retiring, state.own.probe)
+      }
+      probe?.close()
+      retiring?.terminate()
+      return database
+    }
+  }
+#endif

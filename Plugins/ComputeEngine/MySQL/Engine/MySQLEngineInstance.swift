@@ -1,0 +1,219 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisSystem
+  import BorealisVolumeHost
+
+  /// The name of an instance, and the ways in which it reports to its cluster.
+  struct InstanceContext: Sendable {
+    let cluster: String
+    let instance: InstanceIdentifier
+    let onWait: @Sendable (String) -> Void
+    let onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void
+    /// Adds a line to the instance's error log.
+    let log: @Sendable (String) -> Void
+
+    init(_ start: InstanceStart, _ engine: MySQLEngine) {
+      (cluster, instance, onWait, onEvent) = (start.cluster, start.instance, start.onWait, start.onEvent)
+      log = { [cluster, instance, onLog = start.onLog] line in
+        engine.directories.log(line, of: cluster, instance)
+        onLog(line.contains("[ERROR]") || line.contains("[Borealis]") ? .warning : .info, line)
+        engine.options.onLog(instance, line)
+      }
+    }
+    func warn(_ text: String) { log("[Warning] [Borealis] \(text)") }
+  }
+
+  /// An instance of MySQL or MariaDB: a server on a mount of the volume, or on a private view of it.
+  final class MySQLEngineInstance: EngineInstance {
+    typealias SessionThread = ServerSessionThread<MySQLSession>
+
+    struct Attachment: EngineAttachment {
+      let database: ServedDatabase
+      let generation: AttachmentGeneration
+    }
+    struct ServerState: ServerInstanceState {
+      var role = InstanceRole.reader
+      var address: EngineAddress?
+      var isChanging = false
+      var capacity: InstanceCapacity
+      /// The connection of health checks.
+      var probe: SessionThread?
+      /// The clients of other processes at the last health check.
+      var otherConnections = 0
+      /// The server that a reader had before its current one, while that still has clients.
+      var retiring: ServedDatabase?
+      /// The earliest time of the next replacement of a reader's server; the maximum during one.
+      var replaceableAt = Instant.zero
+      var onEnd: (@Sendable () -> Void)?
+    }
+    let engine: MySQLEngine
+    let context: InstanceContext
+    let state: InstanceState<Attachment, ServerState>
+
+    init(engine: MySQLEngine, _ start: InstanceStart) {
+      self.engine = engine
+      context = InstanceContext(start, engine)
+      state = InstanceState(start, own: ServerState(capacity: start.capacity))
+    }
+    deinit { terminate() }
+
+    var role: InstanceRole { state.withLock { $0.own.role } }
+    var address: EngineAddress? { state.withLock { $0.own.address } }
+    var database: ServedDatabase? { state.attachment?.database }
+    var lagMilliseconds: Double? { database?.replica?.lagMilliseconds }
+    var statistics: EngineStatistics {
+      state.withLock { state in
+        var all = state.statistics
+        all.connections += state.own.otherConnections
+        return all
+      }
+    }
+    var position: LSN? {
+      guard case .writer(let volume) = database?.storage else { return nil }
+      return volume.vdl
+    }
+
+    func connect() async throws(SQLError) -> any SQLConnection {
+      // A reader's connection gets a new session when the server is replaced, and keeps its SQL mode.
+      let setMode = Guarded("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
+      return try await ServerConnection(to: self, state) {
+        [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
+        let (server, isReader) = (attachment.database.server, attachment.database.replica != nil)
+        let identifier = Guarded<UInt>(0)
+        let cancel: @Sendable () -> Void = { [admin = server.admin] in
+          _ = try? admin.query("KILL QUERY \(identifier.withLock { $0 })")
+        }
+        return try await SessionThread.start(cancellation: ServerFailure.cancellation, cancel: cancel) {
+          cutter throws(SQLError) in
+          let session = try MySQLSession(server.target(asMaster: true), cutter: cutter)
+          identifier.withLock { $0 = session.identifier }
+          try session.execute("SET autocommit = 1; " + setMode.withLock { $0 })
+          session.onModeChange = { statement in setMode.withLock { $0 = statement } }
+          do throws(SQLError) { try session.execute("USE `\(name)`") } catch {
+            guard error.has(ServerFailure.unknownDatabase) else { throw error }
+          }
+          (session.isReadOnly, session.onCommitSent, session.cancel) = (isReader, onCommitSent, cancel)
+          return session
+        }
+      }
+    }
+
+    /// Kills the server and starts another one on `storage`, as after a crash; the instance has ended if this throws.
+    func attach(_ storage: EngineStorage) async throws(EngineError) {
+      let (old, retiring, isTerminated) = state.withLock { state in
+        defer { (state.own.isChanging, state.own.retiring, state.own.probe) = (!state.isTerminated, nil, nil) }
+        return (state.attachment, state.own.retiring, state.isTerminated)
+      }
+      do throws(EngineError) {
+        guard !isTerminated else { throw state.ended }
+        let order = order(on: storage)
+        let database = try await onThread(throwing: { () throws(EngineError) in
+          for database in [old?.database, retiring].compactMap(\.self) {
+            database.server.onExit.withLock { $0 = nil }
+            database.terminate()
+            // The new server needs the port.
+            database.server.waitForEnd(milliseconds: 10_000)
+          }
+          old?.database.storage.close()
+          return try ServedDatabase(order)
+        })
+        guard await adopt(database, in: old?.generation, isReplacement: false) else { throw state.ended }
+      } catch {
+        storage.close()
+        terminate()
+        state.withLock { $0.own.isChanging = false }
+        throw error
+      }
+    }
+    func order(on storage: EngineStorage) -> ServerOrder {
+      let (bounds, capacity) = state.withLock { ($0.bounds, $0.own.capacity) }
+      return ServerOrder(engine: engine, start: context, storage: storage, bounds: bounds, capacity: capacity) {
+        [state] in !state.isTerminated
+      }
+    }
+    /// Makes `database` the one that clients get, unless the instance has ended or has left `generation`.
+    func adopt(_ database: ServedDatabase, in generation: AttachmentGeneration?, isReplacement: Bool) async -> Bool {
+      // Before clients can take all connections.
+      let probe = try? await Self.openProbe(database.server)
+      let isAdopted = state.withLock { state in
+        guard !state.isTerminated, state.attachment?.generation == generation, state.own.isChanging != isReplacement
+        else { return false }
+        let (role, old) = (database.storage.role, state.attachment?.database)
+        state.attachment = Attachment(
+          database: database,
+          generation: AttachmentGeneration(after: generation, changesRole: old != nil && state.own.role != role))
+        (state.own.role, state.own.address, state.own.probe) = (role, database.server.address, probe)
+        (state.own.isChanging, state.own.retiring) = (false, isReplacement ? old : nil)
+        if !isReplacement { state.isDraining = false }
+        old?.server.onExit.withLock { $0 = nil }
+        database.server.onExit.withLock { [onEnd = state.own.onEnd] in $0 = isReplacement ? onEnd : nil }
+        return true
+      }
+      guard isAdopted else {
+        database.terminate()
+        return false
+      }
+      // Clients should connect again, instead of being told that a disk is broken.
+      let retiring = state.withLock { $0.own.retiring?.server }
+      let end: @Sendable () -> Void = { [weak server = database.server, weak retiring] in
+        server?.terminate()
+        retiring?.terminate()
+      }
+      switch database.storage {
+      case .writer(let volume): volume.whenLost(end)
+      case .reader(let reader, _): reader.whenLost(end)
+      }
+      // The size may have changed while the server was starting.
+      if state.withLock({ $0.own.capacity }) != database.server.configuration.capacity { await resizeBufferPool() }
+      return true
+    }
+
+    func resize(to capacity: InstanceCapacity) async {
+      state.withLock { state in
+        state.resize(to: capacity)
+        state.own.capacity = capacity
+      }
+      await resizeBufferPool()
+    }
+    private func resizeBufferPool() async {
+      guard let server = database?.server else { return }
+      // MySQL refuses while it is still resizing, and MariaDB answers only when it has finished.
+      _ = WorkerThread { [state] in
+        for _ in 0..<120 where server.isRunning {
+          let bytes = server.configuration.settings.bufferPoolBytes(for: state.withLock { $0.own.capacity })
+          let session = try? MySQLSession(server.target())
+          if (try? session?.query("SELECT @@innodb_buffer_pool_size"))?.first?[0] == .integer(Int64(bytes)) { return }
+          _ = try? session?.execute("SET GLOBAL innodb_buffer_pool_size = \(bytes)")
+          usleep(500_000)
+        }
+      }
+    }
+    func setBounds(_ bounds: ClosedRange<InstanceCapacity>) { state.withLock { $0.bounds = bounds } }
+    func inject(_ fault: EngineFault) { state.withLock { $0.inject(fault) } }
+  }
+
+  /// What benchmarks need to know about an instance of the MySQL engine.
+  package protocol MySQLInstanceProbe {
+    /// The size of a reader's private pages, or nil for a writer.
+    var privateBytes: UInt64? { get }
+    /// The process ID of the server, or nil if the instance has ended.
+    var serverProcess: Int32? { get }
+  }
+
+  extension MySQLEngineInstance: MySQLInstanceProbe {
+    var privateBytes: UInt64? { database?.replica?.view.privateBytes }
+    var serverProcess: Int32? { database?.server.pid }
+  }
+
+  extension MySQLEngineInstance: EndReportingEngineInstance {
+    func whenEnded(_ body: @escaping @Sendable () -> Void) {
+      state.withLock { state in
+        state.own.onEnd = body
+        state.attachment?.database.server.onExit.withLock { $0 = body }
+      }
+    }
+  }
+#endif

@@ -1,0 +1,74 @@
+#if MySQL
+  public import BorealisClusterModel
+  import BorealisComputeEngine
+  public import BorealisCore
+  import BorealisDatabaseServer
+  public import BorealisFileSystem
+
+  /// The options of the MySQL engine.
+  public struct MySQLOptions: Sendable {
+    /// The family of the servers.
+    public var flavor: MySQLFlavor
+    /// The name of the master user, who has the privileges of Aurora's master user and no `SUPER`.
+    public var superuser = "admin"
+    /// The database that a new cluster gets, and in which connections of this process start.
+    public var database = "main"
+    /// System variables that override the cluster's defaults, such as `["long_query_time": "1"]`.
+    ///
+    /// Those that could lose acknowledged commits or break readers are refused.
+    public var parameters: [String: String] = [:]
+    /// The local address on which instances listen; each gets a free port and keeps it across restarts.
+    public var host = "127.0.0.1"
+    /// The ports from which instances get theirs, so that a firewall rule can cover them; nil allows any port.
+    ///
+    /// A reader needs a second port while its server is replaced.
+    public var ports: ClosedRange<UInt16>?
+    /// Whether each instance gets its own address in 127.0.0.0/8, with port 3306.
+    public var hasAddressForEach = false
+    /// Whether clients must use TLS even if `host` is a loopback address; on any other address they always must.
+    public var encryptsLocally = false
+    /// The DNS domain that `NameServer` serves for the cluster, whose names the certificates include.
+    public var domain = "cluster.local"
+    /// Additional names and addresses for every instance's certificate.
+    public var serverNames: [String] = []
+    /// The size of a reader's private pages at which its server is replaced by one on a new view.
+    ///
+    /// If it is nil, the limit is a quarter of the database and at least 1 GiB. It never exceeds an eighth of the free
+    /// space on the local disk.
+    public var viewLimit: ByteCount?
+    /// The time for which a replaced server of a reader goes on serving the connections that it has.
+    public var retirementTimeout = Duration.seconds(300)
+    /// Returns the capacity of the storage nodes' disks, divided by the number of copies, and must not block.
+    ///
+    /// If it is nil, clients never get "The table is full", and all commits wait once the disks are full.
+    public var freeSpace: (@Sendable () -> MountCapacity)?
+    /// The part of `freeSpace` that tables leave for the logs, which is limited to one sixteenth of the capacity.
+    public var reserve = ByteCount.gibibytes(1)
+    /// The account that runs the servers if this process runs as root.
+    ///
+    /// Unless you assign this property, each cluster's servers run under a numeric user ID of their own.
+    public var serviceUser = "nobody" { didSet { hasServiceUser = true } }
+    package private(set) var hasServiceUser = false
+    /// The time without progress after which a server that is starting or shutting down is killed.
+    public var progressTimeout = Duration.seconds(60)
+    /// The directories that are searched for a server.
+    public var places = MySQLInstallation.places
+    /// Called on the engine's threads with each line of each server's error log, and must return promptly.
+    ///
+    /// The lines are also written to `DIRECTORY/CLUSTER/INSTANCE/log`.
+    public var onLog: @Sendable (InstanceIdentifier, String) -> Void = { _, _ in }
+    /// Values that replace the fixed settings, for tests that prove that those are needed.
+    var overrides: [String: String] = [:]
+
+    /// Creates the default options for a family of servers.
+    public init(flavor: MySQLFlavor = .mysql) { self.flavor = flavor }
+
+    var progressMilliseconds: UInt64 { UInt64(max(0, progressTimeout / .milliseconds(1))) }
+  }
+
+  extension MySQLOptions: ServerOptions {
+    package var standardPort: UInt16 { 3306 }
+    /// No instance has a fixed address, because a reader sometimes has two servers.
+    package var addresses: [InstanceIdentifier: EngineAddress] { [:] }
+  }
+#endif

@@ -1,0 +1,34 @@
+#if MySQL
+  import BorealisCore
+
+  /// What is known about a reader's server, from which follows whether it has to be replaced.
+  struct ReaderCondition: Sendable {
+    /// The reason for a replacement.
+    struct Verdict: Equatable, Sendable {
+      let reason: String
+      /// Whether the old server shows stale data, so that it must not keep its clients.
+      let isUrgent: Bool
+    }
+    /// The error with which replication has stopped.
+    var replicationError: String?
+    var viewFailure: String?
+    var privateBytes: UInt64 = 0
+    var limit: UInt64 = .max
+    /// The age of the oldest commit of a reachable writer that the reader lacks.
+    var backlogSeconds = 0.0
+    /// The time that the server took to start, by which a new one would also be behind.
+    var startSeconds = 0.0
+
+    var verdict: Verdict? {
+      if let replicationError {
+        return Verdict(reason: "its replication stopped (\(replicationError))", isUrgent: true)
+      }
+      if backlogSeconds > max(10, 2 * startSeconds) {
+        return Verdict(reason: "its replica lag reached \(Int(backlogSeconds)) s", isUrgent: true)
+      }
+      if let viewFailure { return Verdict(reason: viewFailure, isUrgent: false) }
+      guard privateBytes > limit else { return nil }
+      return Verdict(reason: "its private pages exceeded \(ByteCount(limit))", isUrgent: false)
+    }
+  }
+#endif

@@ -1,0 +1,94 @@
+#if MySQL
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisFileSystem
+  import BorealisSystem
+  import BorealisVolume
+  import BorealisVolumeHost
+
+  /// A reader's private view of the volume, whose read point a thread keeps near the writer.
+  ///
+  /// The view shows the files as they were when it was created, with the reader's own changes on top.
+  final class ReaderView: Sendable {
+    /// The read point moves after this time, or sooner once the writer has sent `stepBytes`.
+    private static let stepMilliseconds: UInt64 = 10_000
+    /// Storage keeps a read point only for some hundred MiB of records, and for less on small disks.
+    private static let stepBytes: UInt64 = 16 << 20
+
+    private struct State: Sendable {
+      var isEnded = false
+      var failure: String?
+      /// The reader has applied everything that the writer had committed at this time.
+      var appliedUpTo = Instant.zero
+    }
+    let files: VolumeFileSystem
+    /// The size of the private pages at which the view should be replaced.
+    let limit: UInt64
+    private let reader: VolumeReaderHost
+    private let overlay: OverlaySpace
+    private let state = Guarded(State())
+    private let signal = ThreadSignal()
+
+    /// Opens a view at the reader's current position, with its private pages on the disk that holds `directory`.
+    init(_ reader: VolumeReaderHost, in directory: String, limit wanted: ByteCount?) throws {
+      var disk = statvfs()
+      let free = statvfs(directory, &disk) == 0 ? UInt64(disk.f_bavail) * UInt64(disk.f_frsize) : 0
+      reader.trackChanges()
+      self.reader = reader
+      overlay = OverlaySpace(
+        on: ReadPointSpace(reader), limit: ByteCount(max(256 << 20, free / 4)),
+        spill: try SpillFile(in: directory, pageSize: reader.pageSize))
+      files = try VolumeFileSystem.mount(overlay)
+      let preserver = try ViewPreserver(files, on: overlay)
+      limit = min(wanted?.value ?? max(1 << 30, preserver.sharedBytes / 4), overlay.limit.value / 2)
+      _ = WorkerThread("reader view") { [self] in run(preserver) }
+    }
+    func end() {
+      state.withLock { $0.isEnded = true }
+      signal.raise()
+    }
+
+    var privateBytes: UInt64 { overlay.statistics.bytes }
+    /// The reason why the read point can no longer move, if there is one.
+    var failure: String? { state.withLock { $0.failure } }
+    /// Whether storage has given up the read point, so that pages which are not private cannot be read.
+    var isExpired: Bool {
+      let kept = reader.lowestReadPoint
+      return reader.isAttached && readPoint < kept
+    }
+    private var readPoint: LSN { (overlay.base as? ReadPointSpace)?.readPoint ?? .zero }
+    func note(appliedUpTo time: Instant) { state.withLock { $0.appliedUpTo = time } }
+
+    private func run(_ preserver: ViewPreserver) {
+      var (streamed, movedAt, failures) = (reader.statistics.streamBytes, SystemClock.now, 0)
+      while wait(milliseconds: reader.statistics.streamBytes == streamed ? 500 : 100) {
+        let (now, total) = (SystemClock.now, reader.statistics.streamBytes)
+        guard reader.isAttached, reader.appliedVDL > readPoint,
+          total - streamed > Self.stepBytes || now >= movedAt.advanced(byMilliseconds: Self.stepMilliseconds)
+        else { continue }
+        let next = ReadPointSpace(reader)
+        // The files of a dropped table need not be copied once the reader has dropped it too.
+        while state.withLock({ $0.appliedUpTo < now }), SystemClock.now < now.advanced(byMilliseconds: 3000),
+          reader.statistics.streamBytes - total < Self.stepBytes
+        {
+          guard wait(milliseconds: 20) else { return }
+        }
+        guard let changed = reader.pagesChanged(after: readPoint) else {
+          return state.withLock { $0.failure = "its stream of the volume's changes was interrupted" }
+        }
+        do throws(FileSystemError) {
+          try preserver.advance(to: next, changed: changed)
+          (streamed, movedAt, failures) = (total, now, 0)
+        } catch {
+          failures += 1
+          if failures == 3 { return state.withLock { $0.failure = "its view could not follow the volume (\(error))" } }
+        }
+      }
+    }
+    /// Waits, and returns whether the view is still in use.
+    private func wait(milliseconds: UInt64) -> Bool {
+      signal.wait(milliseconds: milliseconds)
+      return !state.withLock { $0.isEnded }
+    }
+  }
+#endif

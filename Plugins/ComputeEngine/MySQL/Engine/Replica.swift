@@ -1,0 +1,158 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  /// The replication of a reader's server, which a thread measures against the writer.
+  ///
+  /// The thread asks the writer for its position and waits until the reader has applied it. The lag is therefore what
+  /// a client would see, whatever holds replication up.
+  final class Replica: Sendable {
+    /// The time after which sessions that block the replication of DDL are ended.
+    private static let conflictSeconds = 5
+
+    private struct State: Sendable {
+      var isEnded = false
+      /// The writer's positions that the reader has not applied, oldest first.
+      var outstanding: [(position: SQLValue, askedAt: Instant)] = []
+      /// When the writer last answered, if it does not answer now.
+      var silentSince: Instant?
+      /// The time that the reader took for the last position that it has applied, in nanoseconds.
+      var lastDelay: UInt64 = 0
+      var error: String?
+    }
+    let view: ReaderView
+    private let server: MySQLServer
+    private let context: InstanceContext
+    private let startSeconds: Double
+    private let writer: KeptConnection
+    private let own: KeptConnection
+    private let state = Guarded(State())
+    private let signal = ThreadSignal()
+
+    /// Makes a server that has just started follow the writer; blocks.
+    init(_ server: MySQLServer, _ view: ReaderView, _ order: ServerOrder, startSeconds: Double) throws(ServerError) {
+      guard case .reader(_, let address?) = order.storage, let authority = server.certificates?.authority else {
+        throw ServerError(.notStarted, "reader \(server.instance)", "the writer has not reported an address")
+      }
+      let password = server.configuration.accounts.clusterPassword
+      try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
+      // The writer will remove its binary logs, and the view would have to preserve them.
+      if let current = try? server.admin.query("SHOW BINARY LOGS").last?[0] {
+        _ = try? server.admin.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(current)"))")
+      }
+      (self.server, self.view, context, self.startSeconds) = (server, view, order.start, startSeconds)
+      own = KeptConnection(server.target())
+      writer = KeptConnection(
+        MySQLTarget(
+          place: .network(address, authority: authority), user: Accounts.clusterUser, password: password,
+          answerSeconds: 3))
+      _ = WorkerThread("replica") { [self] in run() }
+    }
+    func end() {
+      state.withLock { $0.isEnded = true }
+      signal.raise()
+      for connection in [writer, own] { connection.close() }
+      view.end()
+    }
+
+    /// The replica lag; while the writer does not answer, it is the time since its last answer.
+    var lagMilliseconds: Double {
+      let now = SystemClock.now
+      return state.withLock { state in
+        let since = [state.outstanding.first?.askedAt, state.silentSince].compactMap(\.self).min()
+        return Double(max(state.lastDelay, since.map { now.nanoseconds(since: min($0, now)) } ?? 0)) / 1e6
+      }
+    }
+    var condition: ReaderCondition {
+      var condition = ReaderCondition(
+        viewFailure: view.failure, privateBytes: view.privateBytes, limit: view.limit, startSeconds: startSeconds)
+      state.withLock { state in
+        guard state.silentSince == nil else { return }
+        condition.replicationError = state.error
+        condition.backlogSeconds =
+          state.outstanding.first.map { Double(SystemClock.now.nanoseconds(since: $0.askedAt)) / 1e9 } ?? 0
+      }
+      return condition
+    }
+
+    /// Returns the position of everything that the writer has committed; blocks.
+    func writerPosition() throws(SQLError) -> SQLValue {
+      try writer.query(server.flavor.writtenPosition).first?[0] ?? ""
+    }
+    /// Blocks until the reader has applied a position, and returns false if the timeout expires first.
+    func wait(for position: SQLValue, milliseconds: UInt64) -> Bool {
+      let seconds = Double(max(1, milliseconds)) / 1000
+      return (try? MySQLSession(server.target()).query(server.flavor.waitForPosition, position, seconds))?.first?[0]
+        == 1
+    }
+
+    private func run() {
+      var (last, checkedAt, answeredAt) = (SQLValue.null, Instant.zero, SystemClock.now)
+      while !state.withLock({ $0.isEnded }) {
+        let now = SystemClock.now
+        let position = try? writerPosition()
+        let isNew = position != nil && position != last
+        if let position { (last, answeredAt) = (position, now) }
+        state.withLock { state in
+          state.silentSince = position == nil ? answeredAt : nil
+          if isNew, state.outstanding.count < 1000 { state.outstanding.append((last, now)) }
+          if state.outstanding.isEmpty { state.lastDelay = 0 }
+        }
+        let isCurrent = catchUp()
+        if isCurrent, position != nil { view.note(appliedUpTo: now) }
+        if now >= checkedAt.advanced(byMilliseconds: isCurrent ? 5000 : 1000) {
+          checkedAt = now
+          inspect(isCurrent: isCurrent)
+          server.rotateSlowLog()
+        }
+        signal.wait(milliseconds: !isCurrent ? 50 : isNew ? 250 : 1000)
+      }
+    }
+    /// Waits briefly for each outstanding position, and returns whether the reader has applied them all.
+    private func catchUp() -> Bool {
+      while let (position, askedAt) = state.withLock({ $0.outstanding.first }) {
+        guard (try? own.query(server.flavor.waitForPosition, position, 0.2))?.first?[0] == 1 else { return false }
+        state.withLock { state in
+          state.outstanding.removeFirst()
+          state.lastDelay = SystemClock.now.nanoseconds(since: askedAt)
+        }
+      }
+      return true
+    }
+
+    /// Looks for an error that has stopped replication, and for sessions that hold it up.
+    private func inspect(isCurrent: Bool) {
+      guard let rows = try? own.query("SHOW REPLICA STATUS") else { return }
+      var error: String? = rows.isEmpty ? "it is not configured" : nil
+      for thread in ["IO", "SQL"] {
+        guard let row = rows.first, row["Replica_\(thread)_Running"] ?? row["Slave_\(thread)_Running"] == "No" else {
+          continue
+        }
+        // The message may contain values of rows, so only the server's log has it.
+        error = "error \(row["Last_\(thread)_Errno"] ?? 0) in the \(thread) thread"
+      }
+      state.withLock { $0.error = error }
+      guard !isCurrent, let session = (try? own.query(Self.conflictQuery))?.first?[0],
+        (try? own.query("KILL CONNECTION $1", session)) != nil
+      else { return }
+      context.onEvent(
+        "replicationConflict", .warning,
+        "session \(session) on \(context.instance) was ended, because replication of DDL had waited for a lock for "
+          + "\(Self.conflictSeconds) s and this session had the oldest open transaction")
+    }
+    /// Finds the oldest transaction of a client that was already open when the applier began to wait for a metadata lock.
+    ///
+    /// The applier's own `time` is the age of its event, which is at least as long as its wait.
+    private static let conflictQuery = """
+      SELECT client.id FROM information_schema.innodb_trx AS open_one \
+      JOIN information_schema.processlist AS client ON client.id = open_one.trx_mysql_thread_id \
+      WHERE client.user NOT IN ('system user', '\(Accounts.clusterUser)') \
+      AND open_one.trx_started <= NOW() - INTERVAL \(conflictSeconds) SECOND \
+      AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE user = 'system user' \
+      AND state LIKE 'Waiting for%metadata lock' AND time >= \(conflictSeconds)) ORDER BY open_one.trx_started LIMIT 1
+      """
+  }
+#endif

@@ -1,0 +1,211 @@
+#if MySQL
+  import BorealisArchive
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisFileSystem
+  import BorealisSystem
+  import BorealisVolumeHost
+  import Synchronization
+
+  /// A server to start for an instance.
+  struct ServerOrder: Sendable {
+    let engine: MySQLEngine
+    let start: InstanceContext
+    let storage: EngineStorage
+    let bounds: ClosedRange<InstanceCapacity>
+    let capacity: InstanceCapacity
+    /// Returns false once nobody needs the server.
+    let isWanted: @Sendable () -> Bool
+  }
+
+  /// A server on a mount of the volume or of a private view of it, with the threads that look after it.
+  final class ServedDatabase: Sendable {
+    let storage: EngineStorage
+    let server: MySQLServer
+    let mount: any MountedFileSystem
+    /// Keeps space for the logs; nil for a reader, and if the free space is not known.
+    let limit: GrowthLimit?
+    /// A reader's view and its replication; nil for the writer.
+    let replica: Replica?
+    let meter = Guarded(ServerMeter())
+    private let upkeep: WriterUpkeep?
+    private let isEnded = Atomic(false)
+    private let release: @Sendable () -> Void
+
+    /// Mounts the files and starts a server on them; blocks until that accepts connections.
+    ///
+    /// If this throws, nothing runs and nothing is mounted, and the storage is still open.
+    init(_ order: ServerOrder) throws(EngineError) {
+      let (engine, start, begin) = (order.engine, order.start, SystemClock.now)
+      let path = engine.directories.claim(start.cluster, start.instance, engine.mounter)
+      var mounted: (any MountedFileSystem)?
+      var view: ReaderView?
+      do {
+        try SystemFiles.makeDirectory(path, mode: 0o711)
+        let account = try engine.directories.account(of: start.cluster, engine.options, engine.mounter)
+        let files: VolumeFileSystem
+        switch order.storage {
+        case .writer(let volume):
+          files = try VolumeFileSystem.exists(on: volume) ? .mount(volume) : .format(on: volume)
+        case .reader(let reader, _):
+          let new = try ReaderView(reader, in: path, limit: engine.options.viewLimit)
+          (view, files) = (new, new.files)
+        }
+        let data = DataDirectory(files: files, flavor: engine.options.flavor)
+        let record = try order.prepare(data, in: path, account)
+        let promised = PromisedRoom(pageSize: files.pageSize)
+        limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
+        let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)
+        {
+          $0.alwaysGrows = data.isEssential
+        }
+        (mounted, self.mount) = (mount, mount)
+        server = try order.startServer(record, in: path, account)
+        if let view {
+          let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9
+          (replica, upkeep) = (try Replica(server, view, order, startSeconds: seconds), nil)
+        } else {
+          try order.setUp(server, data, record)
+          (replica, upkeep) = (nil, WriterUpkeep(server, start))
+        }
+      } catch {
+        view?.end()
+        mounted?.abort()
+        engine.directories.release(path)
+        throw EngineError(error, starting: start.instance, on: order.storage)
+      }
+      storage = order.storage
+      release = {
+        SystemFiles.removeAll(path + "/local")
+        engine.directories.release(path)
+      }
+      limit?.begin()
+      engine.parameters.add(server)
+    }
+    deinit { terminate() }
+
+    /// Kills the server and removes the mount without waiting; the storage stays open.
+    func terminate() {
+      guard !isEnded.exchange(true, ordering: .acquiringAndReleasing) else { return }
+      server.terminate()
+      replica?.end()
+      upkeep?.end()
+      _ = WorkerThread { [server, mount, release] in
+        // Threads that wait for the mount end when it does.
+        mount.abort()
+        server.waitForEnd(milliseconds: 10_000)
+        release()
+      }
+    }
+    /// Shuts a writer down, and kills it if it makes no progress; blocks, and returns whether it exited by itself.
+    func stop(timeoutMilliseconds: UInt64) -> Bool {
+      guard case .writer(let volume) = storage, !isEnded.exchange(true, ordering: .acquiringAndReleasing) else {
+        terminate()
+        return server.waitForEnd(milliseconds: 10_000)
+      }
+      upkeep?.end()
+      server.admin.close()
+      server.beginStop()
+      var (progress, isClean) = ((lsn: volume.vdl, at: SystemClock.now), true)
+      while isClean, !server.waitForEnd(milliseconds: 250) {
+        if volume.vdl != progress.lsn { progress = (volume.vdl, SystemClock.now) }
+        let timeout = volume.hasWriteQuorum ? timeoutMilliseconds : min(timeoutMilliseconds, 5000)
+        isClean = SystemClock.now < progress.at.advanced(byMilliseconds: timeout)
+      }
+      server.terminate()
+      do throws(MountError) { try mount.unmount(timeoutMilliseconds: isClean ? 5000 : 0) } catch { mount.abort() }
+      server.waitForEnd(milliseconds: 10_000)
+      release()
+      return isClean
+    }
+  }
+
+  extension ServerOrder {
+    /// What one copy of a new database takes, with its logs and what the storage nodes reserve, in MiB.
+    private static let newDatabaseMebibytes: UInt64 = 192
+
+    /// Creates the database if there is none, and gives the server an identity that fits its role and its history.
+    fileprivate func prepare(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord
+    {
+      let known = try data.record()
+      if known == nil { try engine.checkVolume(data.files, of: start.cluster, isFreeFor: data.folder) }
+      guard case .writer(let volume) = storage else {
+        guard var record = known, record.setup > 0 else {
+          throw ServerError(.unusableData, "the volume", "does not contain a database yet; start a writer first")
+        }
+        try data.removeServerUUID()
+        record.serverID = .random(in: 1...UInt32.max)
+        return record
+      }
+      var record = try known ?? create(data, in: path + "/new", account)
+      let generation = volume.heir?.inheritance.generation
+      guard record.isForked(volume: volume.access.volume.value, generation: generation) else { return record }
+      try data.removeServerUUID()
+      (record.serverID, record.volume) = (.random(in: 1...UInt32.max), volume.access.volume.value)
+      record.generation = generation ?? 0
+      try data.write(record)
+      return record
+    }
+    private func create(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord {
+      let installation = try MySQLInstallation.find(data.flavor, in: engine.options.places)
+      try engine.checkRoom(of: start.cluster, mebibytes: Self.newDatabaseMebibytes)
+      start.onWait("\(data.flavor.title) to create the database")
+      defer { SystemFiles.removeAll(path) }
+      try installation.initialize(in: path, owner: account?.user)
+      let record = DatabaseRecord(series: installation.series)
+      try data.create(from: "\(path)/\(data.folder)", record, owner: account?.named)
+      return record
+    }
+
+    fileprivate func startServer(_ record: DatabaseRecord, in path: String, _ account: ServerAccount?) throws
+      -> MySQLServer
+    {
+      let (options, cluster, instance) = (engine.options, start.cluster, start.instance)
+      let installation = try MySQLInstallation.find(options.flavor, series: record.series, in: options.places)
+      if let warning = account?.warning { start.warn(warning) }
+      return try engine.withAddress(of: cluster, instance, isTaken: MySQLServer.isAddressTaken) { address in
+        var configuration = ServerConfiguration(
+          instance: instance, installation: installation,
+          settings: ServerSettings(flavor: options.flavor, isReader: storage.role == .reader, bounds: bounds),
+          accounts: try engine.accounts(of: cluster), directory: path, address: address, serverID: record.serverID,
+          account: account, capacity: capacity)
+        configuration.certificates = try engine.certificates(of: cluster, instance, at: address, account)
+        configuration.requiresTLS = options.encryptsLocally || !address.host.hasPrefix("127.")
+        (configuration.parameters, configuration.overrides) = (engine.parameters.current, options.overrides)
+        configuration.slowLogDirectory = engine.directories.home(cluster, instance) + "/slow-log"
+        configuration.onLog = start.log
+        return try MySQLServer(
+          configuration, timeoutMilliseconds: options.progressMilliseconds,
+          onDelay: { start.onWait("\(options.flavor.title) to recover and start") },
+          isWanted: { isWanted() && !storage.hasEnded })
+      }
+    }
+
+    /// Gives a new, upgraded or copied database its system objects and the master user's password.
+    fileprivate func setUp(_ server: MySQLServer, _ data: DataDirectory, _ record: DatabaseRecord) throws {
+      let password = try engine.directories.password(of: start.cluster)
+      var statements: [String] = []
+      if record.setup == 0 {
+        statements += [server.configuration.installation.dropInitialAccounts]
+        statements += ["CREATE DATABASE IF NOT EXISTS `\(engine.options.database)`"]
+      }
+      if record.setup < SystemObjects.version { statements += SystemObjects(flavor: data.flavor).statements }
+      if record.setup == 0 || password.isNew, !password.text.isEmpty {
+        statements += server.configuration.accounts.masterStatements(password: password.text)
+      }
+      // Statements that bypass the binary log are not flushed, and readers see only what is durable.
+      try server.runUnlogged(statements + ["FLUSH LOCAL ENGINE LOGS"])
+      var new = record
+      new.setup = max(record.setup, SystemObjects.version)
+      if new == record { try data.files.syncAll() } else { try data.write(new) }
+      if password.isNew { engine.directories.passwordIsSet(of: start.cluster) }
+    }
+  }
+
+  extension MySQLServer {
+    /// Returns whether a start has failed because another process has the port.
+    static func isAddressTaken(_ error: ServerError) -> Bool { error.detail.contains("Address already in use") }
+  }
+#endif

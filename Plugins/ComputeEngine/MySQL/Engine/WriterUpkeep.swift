@@ -1,0 +1,66 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  /// Purges a writer's binary logs and restores the cluster's accounts, on a thread of its own.
+  final class WriterUpkeep: Sendable {
+    /// The size of the newest binary logs that are always kept, so that a reader that is starting finds its position.
+    private static let keptBytes: Int64 = 256 << 20
+
+    private let server: MySQLServer
+    private let context: InstanceContext
+    private let connection: KeptConnection
+    private let signal = ThreadSignal()
+
+    init(_ server: MySQLServer, _ context: InstanceContext) {
+      (self.server, self.context, connection) = (server, context, KeptConnection(server.target()))
+      _ = WorkerThread("writer upkeep") { [self] in
+        repeat {
+          try? purgeLogs()
+          try? restoreAccounts()
+          server.rotateSlowLog()
+        } while !signal.wait(milliseconds: 5000)
+      }
+    }
+    func end() {
+      signal.raise()
+      connection.close()
+    }
+
+    private func purgeLogs() throws(SQLError) {
+      let logs = try connection.query("SHOW BINARY LOGS")
+      var (first, bytes) = (logs.count, Int64(0))
+      while first > 0, bytes < Self.keptBytes {
+        first -= 1
+        bytes += try logs[first].get(1)
+      }
+      guard first > 0 else { return }
+      if let hours: Int = try connection.query(SystemObjects.retentionQuery).first?.get(0, as: Int?.self) ?? nil {
+        try connection.query("PURGE BINARY LOGS BEFORE NOW() - INTERVAL \(hours) HOUR")
+      } else {
+        try connection.query("PURGE BINARY LOGS TO \(BoundStatement.quoted("\(logs[first][0])"))")
+      }
+    }
+    /// Creates the cluster's accounts again if somebody has dropped or changed one; readers get that by replication.
+    private func restoreAccounts() throws(SQLError) {
+      for asMaster in [false, true] {
+        do throws(SQLError) { try MySQLSession(server.target(asMaster: asMaster)).close() } catch {
+          guard error.isAnswer, error.code != .tooManyConnections else { return }
+          for statement in server.configuration.accounts.ownStatements { try connection.query(statement) }
+          return context.warn("an account of the cluster could not log in (\(error.message)), so it was restored")
+        }
+      }
+    }
+  }
+
+  extension MySQLServer {
+    /// Starts a new slow query log after 16 MiB, and keeps the previous one.
+    func rotateSlowLog() {
+      var status = stat()
+      guard lstat(configuration.slowLog, &status) == 0, status.st_size > 16 << 20 else { return }
+      rename(configuration.slowLog, configuration.slowLog + ".1")
+      _ = try? admin.query("FLUSH LOCAL SLOW LOGS")
+    }
+  }
+#endif

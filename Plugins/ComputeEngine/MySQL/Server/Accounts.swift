@@ -1,0 +1,52 @@
+#if MySQL
+  /// The statements that create the accounts of a database.
+  ///
+  /// Only the cluster's own account can change settings. The master user exists twice with the same privileges: once for
+  /// the network, with a password that users may change, and once for the local socket, which this process uses.
+  struct Accounts: Sendable {
+    static let clusterUser = "borealisadmin"
+
+    let flavor: MySQLFlavor
+    let master: String
+    /// The password of the cluster's account, and of the master user on the socket.
+    let clusterPassword: String
+
+    /// The statements that restore the two accounts that the cluster logs in with, whatever has happened to them.
+    var ownStatements: [String] {
+      let (admin, local) = ("'\(Self.clusterUser)'@'%'", "'\(master)'@'localhost'")
+      return create(admin, password: clusterPassword) + ["GRANT ALL ON *.* TO \(admin) WITH GRANT OPTION"]
+        + create(local, password: clusterPassword) + grants(to: local)
+    }
+    /// Returns the statements that create the master user, or give it a new password.
+    func masterStatements(password: String) -> [String] {
+      create("'\(master)'@'%'", password: password) + grants(to: "'\(master)'@'%'")
+    }
+
+    private func create(_ account: String, password: String) -> [String] {
+      let identified = "IDENTIFIED BY \(BoundStatement.quoted(password))"
+      // The user's password policies do not apply, because the same password is set again at every start.
+      let policy = flavor == .mysql ? " PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY" : ""
+      return [
+        "CREATE USER IF NOT EXISTS \(account) \(identified)",
+        "ALTER USER \(account) \(identified) REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 "
+          + "ACCOUNT UNLOCK PASSWORD EXPIRE NEVER\(policy)",
+      ]
+    }
+    private func grants(to account: String) -> [String] {
+      let changes =
+        "INSERT, UPDATE, DELETE, CREATE, DROP, REFERENCES, INDEX, ALTER, CREATE VIEW, CREATE ROUTINE, "
+        + "ALTER ROUTINE, EVENT, TRIGGER"
+      let others =
+        "SELECT, RELOAD, PROCESS, SHOW DATABASES, CREATE TEMPORARY TABLES, LOCK TABLES, EXECUTE, "
+        + "REPLICATION SLAVE, REPLICATION CLIENT, SHOW VIEW, CREATE USER"
+      let own =
+        flavor == .mysql
+        ? "CREATE ROLE, DROP ROLE, ROLE_ADMIN, SHOW_ROUTINE, XA_RECOVER_ADMIN, APPLICATION_PASSWORD_ADMIN"
+        : "DELETE HISTORY, SLAVE MONITOR"
+      let grant = "GRANT \(changes), \(others), \(own) ON *.* TO \(account) WITH GRANT OPTION"
+      // Whoever can write the grant tables has every privilege. MariaDB cannot exclude a database from a global grant.
+      guard flavor == .mysql else { return [grant] }
+      return [grant] + ["mysql", "query_rewrite"].map { "REVOKE \(changes) ON \($0).* FROM \(account)" }
+    }
+  }
+#endif

@@ -1,0 +1,48 @@
+#if MySQL
+  import BorealisComputeEngine
+
+  /// A family of servers that the MySQL engine runs; neither can open the files of the other.
+  public struct MySQLFlavor: Hashable, Sendable {
+    /// Oracle's MySQL, version 8.0.30 or later.
+    public static let mysql = MySQLFlavor(name: "mysql", title: "MySQL")
+    /// MariaDB, version 10.11 or later.
+    public static let mariadb = MySQLFlavor(name: "mariadb", title: "MariaDB")
+
+    /// The name of the engine: `mysql` or `mariadb`.
+    public let name: String
+    /// The name of the product.
+    public let title: String
+  }
+
+  // The statements of replication, in which the flavors differ.
+  extension MySQLFlavor {
+    /// Asks a writer for the GTID position of everything that it has committed.
+    var writtenPosition: String { self == .mysql ? "SELECT @@GLOBAL.gtid_executed" : "SELECT @@GLOBAL.gtid_binlog_pos" }
+    /// Asks a reader for the GTID position that it has applied.
+    var appliedPosition: String { self == .mysql ? writtenPosition : "SELECT @@GLOBAL.gtid_slave_pos" }
+    /// Waits for at most `$2` seconds until a reader has applied the position `$1`, and returns 1 if it has.
+    var waitForPosition: String {
+      self == .mysql ? "SELECT WAIT_FOR_EXECUTED_GTID_SET($1, $2) = 0" : "SELECT MASTER_GTID_WAIT($1, $2) = 0"
+    }
+    var reloadCertificate: String { self == .mysql ? "ALTER INSTANCE RELOAD TLS" : "FLUSH LOCAL SSL" }
+    /// The statement that configures replication, and the prefix of its options.
+    var changeSource: (statement: String, prefix: String) {
+      self == .mysql ? ("CHANGE REPLICATION SOURCE TO", "SOURCE") : ("CHANGE MASTER TO", "MASTER")
+    }
+
+    /// Returns the statements that make a server which has just recovered follow `writer` from where its files end.
+    func follow(_ writer: EngineAddress, password: String, authority: String) -> [String] {
+      let own = self == .mysql ? ["AUTO_POSITION = 1", "RETRY_COUNT = 1000000000"] : ["USE_GTID = slave_pos"]
+      let options =
+        own + [
+          "HOST = \(BoundStatement.quoted(writer.host))", "PORT = \(writer.port)", "USER = '\(Accounts.clusterUser)'",
+          "PASSWORD = \(BoundStatement.quoted(password))", "SSL = 1", "SSL_CA = \(BoundStatement.quoted(authority))",
+          "SSL_VERIFY_SERVER_CERT = 1", "CONNECT_RETRY = 1", "HEARTBEAT_PERIOD = 3",
+        ]
+      let change = changeSource.statement + " " + options.map { "\(changeSource.prefix)_\($0)" }.joined(separator: ", ")
+      // The view has the writer's own settings if that replicates from an external source.
+      return ["RESET REPLICA ALL"] + (self == .mysql ? [] : ["SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_binlog_pos"])
+        + [change] + (self == .mysql ? ["SET GLOBAL super_read_only = ON"] : []) + ["START REPLICA"]
+    }
+  }
+#endif

@@ -1,0 +1,46 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+
+  extension MySQLServer: RunningServer {
+    var instance: InstanceIdentifier { configuration.instance }
+    var address: EngineAddress { configuration.address }
+    var account: ServerAccount? { configuration.account }
+    var certificates: ServerCertificates? { configuration.certificates }
+    var startParameters: [String: String] { configuration.parameters }
+
+    func reloadCertificate() { _ = try? admin.query(flavor.reloadCertificate) }
+
+    func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {
+      let settings = configuration.settings
+      let (first, old, new) = (
+        settings.configured(startParameters), settings.configured(loaded), settings.configured(parameters)
+      )
+      var pending: [String] = []
+      // Those that differ from the start are set again, which shows whether they still wait for a restart.
+      for name in Set(first.keys).union(old.keys).union(new.keys).sorted()
+      where new[name] != old[name] || new[name] != first[name] {
+        do throws(SQLError) {
+          try admin.query("SET GLOBAL \(name) = \(new[name].map(Self.literal) ?? "DEFAULT")")
+        } catch {
+          guard error.isAnswer else {
+            throw ServerError(.program, "server of \(instance)", "could not set \(name): \(error.message)")
+          }
+          if new[name] != first[name] { pending.append(name) }
+        }
+      }
+      return pending
+    }
+    /// Returns the value of an option file as an expression, in which a size cannot have a suffix.
+    static func literal(_ value: String) -> String {
+      if !value.isEmpty, value.allSatisfy({ "0123456789.-".contains($0) }), Double(value) != nil { return value }
+      if let power = value.last.flatMap({ Array("KMGT").firstIndex(of: $0.uppercased().first ?? $0) }),
+        let number = UInt32(value.dropLast()), power < 3 || number < 1 << 20
+      {
+        return "\(UInt64(number) << UInt64(10 * (power + 1)))"
+      }
+      return ["true", "false"].contains(value.lowercased()) ? value : BoundStatement.quoted(value)
+    }
+  }
+#endif

@@ -1,0 +1,177 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  /// Everything that a server is started with.
+  ///
+  ///     DIRECTORY/data-mount/FLAVOR/   the data directory
+  ///     DIRECTORY/server/              the configuration, which the server can only read
+  ///     DIRECTORY/local/               the socket, temporary files and a reader's relay log
+  struct ServerConfiguration: Sendable {
+    let instance: InstanceIdentifier
+    let installation: MySQLInstallation
+    let settings: ServerSettings
+    let accounts: Accounts
+    let directory: String
+    let address: EngineAddress
+    let serverID: UInt32
+    let account: ServerAccount?
+    var capacity: InstanceCapacity
+    var certificates: ServerCertificates?
+    var requiresTLS = false
+    var parameters: [String: String] = [:]
+    /// The directory of the slow query log, or nil to keep that log with the temporary files.
+    var slowLogDirectory: String?
+    /// Values that replace the fixed ones, for tests that prove that those are needed.
+    var overrides: [String: String] = [:]
+    var onLog: @Sendable (String) -> Void = { _ in }
+
+    var local: String { directory + "/local" }
+    var slowLog: String { (slowLogDirectory ?? local) + "/slow.log" }
+  }
+
+  /// One run of a server, from its start to its end; all methods but `terminate` block.
+  final class MySQLServer: Sendable {
+    private struct Log: Sendable {
+      var lastLines: [String] = []
+      var isReady = false
+    }
+    let configuration: ServerConfiguration
+    /// The cluster's connection for brief statements.
+    let admin: KeptConnection
+    /// Is called when the server has exited.
+    let onExit = Guarded<(@Sendable () -> Void)?>(nil)
+    private let process: ChildProcess
+    private let log = Guarded(Log())
+    /// A descriptor of the socket's directory, whose path may be too long for the address of a socket.
+    private let socketDirectory: SocketDirectory
+
+    var pid: Int32 { process.pid }
+    var isRunning: Bool { process.ending == nil }
+    var flavor: MySQLFlavor { configuration.settings.flavor }
+    /// The end of the log, for an error.
+    var lastWords: String {
+      let lines = log.withLock { $0.lastLines }
+      return lines.isEmpty ? "; its log is empty" : ":" + lines.map { "\n  " + $0 }.joined()
+    }
+
+    /// Starts a server, and returns when it accepts connections.
+    ///
+    /// - Parameters:
+    ///   - configuration: How the server runs.
+    ///   - timeoutMilliseconds: The time after which a server that does no work is terminated.
+    ///   - onDelay: Is called once if the start takes long.
+    ///   - isWanted: Returns false once nobody needs the server.
+    init(
+      _ configuration: ServerConfiguration, timeoutMilliseconds: UInt64, onDelay: () -> Void = {},
+      isWanted: () -> Bool = { true }
+    ) throws(ServerError) {
+      self.configuration = configuration
+      let arguments = try configuration.writeFiles()
+      defer { unlink(configuration.startupScript) }
+      socketDirectory = try SocketDirectory(configuration.local)
+      admin = KeptConnection(Self.target(socketDirectory, configuration, user: Accounts.clusterUser))
+      let program = Program(
+        path: configuration.installation.program, arguments: arguments, user: configuration.account?.user,
+        directory: configuration.local)
+      process = try ChildProcess(program) { [log] line in
+        log.withLock { log in
+          log.isReady = log.isReady || line.contains(": ready for connections.")
+          log.lastLines = log.lastLines.suffix(11) + [line]
+        }
+        configuration.onLog(line)
+      } onEnd: { [onExit] _, _ in
+        onExit.withLock { $0 }?()
+      }
+      _ = process.whileThere(MemoryScore.expose)
+      try waitForConnections(timeoutMilliseconds, onDelay, isWanted)
+    }
+    deinit { terminate() }
+
+    private func waitForConnections(_ timeout: UInt64, _ onDelay: () -> Void, _ isWanted: () -> Bool)
+      throws(ServerError)
+    {
+      let (subject, begin) = ("server of \(configuration.instance)", SystemClock.now)
+      var (progress, isDelayed) = ((ticks: UInt64(0), at: begin), false)
+      while !log.withLock({ $0.isReady }) {
+        if let ending = process.waitForEnd(milliseconds: 5) {
+          throw ServerError(.notStarted, subject, "\(ending)\(lastWords)\(confinementAdvice)")
+        }
+        let (now, ticks) = (SystemClock.now, ProcessTree.processorTicks(of: pid))
+        // An idle server uses a few ticks for its timers.
+        if ticks > progress.ticks + 50 { progress = (ticks, now) }
+        if !isDelayed, now.nanoseconds(since: begin) > 5_000_000_000 {
+          isDelayed = true
+          onDelay()
+        }
+        let isWanted = isWanted()
+        guard !isWanted || now >= progress.at.advanced(byMilliseconds: timeout) else { continue }
+        terminate()
+        waitForEnd(milliseconds: 2000)
+        throw ServerError(
+          .timedOut, subject,
+          isWanted
+            ? "did not accept connections and made no progress for \(timeout) ms, so it was terminated\(lastWords)"
+            : "was terminated before it accepted connections, because its writer failed or the cluster was stopped")
+      }
+    }
+    private var confinementAdvice: String {
+      guard lastWords.contains("Permission denied"), SystemFiles.exists("/etc/apparmor.d/usr.sbin.mysqld") else {
+        return ""
+      }
+      return
+        "\nAppArmor may confine this server; allow the cluster's directory in /etc/apparmor.d/local/usr.sbin.mysqld"
+    }
+
+    /// Returns the target of a connection through the socket, as the cluster's account or as the master user.
+    func target(asMaster: Bool = false) -> MySQLTarget {
+      Self.target(socketDirectory, configuration, user: asMaster ? configuration.accounts.master : Accounts.clusterUser)
+    }
+    private static func target(_ directory: SocketDirectory, _ configuration: ServerConfiguration, user: String)
+      -> MySQLTarget
+    {
+      MySQLTarget(
+        place: .socket(directory.path + "/socket"), user: user, password: configuration.accounts.clusterPassword,
+        instance: configuration.instance.name)
+    }
+    /// Runs statements as the cluster's account without writing them to the binary log.
+    func runUnlogged(_ statements: [String]) throws(ServerError) {
+      do throws(SQLError) {
+        let session = try MySQLSession(target(), connectSeconds: 60)
+        for statement in [KeptConnection.preamble, "SET sql_log_bin = 0, lock_wait_timeout = 60"] + statements {
+          try session.execute(statement)
+        }
+      } catch {
+        // The statement is left out, because it may contain a password.
+        throw ServerError(
+          .notStarted, "server of \(configuration.instance)", "could not be set up: \(error.message)\(lastWords)")
+      }
+    }
+
+    /// Requests a normal shutdown, and returns immediately.
+    func beginStop() { process.signal(SIGTERM) }
+    /// Kills the server without waiting for its end.
+    func terminate() {
+      process.signal(SIGKILL)
+      admin.close()
+    }
+    /// Blocks until the process has exited or the timeout has expired, and returns whether it has exited.
+    @discardableResult
+    func waitForEnd(milliseconds: UInt64) -> Bool { process.waitForEnd(milliseconds: milliseconds) != nil }
+  }
+
+  /// An open directory, which has a short path for as long as this object lives.
+  private final class SocketDirectory: Sendable {
+    private let descriptor: Int32
+    var path: String { "/proc/self/fd/\(descriptor)" }
+
+    init(_ directory: String) throws(ServerError) {
+      descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+      guard descriptor >= 0 else { throw ServerError(.file, directory, "could not be opened: \(SystemFiles.reason())") }
+    }
+    deinit { close(descriptor) }
+  }
+#endif

@@ -1,0 +1,87 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  // The files and the command line of a server.
+  extension ServerConfiguration {
+    var startupScript: String { directory + "/server/startup.sql" }
+
+    /// Writes the configuration, empties the directory for temporary files, and returns the server's arguments.
+    func writeFiles() throws(ServerError) -> [String] {
+      let (file, owner) = (directory + "/server/my.cnf", account?.user)
+      try SystemFiles.makeOwnDirectory(directory + "/server")
+      try SystemFiles.checkWay(to: file, for: owner)
+      SystemFiles.removeAll(local)
+      try SystemFiles.makeDirectory(local, mode: 0o700, owner: owner)
+      if let slowLogDirectory {
+        if SystemFiles.owner(of: slowLog) != owner?.user ?? geteuid() { rename(slowLog, slowLog + ".1") }
+        try SystemFiles.makeDirectory(slowLogDirectory, mode: 0o700, owner: owner)
+      }
+      let lines = settings.configured(parameters).sorted { $0.key < $1.key }.map { name, value in
+        "\(name) = \"\(value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"\n"
+      }
+      let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements
+      for (path, text) in [
+        (
+          file,
+          "# Written by Borealis for instance \(instance). Manual changes are overwritten.\n[mysqld]\n" + lines.joined()
+        ),
+        (startupScript, script.map { $0 + ";\n" }.joined()),
+      ] {
+        try SystemFiles.write(text, to: path, mode: 0o600)
+        try SystemFiles.share(path, with: owner)
+      }
+      // With this first argument, the server reads no configuration of the machine.
+      return ["--defaults-file=\(file)"]
+        + settings.fixed.merging(ownValues) { $1 }.merging(overrides) { $1 }.map { "--\($0.key)=\($0.value)" }.sorted()
+    }
+
+    /// The values that depend on the instance; relative paths start at the data directory.
+    private var ownValues: [String: String] {
+      var all = [
+        "datadir": "\(directory)/data-mount/\(settings.flavor.name)", "bind_address": address.host,
+        "port": "\(address.port)", "socket": "../../local/socket", "pid_file": local + "/pid", "tmpdir": local,
+        "innodb_temp_data_file_path": "../../local/ibtmp1:12M:autoextend", "init_file": startupScript,
+        "server_id": "\(serverID)", "slow_query_log_file": slowLog,
+        "relay_log": settings.isReader ? local + "/relay" : "relay",
+        "innodb_buffer_pool_size": "\(settings.bufferPoolBytes(for: capacity))",
+        "require_secure_transport": requiresTLS ? "ON" : "OFF",
+      ]
+      if settings.flavor == .mysql { all["innodb_temp_tablespaces_dir"] = local }
+      if let certificates { (all["ssl_cert"], all["ssl_key"]) = (certificates.certificate, certificates.key) }
+      return all
+    }
+  }
+
+  extension MySQLInstallation {
+    /// Creates an empty database on the local disk in `DIRECTORY/FLAVOR`; blocks for a few seconds.
+    func initialize(in directory: String, owner: ServiceUser?) throws(ServerError) {
+      SystemFiles.removeAll(directory)
+      try SystemFiles.makeDirectory(directory, mode: 0o700, owner: owner)
+      try SystemFiles.checkWay(to: directory, for: owner)
+      try SystemFiles.checkWay(to: program, for: owner)
+      var arguments = [
+        "--no-defaults", "--datadir=\(directory)/\(flavor.name)", "--tmpdir=\(directory)", "--innodb-doublewrite=OFF",
+        "--innodb-flush-log-at-trx-commit=0", "--innodb-use-native-aio=OFF", "--character-set-server=utf8mb4",
+      ]
+      var path = program
+      if flavor == .mysql {
+        arguments += ["--initialize-insecure", "--innodb-redo-log-capacity=32M", "--performance-schema=OFF"]
+        arguments += ["--skip-log-bin", "--auto-generate-certs=OFF", "--collation-server=utf8mb4_0900_ai_ci"]
+      } else {
+        guard let script = tool("mariadb-install-db") else {
+          throw ServerError(
+            .notInstalled, "mariadb-install-db", "this program was not found in \(base)/bin; install it")
+        }
+        path = script
+        arguments += ["--skip-test-db", "--skip-name-resolve", "--auth-root-authentication-method=normal"]
+        arguments += ["--innodb-log-file-size=64M"]
+      }
+      _ = try ChildProcess.run(
+        Program(path: path, arguments: arguments, user: owner, directory: directory), milliseconds: 120_000)
+    }
+    /// The statement that removes the accounts without a password that `initialize` leaves.
+    var dropInitialAccounts: String { "DROP USER IF EXISTS root@localhost, root@'127.0.0.1', root@'::1'" }
+  }
+#endif

@@ -1,0 +1,159 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  /// The system variables of a server; Documentation/Internals/MySQL.md gives the reasons for them.
+  struct ServerSettings: Sendable {
+    let flavor: MySQLFlavor
+    let isReader: Bool
+    let bounds: ClosedRange<InstanceCapacity>
+
+    /// The values that are passed on the command line, where they override everything else.
+    var fixed: [String: String] {
+      var all = [
+        "sync_binlog": isReader ? "0" : "1", "innodb_flush_log_at_trx_commit": isReader ? "0" : "2",
+        "innodb_doublewrite": "OFF", "innodb_flush_method": "O_DIRECT_NO_FSYNC", "innodb_use_native_aio": "OFF",
+        "log_bin": "binlog", "binlog_format": "ROW", "max_binlog_size": "32M", "binlog_expire_logs_seconds": "0",
+        "skip_name_resolve": "ON", "host_cache_size": "0", "log_output": "FILE", "general_log": "OFF",
+        "read_only": isReader ? "ON" : "OFF",
+      ]
+      let own =
+        flavor == .mysql
+        ? [
+          "gtid_mode": "ON", "enforce_gtid_consistency": "ON", "binlog_error_action": "ABORT_SERVER",
+          "persisted_globals_load": "OFF", "disabled_storage_engines": "MyISAM,MRG_MYISAM,MEMORY,ARCHIVE,CSV",
+          "partial_revokes": "ON", "loose_mysqlx": "OFF", "auto_generate_certs": "OFF", "secure_file_priv": "NULL",
+          "innodb_use_fdatasync": "ON", "innodb_extend_and_initialize": "OFF", "innodb_buffer_pool_instances": "1",
+          "innodb_buffer_pool_chunk_size": "\(chunkBytes)", "replica_preserve_commit_order": "ON",
+          "log_replica_updates": isReader ? "OFF" : "ON", "plugin_load_add": "rewriter.so",
+        ]
+        : [
+          "enforce_storage_engine": "InnoDB", "log_slave_updates": isReader ? "OFF" : "ON",
+          "loose_innodb_log_file_mmap": "OFF", "innodb_log_file_size": "64M",
+        ]
+      all.merge(own) { $1 }
+      guard isReader else { return all }
+      let reader = ["event_scheduler": "OFF", name("skip_replica_start"): "ON", "relay_log_space_limit": "256M"]
+      all.merge(reader) { $1 }
+      for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
+      if flavor == .mysql { all["innodb_redo_log_capacity"] = "32M" }
+      return all
+    }
+
+    /// The values that the user's parameters override.
+    var defaults: [String: String] {
+      let workers = "\(max(2, min(8, Int(bounds.upperBound.processors))))"
+      let shared = [
+        "character_set_server": "utf8mb4", "log_bin_trust_function_creators": "ON", "slow_query_log": "ON",
+        "max_connections": "\(max(151, bounds.connectionsMax) + Self.ownConnections)", "local_infile": "ON",
+        "max_allowed_packet": "64M", "performance_schema": "OFF", name("replica_net_timeout"): "10",
+      ]
+      let own =
+        flavor == .mysql
+        ? [
+          "innodb_redo_log_capacity": "128M", "innodb_log_writer_threads": "OFF", "replica_parallel_workers": workers,
+          "collation_server": "utf8mb4_0900_ai_ci", "loose_binlog_transaction_dependency_tracking": "WRITESET",
+        ]
+        : ["slave_parallel_threads": workers, "log_warnings": "1"]
+      return shared.merging(own) { $1 }
+    }
+    /// The connections of the cluster itself, and of up to 15 readers.
+    private static let ownConnections = 36
+
+    /// Returns the name of a variable in this flavor.
+    func name(_ name: String) -> String {
+      flavor == .mariadb && ["skip_replica_start", "replica_net_timeout"].contains(name)
+        ? name.replacing("replica", with: "slave") : name
+    }
+    /// Returns the values of the configuration file for the user's parameters.
+    func configured(_ parameters: [String: String]) -> [String: String] {
+      var all = defaults
+      // The default collation belongs to the default character set.
+      if parameters["character_set_server"] != nil { all["collation_server"] = nil }
+      for (key, value) in parameters { all[name(key)] = value }
+      return all.filter { fixed[$0.key] == nil }
+    }
+
+    /// The step in which the buffer pool is resized.
+    private var chunkBytes: UInt64 { max(32, Self.share(of: bounds.upperBound) >> 29) << 20 }
+    private static func share(of capacity: InstanceCapacity) -> UInt64 {
+      min(capacity.memory.value / 2, SystemInfo.memoryBytes / 4)
+    }
+    /// Returns the size of the buffer pool: half of the instance's memory, and at most a quarter of the machine's.
+    func bufferPoolBytes(for capacity: InstanceCapacity) -> UInt64 {
+      max(2, Self.share(of: capacity) / chunkBytes) * chunkBytes
+    }
+  }
+
+  // The parameters that users may not set. A name that ends in `*` stands for all names with that beginning.
+  extension ServerSettings {
+    private static let refusals: [(reason: String, names: String)] = [
+      (
+        "acknowledged commits could be lost, or damage could stay hidden",
+        """
+        sync_binlog innodb_flush_log_at_trx_commit innodb_doublewrite* innodb_flush_method innodb_force_* \
+        binlog_error_action persisted_globals_load disabled_storage_engines enforce_storage_engine innodb_fast_shutdown \
+        default_storage_engine storage_engine innodb_log_file_* innodb_data_file_* innodb_use_* innodb_page_size \
+        innodb_checksum_algorithm innodb_validate_tablespace_paths innodb_extend_and_initialize binlog_storage_engine
+        """
+      ),
+      (
+        "readers depend on the binary log and on their replication settings",
+        """
+        log_bin log_bin_basename log_bin_index sql_log_bin binlog_format binlog_do_db binlog_ignore_db gtid_* server_id* \
+        enforce_gtid_consistency log_replica_updates log_slave_updates replicate_* relay_log* replica_skip_errors \
+        slave_skip_errors replica_preserve_commit_order slave_preserve_commit_order replica_exec_mode slave_exec_mode \
+        read_only super_read_only innodb_read_only offline_mode init_replica init_slave binlog_order_commits \
+        sql_replica_skip_counter sql_slave_skip_counter rpl_semi_sync_* wsrep_* group_replication_* master_info_* \
+        transaction_read_only tx_read_only
+        """
+      ),
+      (
+        "use CALL mysql.rds_set_configuration('binlog retention hours', N)",
+        "binlog_expire_logs_* expire_logs_days max_binlog_size max_binlog_total_size binlog_space_limit"
+      ),
+      (
+        "it follows the instance's size",
+        "innodb_buffer_pool_size* innodb_buffer_pool_chunk_size innodb_dedicated_server"
+      ),
+      ("it is fixed when the database is created", "lower_case_table_names"),
+      (
+        "the cluster manages files, addresses, accounts and TLS",
+        """
+        basedir datadir tmpdir socket port bind_address pid_file user chroot init_file log_error log_error_services \
+        log_output general_log* slow_query_log_file log_slow_query_file secure_file_priv plugin* early_plugin_load ssl* \
+        require_secure_transport auto_generate_certs admin_* extra_port mysqlx* host_cache_size partial_revokes \
+        innodb_directories innodb_data_home_dir innodb_log_group_home_dir innodb_undo_directory innodb_temp_data_* \
+        innodb_temp_tablespaces_dir innodb_tmpdir innodb_buffer_pool_filename innodb_buffer_pool_instances aria_log_* \
+        mandatory_roles rewriter* defaults_* daemonize initialize* bootstrap upgrade help version* core_file
+        """
+      ),
+      (
+        "this is no name of a system variable that can be set here",
+        "loose_* skip_* enable_* disable_* maximum_* autoset_*"
+      ),
+    ]
+    private static let exceptions = ["skip_replica_start", "skip_show_database"]
+
+    /// Throws `.refusedParameter` if a user may not set a parameter to a value.
+    static func check(_ name: String, _ value: String) throws(ServerError) {
+      guard name.first?.isLetter == true,
+        name.utf8.allSatisfy({ $0 == 95 || (97...122).contains($0) || (48...57).contains($0) })
+      else {
+        throw ServerError(
+          .refusedParameter, "'\(name)'", "invalid parameter name; use a name such as 'long_query_time'")
+      }
+      guard !value.utf8.contains(where: { $0 < 32 || $0 == 127 }) else {
+        throw ServerError(.refusedParameter, name, "the value contains a control character; remove it")
+      }
+      for (reason, names) in refusals where !exceptions.contains(name) {
+        guard
+          names.split(separator: " ").contains(where: { $0 == name || $0.last == "*" && name.hasPrefix($0.dropLast()) })
+        else { continue }
+        throw ServerError(.refusedParameter, name, "this parameter cannot be set (\(reason)); remove it")
+      }
+    }
+  }
+#endif

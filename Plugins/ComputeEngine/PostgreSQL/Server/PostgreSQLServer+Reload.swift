@@ -1,0 +1,33 @@
+package import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisSystem
+
+extension PostgreSQLServer: RunningServer {
+  package var instance: InstanceIdentifier { configuration.instance }
+  package var address: EngineAddress { configuration.address }
+  package var account: ServerAccount? { configuration.account }
+  package var certificates: ServerCertificates? { configuration.certificates }
+  package var startParameters: [String: String] { configuration.parameters }
+
+  package func reload(parameters: [String: String], after loaded: [String: String]) throws(PostgreSQLError) -> [String]
+  {
+    let requirements = configuration.requirements
+    let old = requirements.raise(try ServerParameter.table(settings, user: configuration.parameters))
+    let new = requirements.raise(try ServerParameter.table(settings, user: parameters))
+    var fixed = Set((old + new).filter { $0.place == .commandLine }.map(\.name))
+    do throws(SQLError) {
+      let session = try PQSession(ownTarget(for: .role))
+      defer { session.close() }
+      for row in try session.query("select lower(name) from pg_settings where context = 'postmaster'", parameters: []) {
+        fixed.insert(try row.get(0, as: String.self))
+      }
+    } catch {
+      throw PostgreSQLError(
+        .program, "server of \(configuration.instance)", "could not be asked for its parameters: \(error)")
+    }
+    try reload(new)
+    return fixed.sorted().filter { name in
+      old.first { $0.name == name }?.value != new.first { $0.name == name }?.value
+    }
+  }
+}
