@@ -25,8 +25,8 @@ test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-
   $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store
 
 .PHONY: demo tool package examples test test-build test-ci test-long test-list test-only test-package test-hosts \
-  fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-postgresql clean \
-  setup setup-server setup-rados setup-ceph setup-etcd setup-package setup-s3
+  fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql clean \
+  setup setup-server setup-rados setup-ceph setup-etcd setup-package setup-s3 setup-sysbench
 
 # MARK: Using Borealis
 
@@ -126,6 +126,12 @@ bench-postgresql: tool
 	.build/release/borealis bench postgresql --only failover-pg --runs 30
 	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
 
+# Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
+# The server must be installed. ENGINE=mariadb selects MariaDB.
+bench-mysql: tool setup-sysbench
+	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only write-only,read-write,reader-
+	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
+
 # MARK: Dependencies
 
 setup: ; @$(INSTALL) sqlite
@@ -135,6 +141,7 @@ setup-ceph: ; @$(INSTALL) sqlite rados ceph
 setup-etcd: ; @$(INSTALL) server etcd
 setup-package: ; @$(INSTALL) package
 setup-s3: ; @$(INSTALL) server minio
+setup-sysbench: ; @$(INSTALL) sysbench
 
 clean:
 	rm -rf .build .build-* Tests/Released/client/.build

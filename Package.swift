@@ -284,8 +284,8 @@ let package = Package(
     .target(
       name: "BorealisMySQL",
       dependencies: [
-        "BorealisArchive", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer",
-        "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisMariaDB",
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer", "BorealisFileSystem",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisMariaDB",
       ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisFUSE", path: "Plugins/FileSystemMounter/FUSE/C", pkgConfig: fuse,
@@ -382,7 +382,7 @@ let package = Package(
       name: "BorealisLaboratory",
       dependencies: [
         "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMachines", "BorealisMount",
-        "BorealisPostgreSQL",
+        "BorealisMySQL", "BorealisPostgreSQL",
         "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem",
         "CBorealisBench", "CBorealisSQLite",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
@@ -493,6 +493,12 @@ let package = Package(
         "BorealisTestSupport",
       ],
       path: "Tests/MountTests"),
+    .testTarget(
+      name: "MySQLTests",
+      dependencies: [
+        "Borealis", "BorealisConformance", "BorealisDatabaseServer", "BorealisMount", "BorealisMySQL", "BorealisSystem",
+        "BorealisTestSupport",
+      ], path: "Tests/MySQLTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "ObservabilityTests",
       dependencies: [

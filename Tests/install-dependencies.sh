@@ -8,6 +8,9 @@
 #   minio     an S3 server                linters    ruff and shellcheck
 #   package   the Debian package tools    hosts      the tools that boot containers with systemd
 #   nftables  the packet filter           stress     fio and stress-ng
+#   mysql     MySQL 8.4                   mysql80    MySQL 8.0
+#   mariadb   the MariaDB server and client
+#   sysbench  the load generator of the MySQL benchmarks
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
@@ -68,6 +71,25 @@ install_minio() {
   fi
 }
 
+# Debian has no MySQL, so it comes from conda-forge. As root, the servers run under a user ID of their own, which may
+# be unable to enter the checkout.
+install_mysql() { # install_mysql SERIES
+  local prefix=$root/.build-mysql-$1 server conda
+  if [ "$(id -u)" = 0 ]; then prefix=/opt/mysql-$1; fi
+  for server in "$(command -v mysqld)" {"$prefix"/bin,/usr/sbin,/usr/libexec,/{opt,usr/local}/mysql*/bin}/mysqld; do
+    if [ -x "$server" ] && [[ $("$server" --no-defaults --version 2>/dev/null) == *" Ver $1."* ]]; then return; fi
+  done
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
+    echo "MySQL $1 is missing. Put its 'mysqld' on the PATH, or install micromamba." >&2
+    exit 3
+  fi
+  local wanted=("mysql-server=$1" "mysql-client=$1")
+  if ! (umask 022 && "$conda" create -q -y -p "$prefix" --override-channels -c conda-forge "${wanted[@]}"); then
+    echo "MySQL $1 could not be installed from conda-forge. Put its 'mysqld' on the PATH." >&2
+    exit 3
+  fi
+}
+
 install_ruff() {
   if [ "$("$root/.build-tools/bin/ruff" --version 2>/dev/null)" = "ruff $ruff_version" ]; then return; fi
   python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
@@ -100,11 +122,15 @@ for group in "$@"; do
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
   etcd) program etcd etcd-server; program etcdctl etcd-client ;;
   minio) install_minio ;;
+  mariadb) program mariadbd mariadb-server-core; program mariadb-dump mariadb-client ;;
+  mysql) install_mysql 8.4 ;;
+  mysql80) install_mysql 8.0 ;;
   linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   nftables) program nft nftables ;;
   stress) program fio fio; program stress-ng stress-ng ;;
+  sysbench) program sysbench sysbench ;;
   *)
     echo "install-dependencies.sh: there is no group '$group'" >&2
     exit 1

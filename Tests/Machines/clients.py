@@ -1,4 +1,4 @@
-"""Clients of both engines, and the ledger of what they were told."""
+"""Clients of all engines, and the ledger of what they were told."""
 import itertools, json, os, select, socket, subprocess, threading, time
 from fleet import PATIENCE, expect
 
@@ -92,8 +92,47 @@ class PSQLSession:
         self.psql.communicate()
 
 
+def login(place, endpoint="cluster"):
+    """The arguments of PyMySQL's `connect` for an endpoint or an instance."""
+    status = place.status() or {"endpoints": [], "instances": []}
+    addresses = {one.get("name") or one["identifier"]: one.get("address") for one in status["endpoints"] + status["instances"]}
+    try:
+        authority = status["certificateAuthority"]
+        password = open(os.path.dirname(authority) + "/superuser-password").read().strip()
+        host, port = addresses[endpoint].split(":")
+    except (OSError, KeyError, AttributeError) as error:
+        raise Refusal(f"no endpoint: {error}", True)
+    return dict(host=host, port=int(port), user="admin", password=password, database="main", ssl_ca=authority, ssl_verify_cert=True)
+
+
+class MySQLSession:
+    """One connection of PyMySQL, which only Debian's /usr/bin/python3 has."""
+
+    def __init__(self, place, endpoint):
+        import pymysql
+
+        self.failure = pymysql.MySQLError
+        try:
+            self.connection = pymysql.connect(**login(place, endpoint), autocommit=True, read_timeout=PATIENCE)
+        except (self.failure, OSError) as error:
+            raise Refusal(str(error), True)
+
+    def run(self, sql):
+        try:
+            with self.connection.cursor() as cursor:
+                cursor.execute(sql)
+                return [[str(value) for value in row] for row in cursor.fetchall()]
+        except (self.failure, OSError) as error:
+            number = error.args[0] if isinstance(error, self.failure) else 0
+            raise Refusal(str(error), number in range(1000, 2000) and number not in (1053, 1180, 1598, 1927))
+
+    def close(self):
+        if self.connection.open:
+            self.connection.close()
+
+
 def session(place, endpoint="cluster"):
-    return (SocketSession if place.fleet.engine == "sqlite" else PSQLSession)(place, endpoint)
+    return {"sqlite": SocketSession, "postgresql": PSQLSession}.get(place.fleet.engine, MySQLSession)(place, endpoint)
 
 
 def sql(place, *statements, endpoint="cluster"):

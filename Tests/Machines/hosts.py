@@ -58,6 +58,13 @@ def servers(fleet, ledger):
     if fleet.engine == "sqlite":
         fleet.others(fleet.writer())[0].ask("chaos", "kill-writer")
         return
+    if fleet.engine != "postgresql":
+        for role in ("--read_only=OFF", "--read_only=ON"):
+            fleet.whole()
+            processes = [pid for machine in fleet.machines for pid in family(machine.running["host"].pid)]
+            send([next(pid for pid in processes if role in open(f"/proc/{pid}/cmdline").read())], signal.SIGKILL)
+            ledger.check()
+        return
     for endpoint, is_postmaster in [("cluster", True), ("reader", True), ("cluster", False)]:
         ledger.goes_on()
         line = session(fleet.others(fleet.writer())[0], endpoint)

@@ -59,9 +59,9 @@ def second_up(fleet, ledger):
     ledger.goes_on()
     fleet.single.kill()
     wanted = set(ledger.acknowledged)
-    if fleet.engine == "postgresql":
+    if fleet.engine != "sqlite":
         # Without them it would give the superuser a new password.
-        shutil.copytree(fleet.single.directory + "/postgresql/orders/secrets", second.directory + "/postgresql/orders/secrets")
+        shutil.copytree(fleet.single.directory + f"/{fleet.engine}/orders/secrets", second.directory + f"/{fleet.engine}/orders/secrets")
     expect(wanted <= ledger.numbers_on(second.up(*fleet.options)), "the second directory lacks commits")
     second.stop()
     fleet.single.up()

@@ -43,6 +43,11 @@ def fill(region, mebibytes):
     sql(region, "CREATE TABLE IF NOT EXISTS bulk (n BIGINT PRIMARY KEY, filling TEXT)")
     filling = "hex(randomblob(496))" if region.fleet.engine == "sqlite" else "repeat(md5(i::text), 31)"
     for first in range(0, mebibytes * 1000, 16000):
+        if region.fleet.engine in ("mysql", "mariadb"):
+            numbers = "WITH RECURSIVE s(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM s WHERE i < 999)"
+            rows = f"SELECT {first} + a.i * 1000 + b.i, repeat(md5(b.i), 31) FROM s a, s b WHERE a.i < 16"
+            sql(region, f"INSERT IGNORE INTO bulk {numbers} {rows}")
+            continue
         numbers = f"WITH RECURSIVE s(i) AS (SELECT {first} UNION ALL SELECT i + 1 FROM s WHERE i < {first + 15999})"
         sql(region, f"{numbers} INSERT INTO bulk SELECT i, {filling} FROM s WHERE true ON CONFLICT DO NOTHING")
 
@@ -162,7 +167,7 @@ def run(engine):
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
-parser.add_argument("--engine", choices=["sqlite", "postgresql"])
+parser.add_argument("--engine", choices=["sqlite", "postgresql", "mysql", "mariadb"])
 parser.add_argument("--rounds", type=int, default=2)
 parser.add_argument("--mebibytes", type=int, default=16, help="of a table that is there before the other Regions")
 parser.add_argument("--replication", default="single")

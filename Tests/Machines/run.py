@@ -101,7 +101,7 @@ def main():
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("scenarios", nargs="*", default=["ci"], help="sets, or some of: " + " ".join(KINDS.values()))
-parser.add_argument("--engine", choices=["sqlite", "postgresql"])
+parser.add_argument("--engine", choices=["sqlite", "postgresql", "mysql", "mariadb"])
 parser.add_argument("--rounds", type=int, default=1)
 parser.add_argument("--seconds-without-etcd", type=int, default=3)
 parser.add_argument("--mebibytes", type=int, default=32, help="of the table of the scenario `large`")

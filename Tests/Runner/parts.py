@@ -22,6 +22,7 @@ MOUNT = (*FILES, "Plugins/FileSystemMounter/")
 BACKUP = ("Modules/Storage/Archive/", "Modules/Storage/Backup/")
 SQLITE = (*FILES, "Plugins/ComputeEngine/SQLite/")
 POSTGRESQL = (*MOUNT, "Plugins/ComputeEngine/PostgreSQL/", "Tests/PostgreSQLTests/")
+MYSQL = ("Plugins/ComputeEngine/MySQL/", "Modules/ControlPlane/DatabaseServer/", "Tests/MySQLTests/")
 HOSTS = ("Modules/ControlPlane/", "Modules/Library/Machines/", "Plugins/Transport/", "Plugins/MetadataStore/Etcd/")
 REGIONS = (
     "Modules/Storage/Global/",
@@ -52,6 +53,7 @@ PG_RARE_CASES = PG + (
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
+MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
 CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
@@ -66,6 +68,11 @@ BUILD_PACKAGE = (
 def targets(*names: str) -> str:
     """Selects all tests of these test targets."""
     return rf"^({'|'.join(names)})Tests\."
+
+
+def with_mysql(series: str) -> str:
+    """A command prefix that makes the Swift tests use this release series of MySQL, or fail."""
+    return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -115,6 +122,15 @@ PARTS = [
     Part("postgresql-isolation", CI, 40, 900, 'Tests/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE, sources=POSTGRESQL),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS, sources=POSTGRESQL),
+    Part("mysql-units", QUICK, 5, 600, tests=targets("MySQL"), skip=MYSQL_SERVERS, width=1),
+    Part("mysql-smoke", QUICK, 25, 900, 'env PATH="$PATH:/opt/mysql-8.4/bin:$PWD/.build-mysql-8.4/bin"',
+         tests=MYSQL_SERVERS + "SmokeTests", needs=("mariadb",)),
+    Part("mysql-engine", CI, 150, 1800, with_mysql("8.4"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
+         needs=("mysql",)),
+    Part("mariadb-engine", CI, 90, 1800, tests=MYSQL_SERVERS + "MariaDB(Behavior|Flush)Tests", needs=("mariadb",)),
+    Part("mariadb-conformance", CI, 130, 1800, tests=MYSQL_SERVERS + "MariaDBConformanceTests", needs=("mariadb",)),
+    Part("mysql-conformance", LONG, 280, 2400, with_mysql("8.4"), tests=MYSQL_SERVERS + "MySQLConformanceTests",
+         needs=("mysql",), sources=MYSQL),
     Part("ceph", QUICK, 35, 900, WITH_CEPH, tests=CEPH_QUICK, width=6, needs=("ceph",)),
     Part("ceph-long", LONG, 100, 1500, WITH_CEPH, tests=targets("RADOS"), skip=f"{CEPH_QUICK}|{CEPH_FULL}", width=6,
          needs=("ceph",), sources=CEPH + DISKS),
@@ -209,6 +225,8 @@ PARTS = [
          sources=("Modules/Base/Wire/", "Modules/Library/Machines/", "Plugins/Transport/", "Tests/Upgrade/")),
 
     # These run only in `make test-long` or by name, because they name no sources.
+    Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
+         needs=("mysql80",)),
     Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
     Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,

@@ -21,9 +21,15 @@ extension DatabaseServerEngine {
   {
     // The name server answers for the two endpoints, custom endpoints, and the instance.
     let served = [cluster, "\(cluster)-ro", "*.\(cluster)", instance.name].map { "\($0).\(serverOptions.domain)" }
+    // While a reader has two servers, each has the certificate for its own address.
+    let first = directories.home(cluster, instance) + "/certificates"
+    let folders = parameters.servers.filter { $0.instance == instance }.compactMap { server in
+      server.certificates.map { (isOwn: server.address == address, path: SystemFiles.parent(of: $0.certificate)) }
+    }
+    let folder = folders.first(where: \.isOwn)?.path ?? (folders.contains { $0.path == first } ? first + "-2" : first)
     return try directories.certificates(
       of: cluster, names: serverOptions.serverNames + liveNames.names.withLock { $0 } + [address.host] + served,
-      in: directories.home(cluster, instance) + "/certificates", owner: account?.user)
+      in: folder, owner: account?.user)
   }
 
   /// Sets the additional names, and gives running servers a new certificate if theirs is old or no longer fits.

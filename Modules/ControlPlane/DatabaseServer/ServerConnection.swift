@@ -45,12 +45,13 @@ package final class ServerConnection<
     return instanceState.attachment
   }
   package func makeThread(on attachment: Attachment) async throws(SQLError) -> Thread {
-    try await opener(attachment) { [owner, instanceState] in
-      let isArmed = instanceState.withLock { state in
-        defer { state.isArmed = false }
-        return state.isArmed
+    do throws(SQLError) {
+      return try await opener(attachment) { [owner, instanceState] in
+        if instanceState.withLock({ exchange(&$0.isArmed, with: false) }) { owner.terminate() }
       }
-      if isArmed { owner.terminate() }
+    } catch {
+      if error.code == .connectionLost { close() }
+      throw error
     }
   }
   /// Does nothing, since `end` cuts the socket, and with it the statement.

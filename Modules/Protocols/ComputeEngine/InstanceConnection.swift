@@ -96,7 +96,9 @@ extension InstanceConnection {
     let generation = attachment.generation
     let (known, isLost) = state.values.withLock { state -> (Thread?, Bool) in
       if let old = state.generation, old.roleChanges != generation.roleChanges { return (nil, true) }
-      if state.generation == generation { return (state.thread, state.isLost) }
+      if state.generation == generation || state.isInTransaction && attachment.keepsTransactions {
+        return (state.thread, state.isLost)
+      }
       // The reader follows a new writer: a transaction saw the old one's state and cannot go on.
       return (nil, state.isLost || state.isInTransaction)
     }

@@ -8,6 +8,12 @@ import Synchronization
 package protocol EngineAttachment: Sendable {
   /// Tells this attachment from the earlier ones of its instance.
   var generation: AttachmentGeneration { get }
+  /// Whether the previous attachment goes on serving the transactions that are open on it.
+  var keepsTransactions: Bool { get }
+}
+
+extension EngineAttachment {
+  package var keepsTransactions: Bool { false }
 }
 
 /// Counts the attachments of an instance, and the changes of its role among them.

@@ -8,6 +8,8 @@ import BorealisVolume
 extension VolumeWriterHost {
   /// What the volume inherits now; nil where all pages are its own.
   package var heir: InheritedPageReader? { heirs.active() }
+  /// Identifies the restore, clone or backtrack from which the volume has inherited pages since it was opened.
+  package var inheritanceGeneration: UInt64? { heirs.any?.inheritance.generation }
   private func readHead(_ page: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> LSN {
     try readRaw(page, at: nil, into: buffer)
   }

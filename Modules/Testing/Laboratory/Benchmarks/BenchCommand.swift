@@ -15,8 +15,8 @@ struct BenchCommand: ParsableCommand {
         borealis bench sqlite --only commit --json
       """,
     subcommands: [
-      BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchTimeCommand.self,
-      BenchCapacityCommand.self, BenchFleetCommand.self, BenchGlobalCommand.self,
+      BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchMySQLCommand.self,
+      BenchTimeCommand.self, BenchCapacityCommand.self, BenchFleetCommand.self, BenchGlobalCommand.self,
     ])
 }
 

@@ -51,6 +51,9 @@
       return !["select", "insert", "update", "delete", "replace", "with"].contains(keyword)
     }
 
+    /// Whether the statement may leave something in the session that later statements depend on.
+    var changesSession: Bool { !isSingle || ["set", "use", "prepare", "lock", "create", "handler"].contains(keyword) }
+
     /// Returns a string in quotes, for the places where the grammar takes no other form of a literal.
     static func quoted(_ text: String, hasEscapes: Bool = true) -> String {
       var quoted = "'"
@@ -62,19 +65,20 @@
     }
 
     private mutating func append(_ value: SQLValue, in sql: String) throws(SQLError) {
+      // No space comes first, because it would turn `--$1` into a comment.
       switch value {
-      case .null: bytes += " NULL ".utf8
-      case .integer(let number): bytes += " \(number) ".utf8
+      case .null: bytes += "NULL ".utf8
+      case .integer(let number): bytes += "\(number) ".utf8
       case .real(let number):
         guard number.isFinite else { throw SQLError(.invalidArgument, "MySQL cannot represent \(number)", sql: sql) }
         // Without an exponent, the literal would be a DECIMAL.
-        bytes += " \(number)\("\(number)".contains("e") ? "" : "e0") ".utf8
+        bytes += "\(number)\("\(number)".contains("e") ? "" : "e0") ".utf8
       case .text(let text): append(text.utf8, characterSet: "utf8mb4")
       case .blob(let blob): append(blob, characterSet: "binary")
       }
     }
     private mutating func append(_ string: some Collection<UInt8>, characterSet: String) {
-      bytes += " _\(characterSet) \(string.isEmpty ? "''" : "0x")".utf8
+      bytes += "_\(characterSet) \(string.isEmpty ? "''" : "0x")".utf8
       func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
       for byte in string {
         bytes.append(digit(byte >> 4))

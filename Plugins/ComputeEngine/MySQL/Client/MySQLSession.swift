@@ -28,8 +28,8 @@
     var isReadOnly = false
     /// Called when a statement that may commit has been sent, before its result is read.
     var onCommitSent: (() -> Void)?
-    /// Called with a single statement that has set the SQL mode.
-    var onModeChange: ((String) -> Void)?
+    /// Called after a statement that may have changed the session, with its text if it has only set the SQL mode.
+    var onSessionChange: ((_ modeStatement: String?) -> Void)?
     /// Asks the server to end the running statement.
     var cancel: (() -> Void)?
     private(set) var isLost = false
@@ -40,6 +40,8 @@
     private var hasBegun = false
     /// The error with which the server has rolled that transaction back, after which statements would commit singly.
     private var abort: SQLError?
+    /// Whether DDL has committed the first part of that transaction.
+    private var hasCommittedPart = false
 
     /// Connects to a server.
     ///
@@ -97,7 +99,12 @@
     }
 
     func begin(_ kind: TransactionKind) throws(SQLError) {
-      if kind == .read { try execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ") }
+      if kind == .read {
+        // This setting lasts for one transaction.
+        let observer = exchange(&onSessionChange, with: nil)
+        defer { onSessionChange = observer }
+        try execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+      }
       try execute(kind == .read ? "START TRANSACTION READ ONLY, WITH CONSISTENT SNAPSHOT" : "START TRANSACTION")
       hasBegun = true
     }
@@ -132,6 +139,7 @@
       }
       let statement = try BoundStatement(sql, parameters, hasEscapes: hasEscapes)
       let wasInTransaction = isInTransaction
+      if !wasInTransaction { hasCommittedPart = false }
       let mayCommit = !isReadOnly && statement.mayCommit(isInTransaction: wasInTransaction)
       var isFine = statement.bytes.withUnsafeBytes {
         mysql_send_query(connection, $0.baseAddress?.assumingMemoryBound(to: CChar.self), UInt($0.count)) == 0
@@ -154,21 +162,41 @@
         guard isFine, mysql_more_results(connection) != 0 else { break }
         isFine = mysql_next_result(connection) == 0
       }
-      defer { hasBegun = hasBegun && hasStatus(SERVER_STATUS_IN_TRANS) }
-      if isFine, statement.isSingle, parameters.isEmpty, sql.hasPrefix("SET SESSION sql_mode") { onModeChange?(sql) }
-      if isFine { return changed }
-      let error = failure(of: sql, mayCommit: mayCommit)
-      guard wasCancelled, !isLost else { throw error }
+      let error = isFine ? nil : failure(of: sql, mayCommit: mayCommit)
+      if statement.changesSession {
+        onSessionChange?(isFine && statement.isSingle && sql.hasPrefix("SET SESSION sql_mode") ? sql : nil)
+      }
+      if hasBegun, !isLost, !hasStatus(SERVER_STATUS_IN_TRANS) {
+        hasBegun = false
+        if sql != "COMMIT", sql != "ROLLBACK" { try continueTransaction(after: error, mayHaveCommitted: mayCommit) }
+      }
+      if let error, !wasCancelled || isLost { throw marked(error) }
       return changed
     }
     private func failure(of sql: String, mayCommit: Bool) -> SQLError {
       let failure = ServerFailure(of: connection)
       // An error does not report whether the transaction is still open, but the answer to a ping does.
       isLost = failure.endsConnection || mysql_ping(connection) != 0
-      let error = failure.error(
+      return failure.error(
         failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)
-      if hasBegun, sql != "COMMIT", !isLost, !hasStatus(SERVER_STATUS_IN_TRANS) { abort = error }
-      return error
+    }
+    /// Keeps the rest of a transaction from being committed singly, after DDL has committed or an error has ended it.
+    private func continueTransaction(after error: SQLError?, mayHaveCommitted: Bool) throws(SQLError) {
+      hasCommittedPart = hasCommittedPart || mayHaveCommitted
+      abort = error.map(marked)
+      guard error == nil else { return }
+      do throws(SQLError) { try execute("START TRANSACTION") } catch {
+        hasCommittedPart = true
+        throw marked(error)
+      }
+      (hasBegun, hasCommittedPart) = (true, true)
+    }
+    /// Makes an error not retryable if a repetition of the transaction would commit a part of it twice.
+    private func marked(_ error: SQLError) -> SQLError {
+      guard hasCommittedPart, error.isRetryable else { return error }
+      return SQLError(
+        error.code, error.message + "; DDL has already committed a part of the transaction", engineCode: error.engineCode,
+        sql: error.sql, instance: instance, isFinal: true)
     }
   }
 

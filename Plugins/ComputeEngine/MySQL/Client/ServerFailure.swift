@@ -20,7 +20,7 @@
     static let cancellation = "SQLSTATE 70100, error 1317"
 
     /// Whether the client library has failed, or the server shuts down or has closed the connection.
-    var endsConnection: Bool { (2000..<3000).contains(number) || [1053, 1152, 1927, 3169, 4031].contains(number) }
+    var endsConnection: Bool { (2000..<3000).contains(number) || [1053, 1152, 1927, 3169].contains(number) }
     /// Whether a commit may have taken effect despite the error.
     var leavesOutcomeUnknown: Bool { endsConnection || [1026, 1180, 1598].contains(number) }
     var code: SQLError.Code {

@@ -8,8 +8,8 @@
   extension MySQLEngineInstance {
     /// The time for which a new server may try to reach the position of the old one.
     private static let catchUpMilliseconds: UInt64 = 60_000
-    /// The time between a failed replacement and the next attempt.
-    private static let retryMilliseconds: UInt64 = 10_000
+    /// The time between one attempt at a replacement and the next.
+    private static let pauseMilliseconds: UInt64 = 5000
 
     /// Starts a replacement in the background, unless one is running in this process.
     func beginReplacement(of attachment: Attachment, _ verdict: ReaderCondition.Verdict) {
@@ -24,7 +24,7 @@
       Task {
         let isReplaced = await replace(attachment, verdict)
         state.withLock {
-          $0.own.replaceableAt = SystemClock.now.advanced(byMilliseconds: isReplaced ? 0 : Self.retryMilliseconds)
+          $0.own.replaceableAt = SystemClock.now.advanced(byMilliseconds: Self.pauseMilliseconds)
         }
         engine.isReplacing.withLock { $0 = false }
         if isReplaced { await retire(attachment.database, isUrgent: verdict.isUrgent) }
@@ -36,17 +36,7 @@
       let order = order(on: old.storage)
       let new: ServedDatabase
       do throws(EngineError) {
-        new = try await onThread(throwing: { () throws(EngineError) in
-          let new = try ServedDatabase(order)
-          // Clients should not see the database go back in time.
-          let deadline = SystemClock.now.advanced(byMilliseconds: Self.catchUpMilliseconds)
-          while SystemClock.now < deadline, order.isWanted(), new.server.isRunning,
-            new.replica?.condition.verdict == nil,
-            let position = (try? old.server.admin.query(old.server.flavor.appliedPosition))?.first?[0],
-            new.replica?.wait(for: position, milliseconds: 100) == false
-          { usleep(20_000) }
-          return new
-        })
+        new = try await onThread(throwing: { () throws(EngineError) in try Self.start(order, after: old) })
       } catch {
         context.onWait("")
         guard state.attachment?.generation == attachment.generation, !old.storage.hasEnded else { return false }
@@ -66,6 +56,27 @@
       return true
     }
 
+    /// Starts the new server, and blocks until it has caught up, so that clients do not see the data go back in time.
+    private static func start(_ order: ServerOrder, after old: ServedDatabase)
+      throws(EngineError) -> ServedDatabase
+    {
+      let new = try ServedDatabase(order)
+      let deadline = SystemClock.now.advanced(byMilliseconds: catchUpMilliseconds)
+      // A position at which replication has failed may no longer exist.
+      while old.replica?.condition.replicationError == nil,
+        let position = (try? old.server.admin.query(old.server.flavor.appliedPosition))?.first?[0],
+        new.replica?.wait(for: position, milliseconds: 100) == false
+      {
+        guard SystemClock.now < deadline, order.isWanted(), new.server.isRunning,
+          new.replica?.condition.verdict?.isUrgent != true
+        else {
+          throw EngineError(.unresponsive, order.start.instance, "the new server did not catch up with the old one")
+        }
+        usleep(20_000)
+      }
+      return new
+    }
+
     /// Ends a replaced server when its clients have left, its time is over, or it has fallen behind.
     private func retire(_ old: ServedDatabase, isUrgent: Bool) async {
       let deadline = ContinuousClock.now + engine.options.retirementTimeout
@@ -78,7 +89,8 @@
         OR user = '\(engine.options.superuser)' AND command <> 'Sleep')
         """
       while .now < deadline, !isUrgent, let replica = old.replica, replica.condition.verdict?.isUrgent != true,
-        !replica.view.isExpired, await onThread({ ((try? old.server.admin.query(query))?.first?[0] ?? 0) != 0 })
+        !replica.view.isExpired, old.server.isRunning,
+        await onThread({ (try? old.server.admin.query(query))?.first?[0] != 0 })
       { try? await Task.sleep(for: .milliseconds(500)) }
       old.terminate()
       state.withLock { if $0.own.retiring === old { $0.own.retiring = nil } }

@@ -10,11 +10,11 @@
     func prepareHandover() async {
       guard let server = database?.server, role == .writer else { return }
       await onThread {
-        guard let before = (try? server.admin.query("SELECT @@innodb_max_dirty_pages_pct"))?.first?[0] else { return }
+        let (high, low) = ("innodb_max_dirty_pages_pct", "innodb_max_dirty_pages_pct_lwm")
+        guard let before = (try? server.admin.query("SELECT @@\(high), @@\(low)"))?.first else { return }
         // MariaDB takes 0 for no limit.
-        _ = try? server.admin.query(
-          "SET GLOBAL innodb_max_dirty_pages_pct = 0.001, innodb_max_dirty_pages_pct_lwm = 0.001")
-        defer { _ = try? server.admin.query("SET GLOBAL innodb_max_dirty_pages_pct = $1", before) }
+        _ = try? server.admin.query("SET GLOBAL \(low) = 0.001, GLOBAL \(high) = 0.001")
+        defer { _ = try? server.admin.query("SET GLOBAL \(high) = $1, GLOBAL \(low) = $2", before[0], before[1]) }
         var least = Int.max
         for _ in 0..<5 {
           let row = (try? server.admin.query("SHOW GLOBAL STATUS LIKE 'Innodb_buffer_pool_pages_dirty'"))?.first

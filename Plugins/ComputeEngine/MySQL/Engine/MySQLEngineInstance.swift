@@ -33,6 +33,7 @@
     struct Attachment: EngineAttachment {
       let database: ServedDatabase
       let generation: AttachmentGeneration
+      let keepsTransactions: Bool
     }
     struct ServerState: ServerInstanceState {
       var role = InstanceRole.reader
@@ -77,11 +78,16 @@
     }
 
     func connect() async throws(SQLError) -> any SQLConnection {
-      // A reader's connection gets a new session when the server is replaced, and keeps its SQL mode.
-      let setMode = Guarded("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
+      // A reader's connection gets a new session with a new server, unless that would lose more than its SQL mode.
+      let setMode = Guarded<String?>("SET SESSION sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ANSI_QUOTES')")
       return try await ServerConnection(to: self, state) {
         [name = engine.options.database] attachment, onCommitSent throws(SQLError) in
         let (server, isReader) = (attachment.database.server, attachment.database.replica != nil)
+        guard let mode = setMode.withLock({ $0 }) else {
+          throw SQLError(
+            .connectionLost, "the reader has a new server, which lacks the settings of this session; connect again",
+            instance: server.instance.name)
+        }
         let identifier = Guarded<UInt>(0)
         let cancel: @Sendable () -> Void = { [admin = server.admin] in
           _ = try? admin.query("KILL QUERY \(identifier.withLock { $0 })")
@@ -90,12 +96,12 @@
           cutter throws(SQLError) in
           let session = try MySQLSession(server.target(asMaster: true), cutter: cutter)
           identifier.withLock { $0 = session.identifier }
-          try session.execute("SET autocommit = 1; " + setMode.withLock { $0 })
-          session.onModeChange = { statement in setMode.withLock { $0 = statement } }
+          try session.execute("SET autocommit = 1; " + mode)
           do throws(SQLError) { try session.execute("USE `\(name)`") } catch {
             guard error.has(ServerFailure.unknownDatabase) else { throw error }
           }
           (session.isReadOnly, session.onCommitSent, session.cancel) = (isReader, onCommitSent, cancel)
+          session.onSessionChange = { statement in setMode.withLock { $0 = $0 == nil ? nil : statement } }
           return session
         }
       }
@@ -144,7 +150,8 @@
         let (role, old) = (database.storage.role, state.attachment?.database)
         state.attachment = Attachment(
           database: database,
-          generation: AttachmentGeneration(after: generation, changesRole: old != nil && state.own.role != role))
+          generation: AttachmentGeneration(after: generation, changesRole: old != nil && state.own.role != role),
+          keepsTransactions: isReplacement)
         (state.own.role, state.own.address, state.own.probe) = (role, database.server.address, probe)
         (state.own.isChanging, state.own.retiring) = (false, isReplacement ? old : nil)
         if !isReplacement { state.isDraining = false }

@@ -21,7 +21,15 @@
       var silentSince: Instant?
       /// The time that the reader took for the last position that it has applied, in nanoseconds.
       var lastDelay: UInt64 = 0
-      var error: String?
+      /// The error with which replication has stopped, and when that was noticed.
+      var stop: (error: String, since: Instant)?
+      /// The writer's count of `RESET` statements, and when that was seen to change.
+      var resets: SQLValue?
+      var resetAt: Instant?
+      /// Whether the reader has applied all that it has received, so that a new server would be no further.
+      var isWaitingForEvents = false
+
+      var failure: (error: String, since: Instant)? { resetAt.map { ("RESET was run on the writer", $0) } ?? stop }
     }
     let view: ReaderView
     private let server: MySQLServer
@@ -62,7 +70,7 @@
     var lagMilliseconds: Double {
       let now = SystemClock.now
       return state.withLock { state in
-        let since = [state.outstanding.first?.askedAt, state.silentSince].compactMap(\.self).min()
+        let since = [state.outstanding.first?.askedAt, state.silentSince, state.failure?.since].compactMap(\.self).min()
         return Double(max(state.lastDelay, since.map { now.nanoseconds(since: min($0, now)) } ?? 0)) / 1e6
       }
     }
@@ -71,7 +79,8 @@
         viewFailure: view.failure, privateBytes: view.privateBytes, limit: view.limit, startSeconds: startSeconds)
       state.withLock { state in
         guard state.silentSince == nil else { return }
-        condition.replicationError = state.error
+        condition.replicationError = state.failure?.error
+        guard !state.isWaitingForEvents else { return }
         condition.backlogSeconds =
           state.outstanding.first.map { Double(SystemClock.now.nanoseconds(since: $0.askedAt)) / 1e9 } ?? 0
       }
@@ -80,10 +89,18 @@
 
     /// Returns the position of everything that the writer has committed; blocks.
     func writerPosition() throws(SQLError) -> SQLValue {
-      try writer.query(server.flavor.writtenPosition).first?[0] ?? ""
+      let rows = try writer.query(server.flavor.writtenPosition + "; SHOW GLOBAL STATUS LIKE 'Com_reset'")
+      guard rows.count == 2 else { throw SQLError(.engine, "the writer has not reported its position") }
+      // After a reset, the writer uses its GTIDs again, and a replica may wait for events without any error.
+      state.withLock { state in
+        if let known = state.resets, known != rows[1][1], state.resetAt == nil { state.resetAt = SystemClock.now }
+        state.resets = rows[1][1]
+      }
+      return rows[0][0]
     }
     /// Blocks until the reader has applied a position, and returns false if the timeout expires first.
     func wait(for position: SQLValue, milliseconds: UInt64) -> Bool {
+      guard state.withLock({ $0.failure == nil }) else { return false }
       let seconds = Double(max(1, milliseconds)) / 1000
       return (try? MySQLSession(server.target()).query(server.flavor.waitForPosition, position, seconds))?.first?[0]
         == 1
@@ -103,7 +120,7 @@
         }
         let isCurrent = catchUp()
         if isCurrent, position != nil { view.note(appliedUpTo: now) }
-        if now >= checkedAt.advanced(byMilliseconds: isCurrent ? 5000 : 1000) {
+        if now >= checkedAt.advanced(byMilliseconds: isCurrent && !isNew ? 5000 : 200) {
           checkedAt = now
           inspect(isCurrent: isCurrent)
           server.rotateSlowLog()
@@ -134,7 +151,11 @@
         // The message may contain values of rows, so only the server's log has it.
         error = "error \(row["Last_\(thread)_Errno"] ?? 0) in the \(thread) thread"
       }
-      state.withLock { $0.error = error }
+      state.withLock { state in
+        state.stop = error.map { ($0, state.stop?.since ?? SystemClock.now) }
+        // MariaDB reports a position before it is durable, which takes long without a write quorum.
+        state.isWaitingForEvents = rows.first?["Seconds_Behind_Master"] == 0
+      }
       guard !isCurrent, let session = (try? own.query(Self.conflictQuery))?.first?[0],
         (try? own.query("KILL CONNECTION $1", session)) != nil
       else { return }

@@ -1,5 +1,4 @@
 #if MySQL
-  import BorealisArchive
   import BorealisClusterModel
   import BorealisComputeEngine
   import BorealisCore
@@ -140,7 +139,7 @@
         return record
       }
       var record = try known ?? create(data, in: path + "/new", account)
-      let generation = volume.heir?.inheritance.generation
+      let generation = volume.inheritanceGeneration
       guard record.isForked(volume: volume.access.volume.value, generation: generation) else { return record }
       try data.removeServerUUID()
       (record.serverID, record.volume) = (.random(in: 1...UInt32.max), volume.access.volume.value)

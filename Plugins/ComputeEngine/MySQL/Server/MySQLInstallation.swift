@@ -22,7 +22,7 @@
       found += (variable("CONDA_PREFIX").map { [$0 + "/bin"] } ?? []) + ["/usr/sbin", "/usr/libexec"]
       for parent in ["/opt", "/usr/local"] {
         let names = SystemFiles.names(in: parent).filter { $0.hasPrefix("mysql") || $0.hasPrefix("mariadb") }
-        found += names.map { "\(parent)/\($0)/bin" }
+        found += names.reversed().map { "\(parent)/\($0)/bin" }
       }
       return found.filter { $0.hasPrefix("/") }
     }

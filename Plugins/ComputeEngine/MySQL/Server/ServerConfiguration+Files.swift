@@ -75,13 +75,13 @@
             .notInstalled, "mariadb-install-db", "this program was not found in \(base)/bin; install it")
         }
         path = script
-        arguments += ["--skip-test-db", "--skip-name-resolve", "--auth-root-authentication-method=normal"]
+        arguments += ["--skip-test-db", "--skip-name-resolve", "--auth-root-socket-user=root"]
         arguments += ["--innodb-log-file-size=64M"]
       }
       _ = try ChildProcess.run(
         Program(path: path, arguments: arguments, user: owner, directory: directory), milliseconds: 120_000)
     }
-    /// The statement that removes the accounts without a password that `initialize` leaves.
-    var dropInitialAccounts: String { "DROP USER IF EXISTS root@localhost, root@'127.0.0.1', root@'::1'" }
+    /// The statement that removes the account without a password that `initialize` leaves.
+    var dropInitialAccounts: String { "DROP USER IF EXISTS root@localhost" }
   }
 #endif

@@ -47,7 +47,7 @@
       let workers = "\(max(2, min(8, Int(bounds.upperBound.processors))))"
       let shared = [
         "character_set_server": "utf8mb4", "log_bin_trust_function_creators": "ON", "slow_query_log": "ON",
-        "max_connections": "\(max(151, bounds.connectionsMax) + Self.ownConnections)", "local_infile": "ON",
+        "max_connections": "\(bounds.connectionsMax + Self.ownConnections)", "local_infile": "ON",
         "max_allowed_packet": "64M", "performance_schema": "OFF", name("replica_net_timeout"): "10",
       ]
       let own =
@@ -55,6 +55,8 @@
         ? [
           "innodb_redo_log_capacity": "128M", "innodb_log_writer_threads": "OFF", "replica_parallel_workers": workers,
           "collation_server": "utf8mb4_0900_ai_ci", "loose_binlog_transaction_dependency_tracking": "WRITESET",
+          // These warnings concern the cluster's own settings and statements, and would appear at every start.
+          "log_error_suppression_list": "MY-000067,MY-010235,MY-010897,MY-011068,MY-011070,MY-015010,MY-015011",
         ]
         : ["slave_parallel_threads": workers, "log_warnings": "1"]
       return shared.merging(own) { $1 }

@@ -19,6 +19,19 @@ final class Interruption: Sendable {
   }
   /// Throws where somebody wants the end.
   func check() throws { if isRaised { throw BenchError("interrupted") } }
+  /// Polls `condition` until it holds, and throws after an interruption or a timeout.
+  func until(
+    _ what: String, seconds: Int = 120, everyMilliseconds pause: Int = 2, _ condition: () async throws -> Bool
+  ) async throws {
+    let deadline = ContinuousClock.now + .seconds(seconds)
+    while try await !condition() {
+      try check()
+      guard ContinuousClock.now < deadline else {
+        throw BenchError("timed out after \(seconds) seconds waiting until \(what)")
+      }
+      try await Task.sleep(for: .milliseconds(pause))
+    }
+  }
 }
 
 /// Clients of a server: pgbench and psql as they are installed.
@@ -105,7 +118,10 @@ struct PGBench: Sendable {
   /// Leaves nothing to be done for what ran before: neither pages to be written, nor log to be folded into them.
   func checkpoint() async throws {
     try await sql("CHECKPOINT")
-    if effort.isTrial { return }
+    if !effort.isTrial { try await Self.settle(nodes, interruption) }
+  }
+  /// Flushes the local disks, and waits until the storage nodes have coalesced their logs.
+  static func settle(_ nodes: StorageFleet?, _ interruption: Interruption) async throws {
     await onThread { sync() }
     guard let nodes else { return }
     // Nodes fold when there are no commits, and begin with it at once (see `prepare`). Ten minutes are more than a full

@@ -44,23 +44,29 @@ struct BenchCluster: Sendable {
       Readers(readers, .provisioned(size))
       backup
     }
+    return try await running(configuration, in: directory) { cluster in
+      guard let address = cluster.writer.target()?.address else { throw BenchError("the writer has no address") }
+      let clients = try await PGBench(
+        installation: PostgreSQLInstallation.find(), address: address,
+        password: password(in: engine.passwordFile(of: name)), interruption: interruption, nodes: cluster.fleet,
+        effort: effort)
+      return try await body(BenchCluster(cluster: cluster, clients: clients))
+    }
+  }
+  /// Runs `body` with a cluster of any engine, and then stops it and removes `directory`, even after an error.
+  static func running<T: Sendable>(
+    _ configuration: ClusterConfiguration, in directory: String, _ body: (Cluster) async throws -> T
+  ) async throws -> T {
     let result: Result<T, any Error>
     do {
       let cluster = try await Cluster.start(configuration)
-      do {
-        guard let address = cluster.writer.target()?.address else { throw BenchError("the writer has no address") }
-        let clients = try await PGBench(
-          installation: PostgreSQLInstallation.find(), address: address,
-          password: password(in: engine.passwordFile(of: name)), interruption: interruption, nodes: cluster.fleet,
-          effort: effort)
-        result = .success(try await body(BenchCluster(cluster: cluster, clients: clients)))
-      } catch { result = .failure(error) }
+      do { result = .success(try await body(cluster)) } catch { result = .failure(error) }
       await cluster.stop()
     } catch { result = .failure(error) }
     try await remove(directory)
     return try result.get()
   }
-  private static func password(in file: String) async throws -> String {
+  static func password(in file: String) async throws -> String {
     let text = await onThread { try? String(contentsOfFile: file, encoding: .utf8) }
     guard let line = text?.split(separator: "\n").first else { throw BenchError("cannot read \(file)") }
     return String(line)

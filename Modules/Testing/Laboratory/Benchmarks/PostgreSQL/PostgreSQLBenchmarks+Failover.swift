@@ -131,16 +131,16 @@ extension PostgreSQLBenchmarks {
         try await moreTransfers(load, options)
         let length = loadMilliseconds(before: run, of: options.runs, longest: loadMax)
         let end = SystemClock.now.advanced(byMilliseconds: length)
-        try await until("the load has run for a while", options) { SystemClock.now >= end }
+        try await options.interruption.until("the load has run for a while") { SystemClock.now >= end }
         load.forgetPauses()
         let done = await cluster.failoverReports.count
         let what = try await happen(run)
-        try await until("a failover is complete", options) { await cluster.failoverReports.count > done }
+        try await options.interruption.until("a failover is complete") { await cluster.failoverReports.count > done }
         // Every client has to be back.
         try await moreTransfers(load, options)
         outages.append(load.longestPause)
         tell("failover \(run + 1) of \(options.runs), \(what): \(Int(load.longestPause)) ms")
-        try await until("all instances are available", options) {
+        try await options.interruption.until("all instances are available") {
           await cluster.status().instances.allSatisfy { $0.state == "available" } && !cluster.writer.members.isEmpty
         }
       }
@@ -161,18 +161,6 @@ extension PostgreSQLBenchmarks {
   /// Every client has committed some transfers more.
   private static func moreTransfers(_ load: TransferLoad, _ options: PGBenchOptions) async throws {
     let before = load.counts
-    try await until("every client commits", options) { zip(load.counts, before).allSatisfy { $0 > $1 + 5 } }
-  }
-  private static func until(
-    _ what: String, _ options: PGBenchOptions, _ condition: () async -> Bool
-  ) async throws {
-    let deadline = ContinuousClock.now + .seconds(120)
-    while await !condition() {
-      try options.interruption.check()
-      guard ContinuousClock.now < deadline else {
-        throw BenchError("timed out after two minutes waiting until \(what)")
-      }
-      try await Task.sleep(for: .milliseconds(2))
-    }
+    try await options.interruption.until("every client commits") { zip(load.counts, before).allSatisfy { $0 > $1 + 5 } }
   }
 }

@@ -1,0 +1,49 @@
+import ArgumentParser
+import Foundation
+
+/// `borealis bench mysql`.
+struct BenchMySQLCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "mysql", abstract: "Compare a MySQL or MariaDB cluster with servers on local directories.",
+    discussion: """
+      This command runs the installed sysbench (oltp_write_only and oltp_read_write) against four configurations in \
+      turn: a cluster with six copies on files, a plain server (-local), a source with five semi-synchronous replicas \
+      of which three must acknowledge (-semisync), and the same with sync_relay_log=1 (-same-durability). All use the \
+      same disk and buffer pool size. MariaDB cannot wait for more than one replica, so it is compared only with the \
+      plain server. Ctrl-C stops all servers and removes their files.
+
+      The names of the comparisons begin with write-only and read-write. The other benchmarks are failover-planned, \
+      failover-crash, reader-lag and reader-add.
+      """)
+
+  @Flag(help: "Print one JSON object per line.") var json = false
+  @Option(help: "The directory in which to create temporary files, which are removed afterwards.") var directory =
+    "/tmp"
+  @Option(
+    help: ArgumentHelp(
+      "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
+    String?
+  @Option(help: "The engine: mysql or mariadb.") var engine = "mysql"
+  @Option(help: "The duration of each sysbench run, in seconds. Each configuration gets two runs.") var seconds = 30
+  @Option(help: "The number of sysbench clients.") var clients = 32
+  @Option(help: "The number of failovers of each kind, and of new readers.") var runs = 5
+  @Option(help: "The database size for reader-add, in GiB. It requires about nine times as much free disk space.")
+  var gibibytes = 5
+  @OptionGroup var trial: TrialOption
+
+  func validate() throws {
+    guard ["mysql", "mariadb"].contains(engine) else { throw ValidationError("--engine must be mysql or mariadb") }
+    guard (1...86_400).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 86400") }
+    guard (1...128).contains(clients) else { throw ValidationError("--clients must be from 1 to 128") }
+    guard (1...1024).contains(gibibytes) else { throw ValidationError("--gibibytes must be from 1 to 1024") }
+    guard runs > 0 else { throw ValidationError("--runs must be at least 1") }
+  }
+  func run() throws {
+    #if MySQL
+      let path = URL(fileURLWithPath: directory).standardizedFileURL.path
+      try Benchmark.run(MySQLBenchmarks(self).all, only: only, leavingOut: [], in: path, json: json, trial.effort)
+    #else
+      throw ValidationError("this program was built without the trait MySQL; build it with `make tool`")
+    #endif
+  }
+}

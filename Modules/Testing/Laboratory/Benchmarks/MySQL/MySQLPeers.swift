@@ -1,0 +1,139 @@
+#if MySQL
+  import Borealis
+  import BorealisMySQL
+  import BorealisService
+  import BorealisSystem
+  import Foundation
+
+  /// Servers with stock durability on ordinary directories, which are the baselines of the cluster.
+  struct MySQLPeers: Sendable {
+    /// A source and its semi-synchronous replicas.
+    struct Group: Sendable {
+      let source: EngineAddress
+      var replicas: [EngineAddress] = []
+    }
+
+    let benchmarks: MySQLBenchmarks
+    let directory: String
+    let bufferPoolBytes: Int
+    private let account = geteuid() == 0 ? ServiceUser.named("nobody") : nil
+    private let running = Guarded<[ChildProcess]>([])
+
+    init(_ benchmarks: MySQLBenchmarks, in directory: String, bufferPoolBytes: Int) {
+      (self.benchmarks, self.directory, self.bufferPoolBytes) = (benchmarks, directory, bufferPoolBytes)
+    }
+    /// Kills all servers; their files are removed with the directory of the cluster.
+    func stop() async {
+      let servers = running.withLock { $0 }
+      for server in servers { server.signal(SIGKILL) }
+      await onThread { for server in servers { _ = server.waitForEnd(milliseconds: 10_000) } }
+    }
+
+    /// Starts a server without replicas.
+    func startPlain() async throws -> Group {
+      let source = try await start("plain", ["--log-bin=binlog"])
+      try await sql("CREATE DATABASE main", on: source)
+      return Group(source: source)
+    }
+    /// Starts a source with five replicas, three of which must acknowledge each commit.
+    func startSemiSynchronous() async throws -> Group {
+      let source = try await start(
+        "source",
+        [
+          "--log-bin=binlog", "--plugin-load-add=semisync_source.so", "--rpl-semi-sync-source-enabled=ON",
+          "--rpl-semi-sync-source-wait-for-replica-count=3", "--rpl-semi-sync-source-timeout=\(UInt32.max)",
+        ])
+      var group = Group(source: source)
+      for number in 1...5 {
+        // A replica acknowledges from its relay log, so a binary log would only slow the baseline down.
+        let replica = try await start(
+          "replica-\(number)",
+          ["--skip-log-bin", "--plugin-load-add=semisync_replica.so", "--rpl-semi-sync-replica-enabled=ON"])
+        try await sql(
+          """
+          CHANGE REPLICATION SOURCE TO SOURCE_HOST = '\(source.host)', SOURCE_PORT = \(source.port), \
+          SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA
+          """, on: replica)
+        group.replicas.append(replica)
+      }
+      try await benchmarks.interruption.until("five replicas are connected") { try await isSemiSynchronous(source) }
+      try await sql("CREATE DATABASE main", on: source)
+      return group
+    }
+    /// Waits until the replicas have applied everything, and checks that replication has stayed semi-synchronous.
+    func catchUp(_ group: Group) async throws {
+      guard !group.replicas.isEmpty else { return }
+      let position = try await sql("SELECT @@GLOBAL.gtid_executed", on: group.source).joined()
+      for replica in group.replicas {
+        guard try await sql("SELECT WAIT_FOR_EXECUTED_GTID_SET('\(position)', 600)", on: replica) == ["0"] else {
+          throw BenchError("the replica at \(replica) did not catch up within ten minutes")
+        }
+      }
+      guard try await isSemiSynchronous(group.source) else {
+        throw BenchError("a replica disconnected, or replication became asynchronous during the benchmark")
+      }
+    }
+    /// Runs statements with the installed client, and returns their rows with tabs between the columns.
+    @discardableResult
+    func sql(_ text: String, on address: EngineAddress) async throws -> [String] {
+      let flavor = benchmarks.installation.flavor
+      guard let client = MySQLInstallation.client(.shell, for: flavor) else {
+        throw BenchError("the \(flavor.title) client is not installed; install the program \(flavor.name)")
+      }
+      let login = ["--no-defaults", "--protocol=TCP", "-h", address.host, "-P", "\(address.port)", "-u", "root"]
+      return try await benchmarks.interruption.output(
+        of: Program(path: client.path, arguments: login + ["-N", "-B", "-e", text]), seconds: 660)
+    }
+
+    private func isSemiSynchronous(_ source: EngineAddress) async throws -> Bool {
+      let status = try await sql("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_%'", on: source)
+      return ["status\tON", "clients\t5", "no_times\t0", "no_tx\t0"].allSatisfy {
+        status.contains("Rpl_semi_sync_source_" + $0)
+      }
+    }
+
+    /// Creates an empty database in `home`, and returns the arguments that select it.
+    private func initialize(_ home: String) async throws -> [String] {
+      try FileManager.default.createDirectory(atPath: home, withIntermediateDirectories: true)
+      if let account, chown(home, account.user, account.group) != 0 {
+        throw BenchError("cannot change the owner of \(home)")
+      }
+      let shared = ["--no-defaults", "--datadir=\(home)/data", "--tmpdir=\(home)"]
+      var (path, own) = (benchmarks.installation.program, ["--initialize-insecure"])
+      if benchmarks.installation.flavor == .mariadb {
+        path = try MySQLBenchmarks.find("mariadb-install-db")
+        own = ["--skip-test-db", "--auth-root-authentication-method=normal"]
+      }
+      _ = try await benchmarks.interruption.output(
+        of: Program(path: path, arguments: shared + own, user: account, directory: home), seconds: 600)
+      return shared
+    }
+    private func start(_ name: String, _ own: [String]) async throws -> EngineAddress {
+      let (home, installation) = (directory + "/" + name, benchmarks.installation)
+      tell("local \(installation.flavor.title) in \(home)")
+      var arguments = try await initialize(home)
+      guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no free port is available") }
+      arguments += [
+        "--bind-address=127.0.0.1", "--port=\(port)", "--socket=socket", "--server-id=\(port)", "--sync-binlog=1",
+        "--innodb-flush-log-at-trx-commit=1", "--innodb-doublewrite=ON", "--binlog-format=ROW",
+        "--innodb-buffer-pool-size=\(bufferPoolBytes)", "--performance-schema=OFF", "--character-set-server=utf8mb4",
+      ]
+      let forMySQL = ["--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--loose-mysqlx=OFF", "--tls-version="]
+      arguments += installation.flavor == .mysql ? forMySQL : ["--skip-ssl"]
+      let program = Program(path: installation.program, arguments: arguments + own, user: account, directory: home)
+      let log = Guarded<[String]>([])
+      let server = try ChildProcess(
+        program, failing: SystemError.self, onLine: { line in log.withLock { $0.append(line) } })
+      running.withLock { $0.append(server) }
+      let address = EngineAddress(host: "127.0.0.1", port: port)
+      try await benchmarks.interruption.until("the server in \(home) accepts connections") {
+        let lines = log.withLock { $0 }
+        guard server.ending == nil else {
+          throw BenchError((["the server in \(home) did not start"] + lines.suffix(8)).joined(separator: "\n  "))
+        }
+        return lines.contains { $0.contains("ready for connections") }
+      }
+      return address
+    }
+  }
+#endif

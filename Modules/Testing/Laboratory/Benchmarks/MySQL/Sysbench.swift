@@ -1,0 +1,64 @@
+#if MySQL
+  import Borealis
+  import BorealisService
+  import BorealisSystem
+  import Foundation
+
+  /// Runs the installed sysbench against the database `main` of one server, without TLS.
+  struct Sysbench: Sendable {
+    private static let tables = 4
+
+    let benchmarks: MySQLBenchmarks
+    let address: EngineAddress
+    var user = "root"
+    var password = ""
+    /// The number of rows in all tables together; the default fits in the buffer pool.
+    var rows = 400_000
+
+    /// Creates and fills the tables.
+    func prepare() async throws {
+      tell("sysbench prepare on \(address)")
+      _ = try await output(["--threads=\(Self.tables)", "oltp_write_only", "prepare"], seconds: 86_400)
+    }
+    /// Runs a workload and returns its transactions per second; a `rate` of 0 means no limit.
+    func run(_ workload: String, seconds: Int, rate: Int = 0) async throws -> Double {
+      let lines = try await output(
+        ["--threads=\(benchmarks.clients)", "--time=\(seconds)", "--rate=\(rate)", workload, "run"],
+        seconds: seconds + 120)
+      // For example: "transactions:   67     (45.47 per sec.)".
+      let words = lines.map { $0.split(separator: " ") }.first { $0.first == "transactions:" } ?? []
+      guard words.count > 2, let tps = Double(words[2].dropFirst()), tps > 0 else {
+        throw BenchError("sysbench reported no transactions: \(lines.suffix(8).joined(separator: "; "))")
+      }
+      return tps
+    }
+
+    private func output(_ arguments: [String], seconds: Int) async throws -> [String] {
+      let shared = [
+        "--db-driver=mysql", "--mysql-host=\(address.host)", "--mysql-port=\(address.port)", "--mysql-user=\(user)",
+        "--mysql-db=main", "--mysql-ssl=off", "--rand-type=uniform", "--tables=\(Self.tables)",
+        "--table-size=\(benchmarks.effort(rows) / Self.tables)",
+      ]
+      let program = Program(
+        path: benchmarks.sysbenchPath, arguments: shared + arguments, environment: ["MYSQL_PWD=\(password)"])
+      return try await benchmarks.interruption.output(of: program, seconds: seconds)
+    }
+  }
+
+  extension Interruption {
+    /// Runs a program and returns its output; an interruption, a cancellation or a timeout kills the program.
+    func output(of program: Program, seconds: Int) async throws -> [String] {
+      let lines = Guarded<[String]>([])
+      let child = try ChildProcess(
+        program, failing: SystemError.self, onLine: { line in lines.withLock { $0.append(line) } })
+      defer { child.signal(SIGKILL) }
+      try await until("\(program.name) ends", seconds: seconds, everyMilliseconds: 50) { child.ending != nil }
+      let ending = await onThread { child.waitForEnd(milliseconds: 1000) }
+      let written = lines.withLock { $0 }
+      guard ending == .exited(0) else {
+        throw BenchError((["\(program.name) failed"] + written.suffix(8)).joined(separator: "\n  "))
+      }
+      return written
+    }
+  }
+#endif
