@@ -11,6 +11,7 @@
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
+#   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
@@ -122,6 +123,11 @@ for group in "$@"; do
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
   etcd) program etcd etcd-server; program etcdctl etcd-client ;;
   minio) install_minio ;;
+  mysql-clients)
+    /usr/bin/python3 -c 'import pymysql, sqlalchemy' 2>/dev/null || packages+=(python3-pymysql python3-sqlalchemy)
+    [ -e /usr/share/java/mariadb-java-client.jar ] || packages+=(libmariadb-java)
+    program javac default-jdk-headless
+    ;;
   mariadb) program mariadbd mariadb-server-core; program mariadb-dump mariadb-client ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;

@@ -75,6 +75,12 @@ def load(place: Place, table: str, mebibytes: int) -> None:
     line.close()
 
 
+def dump_of(place: Place, arguments: str) -> bytes:
+    printed = re.search(r"endpoint cluster:\n  (.*) main", place.said("up"))[1]
+    program = printed.replace("mysql -h", "mysqldump -h").replace("mariadb -h", "mariadb-dump -h")
+    return subprocess.check_output(f"{program} --single-transaction {arguments}", shell=True)
+
+
 def clients(place: Place) -> None:
     """Drivers, the shell and TLS work as on a plain server."""
     sql(place, "CREATE TABLE orders (id INT AUTO_INCREMENT PRIMARY KEY, what VARCHAR(50), data LONGBLOB)")
@@ -151,9 +157,7 @@ def dump(place: Place) -> None:
     statements += ["CREATE VIEW shop.v AS SELECT id FROM shop.t", "CREATE FUNCTION shop.f() RETURNS INT RETURN 7"]
     sql(place, *statements)
     before = sql(place, "CHECKSUM TABLE shop.t")
-    printed = re.search(r"endpoint cluster:\n  (.*) main", place.said("up"))[1]
-    program = printed.replace("mysql -h", "mysqldump -h").replace("mariadb -h", "mariadb-dump -h")
-    text = subprocess.check_output(f"{program} --single-transaction --routines --databases shop", shell=True)
+    text = dump_of(place, "--routines --databases shop")
     expect(b"DEFINER=`admin`" in text and (b"GTID_PURGED" in text or fleet.engine != "mysql"), "the dump is unusual")
     sql(place, "DROP DATABASE shop")
     text = text.replace(b"DEFINER=`admin`@`%`", b"DEFINER=`root`@`localhost`")
@@ -161,6 +165,39 @@ def dump(place: Place) -> None:
     expect(sql(place, "CHECKSUM TABLE shop.t") == before, "the loaded table differs")
     expect(value(place, "SELECT count(*) * shop.f() FROM shop.v") == "7000", "the view or the function fails")
     agree(place, "shop.t")
+
+
+def migration(place: Place) -> None:
+    """The cluster replicates from a source that is in use, through crashes, and applies each change exactly once."""
+    source = fleet.place("source").up("--engine", fleet.engine, "--readers", "0", "--replication", "single")
+    sql(source, "CREATE DATABASE old", "CREATE TABLE old.t (id INT AUTO_INCREMENT PRIMARY KEY, n INT)")
+    is_over = threading.Event()
+
+    def write() -> None:
+        line = session(source)
+        while not is_over.wait(0.005):
+            line.run("INSERT INTO old.t (n) VALUES (1)")
+
+    (writer := threading.Thread(target=write, daemon=True)).start()
+    is_mysql = fleet.engine == "mysql"
+    text = dump_of(source, f"{'--source-data=2' if is_mysql else '--master-data=2 --gtid'} --databases old")
+    subprocess.run([fleet.binary, "sql", "--cluster", place.directory], input=text, check=True)
+    pattern = rb"_LOG_FILE=('.*?'), \w+=(\d+)" if is_mysql else rb"gtid_slave_pos=('.*?')"
+    position = b", ".join(re.search(pattern, text).groups()).decode()
+    account = "'{host}', {port}, 'admin', '{password}'".format(**login(source))
+    name = "rds_set_external_source" if is_mysql else "rds_set_external_master_gtid"
+    sql(place, f"CALL mysql.{name}({account}, {position}, 1)", "CALL mysql.rds_start_replication")
+    for fault in (["chaos", "kill-writer"], ["failover"]):
+        count = int(value(source, "SELECT count(*) FROM old.t"))
+        fleet.until("it replicates", lambda least=count: int(value(place, "SELECT count(*) FROM old.t")) > least)
+        place.ask(*fault)
+        settle(place)
+    is_over.set()
+    writer.join()
+    fleet.until("it has caught up", lambda: sql(place, "CHECKSUM TABLE old.t") == sql(source, "CHECKSUM TABLE old.t"))
+    sql(place, "CALL mysql.rds_reset_external_source", "INSERT INTO old.t (n) VALUES (2)")
+    agree(place, "old.t")
+    source.stop()
 
 
 def readers(place: Place) -> None:
@@ -308,7 +345,7 @@ def large(place: Place) -> None:
     print(f"  {place.said('up').count('has a new server')} replacements, failed reads: {failures[:3]}")
 
 
-SCENARIOS = [clients, privileges, parameters, dump, readers, kills, history, serverless, full_disk, large]
+SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])

@@ -53,6 +53,8 @@ PG_RARE_CASES = PG + (
 )
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
+MYSQL_USE = 'Tests/Machines/mysql_engine.py "$BOREALIS"'
+MYSQL_BASICS = "clients privileges parameters dump readers kills"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
@@ -150,6 +152,10 @@ PARTS = [
     Part("restore-long", LONG, 110, 1800,
          'Tests/Time/rounds.py "$BOREALIS" sqlite 15; Tests/Time/rounds.py "$BOREALIS" postgresql 5',
          sources=(*BACKUP, "Modules/Server/CommandLine/Backups/", "Tests/Time/")),
+    Part("mysql-use", CI, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql {MYSQL_BASICS}",
+         needs=("mysql", "mysql-clients")),
+    Part("mariadb-use", CI, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} migration history serverless",
+         needs=("mariadb", "mysql-clients")),
     Part("s3-settings", CI, 30, 900, 'Tests/Destinations/run.py "$BOREALIS" credentials stores'),
     Part("late-mounts", CI, 20, 900, 'unshare --mount Tests/Destinations/run.py "$BOREALIS" backup_disk data_disk',
          needs_root=True),
@@ -227,6 +233,13 @@ PARTS = [
     # These run only in `make test-long` or by name, because they name no sources.
     Part("mysql80-engine", LONG, 150, 1800, with_mysql("8.0"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
          needs=("mysql80",)),
+    Part("mysql-use-long", LONG, 2400, 7200,
+         f"for engine in mysql mariadb; do {with_mysql('8.4')} {MYSQL_USE} $engine migration history serverless "
+         "full_disk large kills --kills 200; done", needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
+    Part("mysql-machines", LONG, 600, 3600,
+         'for engine in mysql mariadb; do /usr/bin/python3 Tests/Machines/run.py "$BOREALIS" planned servers '
+         'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
+         "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
     Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,

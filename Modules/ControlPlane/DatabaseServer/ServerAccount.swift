@@ -3,7 +3,7 @@ import BorealisSystem
 
 /// The operating-system identity of one cluster's servers, when this process runs as root.
 ///
-/// A database administrator can do whatever the server's user can. Each cluster directory therefore gets a user ID and a
+/// A database superuser can do whatever the server's user can. Each cluster directory therefore gets a user ID and a
 /// group ID of its own, which closes the files, sockets, shared memory and processes of all other servers to it. The
 /// ID needs no account, so a temporary cluster leaves nothing in `/etc/passwd`.
 package struct ServerAccount: Sendable {
@@ -27,7 +27,7 @@ package struct ServerAccount: Sendable {
   package var initializer: ServiceUser { ServiceUser(name: named.name, user: named.user, group: user.group) }
 
   /// Chooses the identity for a cluster's directory, and returns nil unless this process runs as root.
-  static func choose(
+  package static func choose(
     for directory: String, _ options: any ServerOptions, _ mounter: any FileSystemMounter
   ) throws(ServerError) -> ServerAccount? {
     let written = SystemFiles.text(of: directory + "/service-user")?.split(whereSeparator: \.isWhitespace).first

@@ -4,8 +4,7 @@ import Synchronization
 /// Cuts the network below a connection, from any thread: the call under way fails at once.
 package final class SocketCutter: Sendable {
   private struct State: Sendable {
-    /// A second descriptor of the socket: the client library closes its own when it likes, and the number may then be another
-    /// file's.
+    /// A second descriptor of the socket: the client library may close its own, whose number is then reused.
     var socket: Int32 = -1
     var isCut = false
   }

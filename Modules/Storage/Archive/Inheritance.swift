@@ -79,6 +79,23 @@ package struct Inheritance: Sendable {
     return isCurrent(UnsafeRawBufferPointer(scratch)) && scratch[8] != 0
   }
 
+  /// Returns the pages whose bits are set in the `new` version of a map's page and not in the `old` one.
+  package func pagesOwned(in map: PageID, old: [UInt8], new: [UInt8]) -> [PageID] {
+    guard map.object > Self.firstReserved, new.withUnsafeBytes(isCurrent) else { return [] }
+    let (object, wasCurrent) = (ObjectID(map.object.value - Self.firstReserved.value), old.withUnsafeBytes(isCurrent))
+    let first = map.index * UInt64(pageSize - Self.mapHead) * 8
+    var pages: [PageID] = []
+    for byte in Self.mapHead..<pageSize {
+      var bits = new[byte] & ~(wasCurrent ? old[byte] : 0)
+      while bits != 0 {
+        pages.append(
+          PageID(object: object, index: first + UInt64((byte - Self.mapHead) * 8 + bits.trailingZeroBitCount)))
+        bits &= bits - 1
+      }
+    }
+    return pages
+  }
+
   /// Where a page is to be read from.
   package enum Source: Sendable {
     case own

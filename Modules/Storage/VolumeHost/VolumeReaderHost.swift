@@ -239,11 +239,27 @@ public final class VolumeReaderHost: MessageReceiver {
 
   /// Records from now on which pages the stream changes; call it before you open the first read point.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
-  /// Returns the pages that were changed after an open read point, or nil if the stream has had a gap since then.
+  /// Returns at least the pages that were changed after an open read point, except for those of discarded objects.
   ///
-  /// The pages of a discarded object may be missing.
+  /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages. Blocks.
   package func pagesChanged(after readPoint: LSN) -> [PageID]? {
-    reader.withLock { $0.pagesChanged(after: readPoint) }
+    guard let changed = reader.withLock({ $0.pagesChanged(after: readPoint) }) else { return nil }
+    guard let heir = heirs.active(at: readPoint) else { return changed }
+    func raw(_ page: PageID, at point: LSN?) throws(VolumeError) -> [UInt8] {
+      try Inheritance.whole(page, size: pageSize) { page, buffer throws(VolumeError) in
+        try readRaw(page, at: point, into: buffer)
+      }.bytes
+    }
+    do throws(VolumeError) {
+      // Discarding an inherited page only sets its bit in a map.
+      var owned: [PageID] = []
+      for map in changed where map.object > Inheritance.firstReserved {
+        owned += heir.inheritance.pagesOwned(in: map, old: try raw(map, at: readPoint), new: try raw(map, at: nil))
+      }
+      // The header is read last, because the maps are removed after it has changed.
+      let isSame = try raw(Inheritance.headerPage, at: readPoint) == raw(Inheritance.headerPage, at: nil)
+      return isSame ? changed + owned : nil
+    } catch { return nil }
   }
 
   /// The lowest read point in use, which holds back storage's garbage collection; the applied VDL where none is.

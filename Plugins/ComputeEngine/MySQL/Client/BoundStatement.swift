@@ -3,8 +3,8 @@
 
   /// A statement in which `$1`, `$2`, … are replaced by their values.
   ///
-  /// Strings are written as hexadecimal literals. No byte of a value therefore reaches the server's parser, whatever the
-  /// SQL mode or the character set is, and a statement takes one round trip.
+  /// Strings are written as hexadecimal literals. No byte of a value therefore reaches the server's parser, whatever
+  /// the SQL mode or the character set is, and a statement takes one round trip.
   struct BoundStatement {
     private(set) var bytes: [UInt8] = []
     /// The first keyword, in lower case.

@@ -175,8 +175,8 @@
     }
     private func failure(of sql: String, mayCommit: Bool) -> SQLError {
       let failure = ServerFailure(of: connection)
-      // An error does not report whether the transaction is still open, but the answer to a ping does.
-      isLost = failure.endsConnection || mysql_ping(connection) != 0
+      // An error does not report whether the transaction is still open, but the result of the next statement does.
+      isLost = failure.endsConnection || mysql_query(connection, "DO 0") != 0
       return failure.error(
         failure.code, sql: sql, instance: instance, isOutcomeUnknown: mayCommit && failure.leavesOutcomeUnknown)
     }
@@ -195,7 +195,8 @@
     private func marked(_ error: SQLError) -> SQLError {
       guard hasCommittedPart, error.isRetryable else { return error }
       return SQLError(
-        error.code, error.message + "; DDL has already committed a part of the transaction", engineCode: error.engineCode,
+        error.code, error.message + "; DDL has already committed a part of the transaction",
+        engineCode: error.engineCode,
         sql: error.sql, instance: instance, isFinal: true)
     }
   }

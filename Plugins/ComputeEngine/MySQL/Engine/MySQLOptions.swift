@@ -34,7 +34,7 @@
     /// The size of a reader's private pages at which its server is replaced by one on a new view.
     ///
     /// If it is nil, the limit is a quarter of the database and at least 1 GiB. It never exceeds an eighth of the free
-    /// space on the local disk.
+    /// space on the local disk, or 128 MiB if that is more.
     public var viewLimit: ByteCount?
     /// The time for which a replaced server of a reader goes on serving the connections that it has.
     public var retirementTimeout = Duration.seconds(300)

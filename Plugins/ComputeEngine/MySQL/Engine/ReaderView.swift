@@ -74,7 +74,8 @@
           guard wait(milliseconds: 20) else { return }
         }
         guard let changed = reader.pagesChanged(after: readPoint) else {
-          return state.withLock { $0.failure = "its stream of the volume's changes was interrupted" }
+          let failure = "its stream of the volume's changes was interrupted, or a restore has finished copying"
+          return state.withLock { $0.failure = failure }
         }
         do throws(FileSystemError) {
           try preserver.advance(to: next, changed: changed)

@@ -164,7 +164,7 @@
         "session \(session) on \(context.instance) was ended, because replication of DDL had waited for a lock for "
           + "\(Self.conflictSeconds) s and this session had the oldest open transaction")
     }
-    /// Finds the oldest transaction of a client that was already open when the applier began to wait for a metadata lock.
+    /// Finds the oldest transaction of a client, if that is old enough and the applier is waiting for a metadata lock.
     ///
     /// The applier's own `time` is the age of its event, which is at least as long as its wait.
     private static let conflictQuery = """

@@ -5,7 +5,7 @@
 
   /// Purges a writer's binary logs and restores the cluster's accounts, on a thread of its own.
   final class WriterUpkeep: Sendable {
-    /// The size of the newest binary logs that are always kept, so that a reader that is starting finds its position.
+    /// The size of the newest binary logs that are kept without a retention, so that a new reader finds its position.
     private static let keptBytes: Int64 = 256 << 20
 
     private let server: MySQLServer

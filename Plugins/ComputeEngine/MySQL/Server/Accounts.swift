@@ -1,8 +1,8 @@
 #if MySQL
   /// The statements that create the accounts of a database.
   ///
-  /// Only the cluster's own account can change settings. The master user exists twice with the same privileges: once for
-  /// the network, with a password that users may change, and once for the local socket, which this process uses.
+  /// Only the cluster's own account can change settings. The master user exists twice with the same privileges: once
+  /// for the network, with a password that users may change, and once for the local socket, which this process uses.
   struct Accounts: Sendable {
     static let clusterUser = "borealisadmin"
 

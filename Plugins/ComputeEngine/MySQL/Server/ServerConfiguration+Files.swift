@@ -48,7 +48,12 @@
         "innodb_buffer_pool_size": "\(settings.bufferPoolBytes(for: capacity))",
         "require_secure_transport": requiresTLS ? "ON" : "OFF",
       ]
-      if settings.flavor == .mysql { all["innodb_temp_tablespaces_dir"] = local }
+      if settings.flavor == .mysql {
+        all["innodb_temp_tablespaces_dir"] = local
+      } else {
+        // Sequence numbers must not mix with those of an external source, or of another history.
+        all["gtid_domain_id"] = "\(serverID)"
+      }
       if let certificates { (all["ssl_cert"], all["ssl_key"]) = (certificates.certificate, certificates.key) }
       return all
     }

@@ -52,22 +52,31 @@
       }
     }
 
+    /// The applier has every privilege, so the source has to be trusted.
+    ///
+    /// MariaDB stores only a GTID position in the same transaction as the changes, so it gets no file position.
     private var externalSource: [String] {
       let (change, prefix) = flavor.changeSource
-      // The applier has every privilege, so the source has to be trusted.
+      let (name, parameters, preparation, position) =
+        flavor == .mysql
+        ? (
+          "rds_set_external_source", "log_file VARCHAR(255), log_position BIGINT", "",
+          """
+          SOURCE_LOG_FILE = ', QUOTE(log_file), ', SOURCE_LOG_POS = ', log_position, ', SOURCE_AUTO_POSITION = 0, \
+          GET_SOURCE_PUBLIC_KEY = 1, ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS = LOCAL
+          """
+        )
+        : (
+          "rds_set_external_master_gtid", "gtid VARCHAR(4096)", "SET GLOBAL gtid_slave_pos = gtid; ",
+          "MASTER_USE_GTID = slave_pos"
+        )
       let statement = """
         CONCAT('\(change) \(prefix)_HOST = ', QUOTE(host), ', \(prefix)_PORT = ', port, ', \(prefix)_USER = ', \
-        QUOTE(account), ', \(prefix)_PASSWORD = ', QUOTE(secret), ', \(prefix)_LOG_FILE = ', QUOTE(log_file), \
-        ', \(prefix)_LOG_POS = ', log_position, ', \(prefix)_SSL = ', encrypts <> 0, ', \
-        \(flavor == .mysql
-          ? "SOURCE_AUTO_POSITION = 0, GET_SOURCE_PUBLIC_KEY = 1, ASSIGN_GTIDS_TO_ANONYMOUS_TRANSACTIONS = LOCAL"
-          : "MASTER_USE_GTID = no")')
+        QUOTE(account), ', \(prefix)_PASSWORD = ', QUOTE(secret), ', \(prefix)_SSL = ', encrypts <> 0, ', \(position)')
         """
       return procedure(
-        "rds_set_external_source",
-        "host VARCHAR(255), port INT, account VARCHAR(96), secret VARCHAR(96), log_file VARCHAR(255), "
-          + "log_position BIGINT, encrypts INT",
-        onWriter + "SET @rds_statement = \(statement); PREPARE rds_statement FROM @rds_statement; "
+        name, "host VARCHAR(255), port INT, account VARCHAR(96), secret VARCHAR(96), \(parameters), encrypts INT",
+        onWriter + preparation + "SET @rds_statement = \(statement); PREPARE rds_statement FROM @rds_statement; "
           + "SET @rds_statement = NULL; EXECUTE rds_statement; DEALLOCATE PREPARE rds_statement;")
         + procedure("rds_start_replication", "", onWriter + "START REPLICA;")
         + procedure("rds_stop_replication", "", onWriter + "STOP REPLICA;")

@@ -16,7 +16,7 @@ final class ClusterNotes: Sendable {
 
   init(_ directories: ServerDirectories) { self.directories = directories }
 
-  /// What the cluster's writers keep of the password of `ClusterRole`, as far as this process has told one; nil: it has not.
+  /// Returns the verifier that this process has given `ClusterRole` for its current password, if it has.
   func verifier(of cluster: String) -> String? {
     verifiers.withLock { $0[cluster] }.flatMap { $0.passwordCount == directories.clusterPasswordCount ? $0.text : nil }
   }
