@@ -190,7 +190,9 @@ def migration(place: Place) -> None:
     for fault in (["chaos", "kill-writer"], ["failover"]):
         count = int(value(source, "SELECT count(*) FROM old.t"))
         fleet.until("it replicates", lambda least=count: int(value(place, "SELECT count(*) FROM old.t")) > least)
+        epoch = place.status()["epoch"]
         place.ask(*fault)
+        fleet.until("there is a new writer", lambda old=epoch: place.status()["epoch"] > old)
         settle(place)
     is_over.set()
     writer.join()

@@ -38,7 +38,6 @@
       let reader = ["event_scheduler": "OFF", name("skip_replica_start"): "ON", "relay_log_space_limit": "256M"]
       all.merge(reader) { $1 }
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
-      if flavor == .mysql { all["innodb_redo_log_capacity"] = "32M" }
       return all
     }
 
