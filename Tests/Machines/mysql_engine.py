@@ -97,7 +97,9 @@ def clients(place: Place) -> None:
     subprocess.run(command, env={**os.environ, "MYSQL_PWD": arguments["password"]}, check=True)
     agree(place, "orders")
     printed = re.search(r"endpoint reader:\n  (.*)", place.said("up"))[1]
-    shown = subprocess.check_output(printed + " -Ne 'SELECT (SELECT count(*) FROM orders), @@read_only'", shell=True, text=True)
+    shown = subprocess.check_output(
+        printed + " -Ne 'SELECT (SELECT count(*) FROM orders), @@read_only'", shell=True, text=True
+    )
     expect(shown.split() == ["101", "1"], f"the printed command shows {shown}")
     shown = fleet.tool("sql", "--cluster", place.directory, 'SELECT `what` FROM orders WHERE what <> "java" # ;')
     expect("Grüße 🌌 '\\" in shown, f"borealis sql shows {shown}")
@@ -234,7 +236,7 @@ def kills(place: Place) -> None:
 
     threading.Thread(target=watch, daemon=True).start()
     waits = {"server": [], "process": [], "planned": []}
-    for kind in (list(waits) * options.kills)[: options.kills]:
+    for kind in ["planned", *(["server", "process"] * options.kills)[: options.kills]]:
         ledger.goes_on([place])
         time.sleep(random.random() / 2)
         begin = time.monotonic()
@@ -242,7 +244,9 @@ def kills(place: Place) -> None:
             place.ask("failover")
         elif kind == "server":
             processes = family(place.running["up"].pid)
-            os.kill(next(p for p in processes if "--read_only=OFF" in open(f"/proc/{p}/cmdline").read()), signal.SIGKILL)
+            os.kill(
+                next(p for p in processes if "--read_only=OFF" in open(f"/proc/{p}/cmdline").read()), signal.SIGKILL
+            )
         else:
             place.kill()
             place.up()
@@ -255,7 +259,10 @@ def kills(place: Place) -> None:
     is_over.set()
     ledger.pause()
     agree(place, "ledger")
-    print(f"  {len(ledger.acknowledged)} commits; seconds without one: { {k: sorted(v) for k, v in waits.items()} }")
+    print(f"  {len(ledger.acknowledged)} commits; seconds without one:")
+    for kind, times in waits.items():
+        times.sort()
+        print(f"  {kind}: p50 {times[len(times) // 2]}, p95 {times[len(times) * 95 // 100]}, longest {times[-1]}")
 
 
 def history(place: Place) -> None:
@@ -352,7 +359,7 @@ parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])
 parser.add_argument("scenarios", nargs="+", choices=[scenario.__name__ for scenario in SCENARIOS])
-parser.add_argument("--kills", type=int, default=3)
+parser.add_argument("--kills", type=int, default=2)
 parser.add_argument("--mebibytes", type=int, default=256)
 parser.add_argument("--replication", default="aurora")
 options = parser.parse_args()

@@ -30,7 +30,11 @@
       return try MySQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
     }
     func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {
-      { _, line in line.contains("[ERROR]") || line.contains("[Borealis]") }
+      { _, line in
+        // A reader tries once a second to reach a writer that is gone.
+        if line.contains("This was attempt "), !line.contains("This was attempt 1/") { return false }
+        return line.contains("[ERROR]") || line.contains("[Borealis]")
+      }
     }
 
     func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {

@@ -1,6 +1,7 @@
 #if MySQL
   import Borealis
   import BorealisClusterDirectory
+  import BorealisControl
   import BorealisMySQL
   import BorealisSQLShell
   import BorealisService
@@ -17,10 +18,20 @@
         return true
       }
       guard !target.isCSV, let client = target.engine.mySQLProgram(.shell, at: target.address) else { return nil }
-      let database = "--database=\(target.database ?? client.defaultDatabase)"
-      let options = client.arguments + Self.sessionOptions + ["--comments", database]
+      func options() throws -> [String] {
+        // The default database may have been dropped.
+        let query = "SELECT COALESCE(DATABASE(), '')"
+        var database = target.database
+        if database == nil,
+          case .text(let name)? = try ControlExecutor(directory: target.directory, endpoint: target.endpoint)
+            .rows(query).first?.first, !name.isEmpty
+        {
+          database = name
+        }
+        return client.arguments + Self.sessionOptions + ["--comments"] + (database.map { ["--database=\($0)"] } ?? [])
+      }
       if sql.isEmpty {
-        if isatty(STDIN_FILENO) != 0 { return try start(client.path, options) }
+        if isatty(STDIN_FILENO) != 0 { return try start(client.path, try options()) }
         guard try ClientInput.isForClient(translates: { _ in false }) else { return nil }
       } else if sql.count == 1, let path = ClientInput.file(read: sql[0]) {
         try ClientInput.take(file: path)
@@ -32,10 +43,11 @@
       } else {
         return nil
       }
+      let arguments = try options() + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]
       try providePassword()
       let feed = try ClientInput.translate(with: [MySQLFeed.name])
       // After a reconnection, the rest of a script would run without its transaction and its session settings.
-      guard try start(client.path, options + ["--binary-mode", "--table", "--unbuffered", "--skip-reconnect"]) else {
+      guard try start(client.path, arguments) else {
         return false
       }
       return ClientInput.finish(feed)

@@ -19,16 +19,17 @@
     }
     /// Returns the statements that create the master user, or give it a new password.
     func masterStatements(password: String) -> [String] {
-      create("'\(master)'@'%'", password: password) + grants(to: "'\(master)'@'%'")
+      create("'\(master)'@'%'", password: password, connections: 0) + grants(to: "'\(master)'@'%'")
     }
 
-    private func create(_ account: String, password: String) -> [String] {
+    /// Creates or resets an account; with 0 `connections`, `max_user_connections` applies to it.
+    private func create(_ account: String, password: String, connections: Int = 100_000) -> [String] {
       let identified = "IDENTIFIED BY \(BoundStatement.quoted(password))"
       // The user's password policies do not apply, because the same password is set again at every start.
       let policy = flavor == .mysql ? " PASSWORD HISTORY 0 PASSWORD REUSE INTERVAL 0 DAY" : ""
       return [
         "CREATE USER IF NOT EXISTS \(account) \(identified)",
-        "ALTER USER \(account) \(identified) REQUIRE NONE WITH MAX_USER_CONNECTIONS 100000 "
+        "ALTER USER \(account) \(identified) REQUIRE NONE WITH MAX_USER_CONNECTIONS \(connections) "
           + "ACCOUNT UNLOCK PASSWORD EXPIRE NEVER\(policy)",
       ]
     }

@@ -38,7 +38,7 @@
       throws(ServerError) -> MySQLInstallation
     {
       let oldest = flavor == .mysql ? [8, 0, 30] : [10, 11]
-      var others: [String] = []
+      var (others, seen) = ([String](), Set<[Int]>())
       for path in places.flatMap({ [$0 + "/mariadbd", $0 + "/mysqld"] }) where SystemFiles.isExecutable(path) {
         do throws(ServerError) {
           let found = try inspect(path)
@@ -47,7 +47,8 @@
           {
             return found
           }
-          if !others.contains(found.description) { others.append(found.description) }
+          // One server often has several names.
+          if seen.insert(found.version).inserted { others.append(found.description) }
         } catch { others.append("\(error)") }
       }
       let installed = others.isEmpty ? "" : " (found only \(others.joined(separator: ", ")))"

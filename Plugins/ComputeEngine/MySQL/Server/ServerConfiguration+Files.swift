@@ -66,8 +66,9 @@
       try SystemFiles.makeDirectory(directory, mode: 0o700, owner: owner)
       try SystemFiles.checkWay(to: directory, for: owner)
       try SystemFiles.checkWay(to: program, for: owner)
+      // The paths are relative, because MariaDB's script splits its arguments at spaces.
       var arguments = [
-        "--no-defaults", "--datadir=\(directory)/\(flavor.name)", "--tmpdir=\(directory)", "--innodb-doublewrite=OFF",
+        "--no-defaults", "--datadir=./\(flavor.name)", "--tmpdir=.", "--innodb-doublewrite=OFF",
         "--innodb-flush-log-at-trx-commit=0", "--innodb-use-native-aio=OFF", "--character-set-server=utf8mb4",
       ]
       var path = program

@@ -47,6 +47,7 @@
       let shared = [
         "character_set_server": "utf8mb4", "log_bin_trust_function_creators": "ON", "slow_query_log": "ON",
         "max_connections": "\(bounds.connectionsMax + Self.ownConnections)", "local_infile": "ON",
+        "max_user_connections": "\(bounds.connectionsMax)",
         "max_allowed_packet": "64M", "performance_schema": "OFF", name("replica_net_timeout"): "10",
       ]
       let own =
@@ -73,6 +74,7 @@
       var all = defaults
       // The default collation belongs to the default character set.
       if parameters["character_set_server"] != nil { all["collation_server"] = nil }
+      if parameters["max_connections"] != nil { all["max_user_connections"] = nil }
       for (key, value) in parameters { all[name(key)] = value }
       return all.filter { fixed[$0.key] == nil }
     }
