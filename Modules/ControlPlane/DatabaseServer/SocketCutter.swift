@@ -1,7 +1,7 @@
 import BorealisSystem
 import Synchronization
 
-/// Cuts the network below a connection, from any thread: the call under way fails at once.
+/// Shuts down the socket of a connection from any thread; a running call then fails at once.
 package final class SocketCutter: Sendable {
   private struct State: Sendable {
     /// A second descriptor of the socket: the client library may close its own, whose number is then reused.
