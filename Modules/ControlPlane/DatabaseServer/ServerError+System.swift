@@ -29,7 +29,7 @@ extension ChildProcess {
 }
 
 extension ServiceUser {
-  /// Whom to become: nobody, unless this process is root's, as whom no server runs.
+  /// Returns the user that runs a server if this process runs as root, and nil otherwise.
   package static func needed(_ name: String) throws(ServerError) -> ServiceUser? {
     guard geteuid() == 0 else { return nil }
     guard let found = named(name) else {

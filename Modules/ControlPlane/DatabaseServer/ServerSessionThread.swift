@@ -11,7 +11,7 @@ package final class ServerSessionThread<Session: ServerSession & SendableMetatyp
     self.cancel = cancel
     cancelled = SQLError(.engine, "the task was cancelled", engineCode: cancellation)
   }
-  /// Whoever gives up waiting for a connection never learns of it.
+  /// Closes a connection whose caller has stopped waiting for it.
   deinit { close() }
 
   /// Opens a session on a new thread.

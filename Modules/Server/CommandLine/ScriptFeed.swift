@@ -54,7 +54,7 @@ private enum ScriptFeed {
     }
     return true
   }
-  /// Blocks until there is something to read; false where nobody takes it any more.
+  /// Blocks until input is available, and returns false if the output was closed.
   private static func waitForInput() -> Bool {
     var both = [
       pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0), pollfd(fd: STDOUT_FILENO, events: 0, revents: 0),

@@ -5,7 +5,7 @@ import BorealisVolume
 ///
 /// The file is never flushed. The kernel keeps the pages in memory for as long as there is room.
 package final class SpillFile: Sendable {
-  /// An immutable page in the file, whose place is reused once nobody refers to it.
+  /// An immutable page in the file, whose slot is reused after its last reference is released.
   final class Page: Sendable {
     private let file: SpillFile
     private let offset: Int
