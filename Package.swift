@@ -32,6 +32,7 @@ let package = Package(
     .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
+    .library(name: "BorealisLifecycle", targets: ["BorealisLifecycle"]),
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
     .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
@@ -51,6 +52,9 @@ let package = Package(
     .trait(name: "CommandLine", description: "the tool, borealis (swift-argument-parser)"),
     // Off unless asked for (`--traits GRDB`): then GRDB is not even fetched, which is most of a quick start's time.
     // Each brings the tool along, since traits that are named replace the default.
+    .trait(
+      name: "API", description: "borealis serve: the RDS API and related AWS APIs (swift-nio, the system's libcrypto)",
+      enabledTraits: ["CommandLine", "Router"]),
     .trait(
       name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl and libcrypto)",
       enabledTraits: ["CommandLine"]),
@@ -177,7 +181,7 @@ let package = Package(
       name: "BorealisDatabaseServer",
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
-        "BorealisVolumeHost", "CBorealisSystem",
+        "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem",
       ], path: "Modules/ControlPlane/DatabaseServer"),
     .target(
       name: "BorealisInstanceHost",
@@ -200,6 +204,7 @@ let package = Package(
         "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
         "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
+    .target(name: "BorealisMetrics", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/ControlPlane/Metrics"),
 
     // MARK: Test support
 
@@ -304,6 +309,17 @@ let package = Package(
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/Frontends/Router", exclude: ["C"]),
+    .systemLibrary(
+      name: "CBorealisAWSProtocol", path: "Plugins/Frontends/AWSProtocol/C", pkgConfig: crypto,
+      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisAWSProtocol",
+      dependencies: [
+        "BorealisSystem", "CBorealisAWSProtocol",
+        .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["API"])),
+        .product(name: "NIOHTTP1", package: "swift-nio", condition: .when(traits: ["API"])),
+        .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),
+      ], path: "Plugins/Frontends/AWSProtocol", exclude: ["C", "Model/NOTICE", "Model/generate.py"]),
 
     // MARK: Integrations with other libraries
 
@@ -373,9 +389,21 @@ let package = Package(
       name: "BorealisService",
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter",
-        "BorealisSystem",
+        "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
       ], path: "Modules/Server/Service"),
+    .target(
+      name: "BorealisLifecycle",
+      dependencies: [
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+      ], path: "Modules/Server/Lifecycle"),
+    .target(
+      name: "BorealisAPI",
+      dependencies: [
+        "Borealis", "BorealisAWSProtocol", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics",
+        "BorealisMySQL", "BorealisPostgreSQL", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+      ], path: "Modules/Server/API"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
     .executableTarget(
@@ -391,7 +419,8 @@ let package = Package(
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
+        "BorealisControl", "BorealisDatabaseServer", "BorealisLifecycle",
         "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
         "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
@@ -424,6 +453,16 @@ let package = Package(
     .target(name: "CBorealisAllocationCounter", path: "Tests/AllocationCounter"),
     // A program of its own, which the tests start: whoever serves a mount must not wait for it.
     .executableTarget(name: "CBorealisMountProbe", path: "Tests/MountProbe"),
+    .testTarget(
+      name: "AWSProtocolTests",
+      dependencies: [
+        "BorealisAWSProtocol", .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["API"])),
+        .product(name: "NIOHTTP1", package: "swift-nio", condition: .when(traits: ["API"])),
+        .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),
+      ], path: "Tests/AWSProtocolTests", resources: [.copy("Fixtures")]),
+    .testTarget(
+      name: "APITests", dependencies: ["Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisDatabaseServer"],
+      path: "Tests/APITests"),
     .testTarget(
       name: "AllocationTests", dependencies: ["Borealis", "BorealisStorageNode", "CBorealisAllocationCounter"],
       path: "Tests/AllocationTests"),
@@ -480,12 +519,19 @@ let package = Package(
         "BorealisVolume", .product(name: "GRDB", package: "GRDB.swift", condition: .when(traits: ["GRDB"])),
       ], path: "Tests/GRDBTests"),
     .testTarget(
+      name: "LifecycleTests",
+      dependencies: ["Borealis", "BorealisCluster", "BorealisClusterDirectory", "BorealisLifecycle", "BorealisSystem"],
+      path: "Tests/LifecycleTests", resources: [.copy("Fixtures")]),
+    .testTarget(
       name: "MachinesTests",
       dependencies: [
         "BorealisGlobal", "BorealisLeadership", "BorealisMachines", "BorealisStorageNode", "BorealisSystem",
         "BorealisTCP", "BorealisTestSupport",
       ],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
+    .testTarget(
+      name: "MetricsTests", dependencies: ["BorealisMetrics"], path: "Tests/MetricsTests",
+      resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",
       dependencies: [

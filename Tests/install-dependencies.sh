@@ -11,6 +11,7 @@
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
+#   aws       the AWS CLI and boto3       opentofu   OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
@@ -19,6 +20,8 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
+aws_clients=(awscli==1.45.11 boto3==1.43.11)
+opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 packages=()
 
 has() { command -v "$1" >/dev/null; }
@@ -99,6 +102,35 @@ install_ruff() {
   "$root/.build-tools/bin/pip" install -q --disable-pip-version-check "ruff==$ruff_version"
 }
 
+# The tests put this environment first on the PATH, so that it also provides their `python3`.
+install_aws() {
+  local prefix=$root/.build-aws
+  if [ "$(cat "$prefix/installed" 2>/dev/null)" = "${aws_clients[*]}" ]; then return; fi
+  python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+  install_packages
+  python3 -m venv --clear "$prefix"
+  "$prefix/bin/pip" install -q --disable-pip-version-check "${aws_clients[@]}"
+  echo "${aws_clients[*]}" >"$prefix/installed"
+}
+
+install_opentofu() {
+  local prefix=$root/.build-tofu conda
+  if [ -x "${BOREALIS_TOFU:-$prefix}/bin/tofu" ]; then return; fi
+  if [ -n "${BOREALIS_TOFU:-}" ]; then
+    echo "BOREALIS_TOFU is $BOREALIS_TOFU, which has no bin/tofu. Correct or unset the variable." >&2
+    exit 1
+  fi
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda); then
+    echo "OpenTofu is missing. Install micromamba, or set BOREALIS_TOFU to a prefix with ${opentofu[*]}." >&2
+    exit 3
+  fi
+  rm -rf "$prefix"
+  if ! "$conda" create -q -y -p "$prefix" --override-channels -c conda-forge "${opentofu[@]}"; then
+    echo "OpenTofu could not be installed from conda-forge. Set BOREALIS_TOFU to a prefix with ${opentofu[*]}." >&2
+    exit 3
+  fi
+}
+
 for group in "$@"; do
   case $group in
   sqlite) header sqlite3.h sqlite3 libsqlite3-dev ;;
@@ -123,6 +155,8 @@ for group in "$@"; do
   ceph) program ceph-mon ceph-mon; program ceph-osd ceph-osd; program rados ceph-common ;;
   etcd) program etcd etcd-server; program etcdctl etcd-client ;;
   minio) install_minio ;;
+  aws) program python3 python3; install_aws ;;
+  opentofu) install_opentofu ;;
   mysql-clients)
     /usr/bin/python3 -c 'import pymysql, sqlalchemy' 2>/dev/null || packages+=(python3-pymysql python3-sqlalchemy)
     [ -e /usr/share/java/mariadb-java-client.jar ] || packages+=(libmariadb-java)

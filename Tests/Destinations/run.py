@@ -177,7 +177,7 @@ def backup_disk() -> None:
 
 def data_disk() -> None:
     """The commands of the units create no data below the mount point of a disk that is late."""
-    for unit in ("borealis@", "borealis-node@", "borealis-host@", "borealis-etcd@"):
+    for unit in ("borealis@", "borealis-node@", "borealis-host@", "borealis-etcd@", "borealis-serve@"):
         text = (UNITS / f"{unit}.service").read_text()
         assert "\nRequiresMountsFor=" in text and "\nExecStartPre=+/usr/bin/borealis check-mount " in text, unit
     assert " --existing\n" in (UNITS / "borealis@.service").read_text()

@@ -54,6 +54,7 @@ done
 zgrep -q seeds /usr/share/man/man1/borealis-sim.1.gz || fail "the man page of sim does not describe its options"
 borealis sim --seeds 1 >"$folder/sim" 2>&1 || fail "the simulator does not run from the package: $(tail -5 "$folder/sim")"
 grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
+grep -qs '^KillMode=process$' /usr/lib/systemd/system/borealis-serve@.service || fail "no systemd unit serves the API"
 # It ends with 0 after a misspelt setting, so any word of it counts.
 units=(borealis@orders.service borealis-{etcd,node,host,control}@orders.service borealis-machine@orders.target)
 said=$(systemd-analyze verify "${units[@]}" 2>&1) && ! grep -q borealis <<<"$said" || fail "systemd does not accept the units: $said"

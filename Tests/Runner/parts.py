@@ -60,6 +60,7 @@ S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
 CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 
+AWS_MYSQL = ("aws", "mysql", "mariadb")
 WITH_CEPH = "Tests/Ceph/cluster.sh run"
 BUILD_PACKAGE = (
     'rm -rf "$folder"; Modules/Server/Debian/link.sh "$BUILD" "$folder/borealis"; '
@@ -75,6 +76,11 @@ def targets(*names: str) -> str:
 def with_mysql(series: str) -> str:
     """A command prefix that makes the Swift tests use this release series of MySQL, or fail."""
     return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
+
+
+def aws(script: str, scenarios: str = "") -> str:
+    """The command that runs a script of Tests/API with the pinned AWS CLI and boto3."""
+    return f'env PATH="$PWD/.build-aws/bin:$PATH:$PWD/.build-mysql-8.4/bin" Tests/API/{script} "$BOREALIS" {scenarios}'
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -115,6 +121,7 @@ PARTS = [
     Part("s3", QUICK, 15, 600, tests=S3_SERVER, needs=("minio",)),
     Part("clusters", QUICK, 90, 1200, tests=targets("Cluster", "ClusterSeam", "Observability", "Backup"), width=4),
     Part("control", QUICK, 80, 1200, tests=targets("Control", "Machines"), width=4),
+    Part("aws-units", QUICK, 10, 900, tests=targets("AWSProtocol", "API", "Metrics", "Lifecycle"), width=4),
     Part("etcd", QUICK, 15, 600, tests=targets("Etcd"), width=4, alone=True,
          needs=("etcd",)),
     Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
@@ -204,7 +211,20 @@ PARTS = [
     Part("benchmarks", LONG, 280, 1800,
          'for kind in volume sqlite postgresql time capacity fleet global; do "$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
-    Part("examples", QUICK, 80, 900, 'for one in Examples/*/; do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
+    Part("examples", QUICK, 80, 900,
+         'for one in $(dirname Examples/*/*.swift | uniq); do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
+
+    # `borealis serve`, with the real AWS clients.
+    Part("aws-smoke", QUICK, 35, 900, aws("lifecycle.py", "smoke authentication refusals listing manual"),
+         needs=("aws",)),
+    Part("aws-postgresql", CI, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
+         needs=("aws",)),
+    Part("aws-mysql", CI, 130, 1800, aws("lifecycle.py", "commands mysql"), needs=AWS_MYSQL),
+    Part("aws-crashes", CI, 110, 1800, aws("crashes.py"), needs=("aws",)),
+    Part("aws-data", CI, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
+    Part("aws-metrics", CI, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
+    Part("aws-terraform", LONG, 290, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
+         sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
 
     # The manual, and the tests themselves.
     Part("manual", QUICK, 30, 900,
@@ -240,6 +260,7 @@ PARTS = [
          'for engine in mysql mariadb; do /usr/bin/python3 Tests/Machines/run.py "$BOREALIS" planned servers '
          'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
+    Part("aws-targets", LONG, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
     Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
     Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,

@@ -108,7 +108,7 @@ extension Cluster {
     var endpoints = directory.customEndpoints
     for i in endpoints.indices {
       switch endpoints[i].members {
-      case .only([name]):
+      case .only([name]) where !configuration.allowsEmptyEndpoints:
         throw .refused(
           "'\(name)' is the only member of endpoint '\(endpoints[i].name)'; change or remove the endpoint first")
       case .only(let list): endpoints[i].members = .only(list.filter { $0 != name })
@@ -155,6 +155,7 @@ extension Cluster {
       var described = ClusterConfiguration(identifier)
       described.zones = configuration.zones
       described.storage.replication = configuration.storage.replication
+      described.allowsEmptyEndpoints = configuration.allowsEmptyEndpoints
       described.instances = members.map { InstanceConfiguration($0.role, $0.scaler, identifier: $0.identifier) }
       described.customEndpoints = directory.customEndpoints.filter { $0.name != endpoint.name } + [endpoint]
       do throws(ClusterConfigurationError) { try described.validate() } catch { throw .configuration(error) }

@@ -7,6 +7,7 @@ import BorealisSystem
 
 /// What the cluster remembers of scaling its readers.
 struct ReaderScalingState: Sendable {
+  var settings: ReaderScaling?
   var scaler: (any ReaderScaler)?
   /// When a reader may be added next, after one could not be started.
   var retryAt = Instant.zero
@@ -26,9 +27,20 @@ extension Cluster {
   /// How long a reader is out of its endpoints before its clients are counted: one that was led there has arrived then.
   private static let leavingNanoseconds: UInt64 = 2_000_000_000
 
+  /// Replaces the reader scaler; with nil, it also removes the readers that a scaler has added.
+  package func setReaderScaling(_ settings: ReaderScaling?) async throws(ClusterError) {
+    readerScaling = ReaderScalingState(settings: settings, scaler: settings?.scaler)
+    guard settings == nil, members.contains(where: \.isScaled) else { return }
+    try await serialized("the removal of the readers of auto scaling", waking: false) { () async throws(ClusterError) in
+      for member in members where member.isScaled && member.role == .reader {
+        try await removeReader(member.identifier)
+      }
+    }
+  }
+
   /// Asks the scaler, once a second, and begins what follows from its answer.
   func scaleReaders(_ load: ClusterLoad, _ now: Instant) {
-    guard let settings = configuration.readerScaling else { return }
+    guard let settings = readerScaling.settings else { return }
     if let ticks = SystemInfo.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
     guard hasWriter, !isChanging, let wanted = readerScaling.scaler?.readers(for: load, now: now) else { return }
     let count = load.readers.count
@@ -79,7 +91,7 @@ extension Cluster {
     log.add(.readerNotAdded(reason: "\(error)"))
   }
   private var scalerOfNewReaders: any CapacityScaler {
-    configuration.readerScaling?.capacity ?? ordered.first?.scaler ?? .provisioned(.localSmall)
+    readerScaling.settings?.capacity ?? ordered.first?.scaler ?? .provisioned(.localSmall)
   }
   /// Makes a reader of the scaler's a member, under the lowest number that is free.
   func enterScaledReader(isKept: Bool) -> ReaderArrival {

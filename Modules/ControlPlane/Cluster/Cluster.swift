@@ -61,7 +61,8 @@ public actor Cluster {
   nonisolated let measuringAlarm = Alarm()
   private var measuring: Task<Void, Never>?
   var meter = UsageMeter()
-  var readerScaling = ReaderScalingState()
+  var readerScaling: ReaderScalingState
+  var storageTier: Storage.Tier
   var isStopped = false
   private var ending: Task<Void, Never>?
   /// Somebody else took the volume: writes would only take it back and forth.
@@ -89,6 +90,8 @@ public actor Cluster {
     log = beginning.log
     identifier = configuration.identifier
     self.configuration = configuration
+    readerScaling = ReaderScalingState(settings: configuration.readerScaling)
+    storageTier = configuration.storage.tier
     self.engine = engine
     self.fleet = fleet
     var options = configuration.storage.volume
@@ -307,6 +310,12 @@ public actor Cluster {
   public nonisolated var serverLog: AsyncStream<ServerLogEntry> { servers.stream(withRecent: true) }
   /// The reports of the failovers since the cluster was started, oldest first.
   public var failoverReports: [FailoverReport] { failovers }
+
+  /// Changes the backup retention period, which must be within `Backup.windows`, and the storage tier.
+  package func setStorage(backupWindow: Duration, tier: Storage.Tier) {
+    archiving.changeWindow(to: backupWindow)
+    storageTier = tier
+  }
 
   // MARK: One change at a time
 

@@ -163,7 +163,9 @@ extension ClusterConfiguration {
         let known = instances.sorted().map(\.name).joined(separator: ", ")
         note("\(setting).members", "there is no instance '\(name)'", "choose from \(known)")
       }
-      if case .only([]) = endpoint.members { note("\(setting).members", "is empty", "list at least one instance") }
+      if case .only([]) = endpoint.members, !allowsEmptyEndpoints {
+        note("\(setting).members", "is empty", "list at least one instance")
+      }
     }
   }
 }

@@ -63,6 +63,8 @@ public struct ClusterConfiguration: Sendable {
   public var recoveryPoint: RecoveryPoint?
   /// Where this is one of several hosts of a cluster, or a Region: its name, which the names of its instances get.
   package var hostName: String?
+  /// Whether the list of a custom endpoint's static members may be empty, in which case it routes nowhere.
+  package var allowsEmptyEndpoints = false
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 

@@ -245,7 +245,7 @@ extension Cluster {
       endpoints: describeEndpoints(), certificateAuthority: engine.certificateAuthority(of: identifier),
       failovers: failovers, underWay: underWay.isEmpty ? nil : underWay, backup: host.backup,
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
-      storageTier: configuration.storage.tier, readerScaling: describeReaderScaling(), usage: usage,
+      storageTier: storageTier, readerScaling: describeReaderScaling(), usage: usage,
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
       formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? FormatLevel.first),
       processes: remote?.processes)

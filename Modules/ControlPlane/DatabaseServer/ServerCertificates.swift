@@ -19,7 +19,7 @@ package struct ServerCertificates: Hashable, Sendable {
   /// Makes an authority in `directory` where there is none: `ca.crt` for everybody, `ca.key` for its owner.
   ///
   /// Blocks for some tens of milliseconds. - Throws: `.program`, `.file`.
-  static func makeAuthority(in directory: String, cluster: String) throws(ServerError) -> String {
+  package static func makeAuthority(in directory: String, cluster: String) throws(ServerError) -> String {
     let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
     if SystemFiles.exists(certificate), SystemFiles.exists(key) { return certificate }
     let options = """

@@ -95,6 +95,8 @@ package struct BackupDefinition: Sendable {
     var file = original
     (file.storage, file.nodes, file.bundle, file.insecure) = (nil, nil, nil, nil)
     (file.host, file.region, file.isBegun) = (nil, nil, nil)
+    // Only a managed cluster can have an endpoint without members.
+    file.endpoints.removeAll { $0.only == [] }
     // Ceph provided the redundancy of the original.
     if original.storage != nil { file.replication = AuroraPolicy().name }
     let writer = file.instances.firstIndex { $0.role == .writer } ?? 0
@@ -153,6 +155,14 @@ package struct BackupDefinition: Sendable {
       ]
     }
     return sentences
+  }
+}
+
+extension ClusterFile {
+  /// Takes the settings that a server needs to run on the data of a backup.
+  package mutating func adoptServerSettings(of definition: BackupDefinition) {
+    let original = definition.original
+    (parameters, superuser, database) = (original.parameters, original.superuser, original.database)
   }
 }
 

@@ -59,15 +59,15 @@ package struct ClusterDefinition: Codable, Hashable, Sendable {
 }
 
 /// The encoding of documents that have a `format` of 1.
-enum StoredJSON {
-  static func encode(_ value: some Encodable) -> String {
+package enum StoredJSON {
+  package static func encode(_ value: some Encodable) -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
     return String(decoding: (try? encoder.encode(value)) ?? Data(), as: UTF8.self)
   }
-  static func decode<Document: Decodable>(_ text: String, at place: String, advice: String = "remove it")
-    throws(ControlError) -> Document
-  {
+  package static func decode<Document: Decodable>(
+    _ text: String, at place: String, advice: String = "remove it"
+  ) throws(ControlError) -> Document {
     let data = Data(text.utf8)
     if let head = try? JSONDecoder().decode(Head.self, from: data), head.format != 1 {
       throw ControlError(

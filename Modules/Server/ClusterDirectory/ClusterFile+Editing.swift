@@ -53,6 +53,8 @@ extension ClusterFile {
     take(\.backupSpool)
     take(\.backupSources)
     take(\.serverNames)
+    take(\.superuser)
+    take(\.database)
     take(\.storageTier)
     take(\.readerScaling)
     if let ports {

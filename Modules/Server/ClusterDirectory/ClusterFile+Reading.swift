@@ -8,7 +8,7 @@ extension ClusterFile {
   private static let settings = [
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
-    "insecure", "host", "region", "localParameters", "backupSources", "serverNames",
+    "insecure", "host", "region", "localParameters", "backupSources", "serverNames", "superuser", "database",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]

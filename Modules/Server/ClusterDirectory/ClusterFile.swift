@@ -115,6 +115,10 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var storageTier: String?
   /// How readers come and go, as `BuiltInScalers` reads it; nil where they do not.
   public var readerScaling: String?
+  /// The name of a server engine's superuser; nil for the engine's default.
+  package var superuser: String?
+  /// The database to which clients of a server engine connect by default; nil for the engine's default.
+  package var database: String?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
   /// What stands for the name server among the ports: no endpoint can have that name.
@@ -239,7 +243,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     in directory: String, engine server: (any ComputeEngine)? = nil
   ) throws(ControlError) -> ClusterConfiguration {
     var configuration = ClusterConfiguration(identifier)
-    configuration.zones = zones
+    (configuration.zones, configuration.allowsEmptyEndpoints) = (zones, ManagedNetwork.exists(in: directory))
     let available = server?.name ?? EngineKind.standard.name
     guard engine == available else {
       throw ControlError("engine '\(engine)' is not available; the available engine is \(available)")

@@ -44,6 +44,7 @@ struct BorealisTool: AsyncParsableCommand {
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
     SecretsCommand.self, ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
+    ServeCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [
     NodeCommand.self, HostCommand.self, ControlCommand.self, CertsCommand.self, JoinCommand.self, MachineCommand.self,

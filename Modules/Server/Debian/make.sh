@@ -27,6 +27,7 @@ for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root
 install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/borealis.conf"
 echo /etc/needrestart/conf.d/borealis.conf >"$root/DEBIAN/conffiles"
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
+cp "$here/../../../Plugins/Frontends/AWSProtocol/Model/NOTICE" "$root/usr/share/doc/borealis/NOTICE"
 "$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"
 "$here/completions.py" "$binary" zsh >"$root/usr/share/zsh/vendor-completions/_borealis"
 "$here/completions.py" "$binary" fish >"$root/usr/share/fish/vendor_completions.d/borealis.fish"

@@ -3,6 +3,7 @@
 set -e
 if [ "$1" = purge ]; then
   for link in /etc/systemd/system/multi-user.target.wants/borealis@*.service \
+    /etc/systemd/system/multi-user.target.wants/borealis-serve@*.service \
     /etc/systemd/system/multi-user.target.wants/borealis-machine@*.target; do
     # A link that still leads somewhere belongs to a unit of the operator.
     if [ -L "$link" ] && [ ! -e "$link" ]; then rm -f "$link"; fi

@@ -11,6 +11,11 @@ if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0; then
   echo "borealis: to restart the services with release $2, run '/usr/lib/borealis/borealis upgrade DIRECTORY'"
 fi
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
+  # The clusters of `borealis serve` keep running without their unit, so they are stopped one by one.
+  deb-systemd-invoke stop 'borealis-serve@*.service' || true
+  for cluster in /var/lib/borealis/*/clusters/*; do
+    if [ -S "$cluster/control.sock" ]; then borealis down "$cluster" || true; fi
+  done
   # The hosts stop first, because they need the storage nodes for a graceful shutdown.
   deb-systemd-invoke stop 'borealis@*.service' 'borealis-host@*.service' || true
   deb-systemd-invoke stop 'borealis-machine@*.target' 'borealis-control@*.service' 'borealis-node@*.service' \

@@ -104,7 +104,7 @@ extension BackupSource {
     guard let head = before.head, let last = before.stretches(upTo: head).first?.steps.last?.layer.lastTime,
       last + Duration.seconds(60).nanoseconds > SystemClock.wallClock
     else { return }
-    tell("the backup was written less than a minute ago; checking that the original cluster has stopped")
+    onNote("the backup was written less than a minute ago; checking that the original cluster has stopped")
     // A cluster archives its commits every five seconds.
     for _ in 0..<7 {
       Thread.sleep(forTimeInterval: 1)

@@ -22,7 +22,11 @@ package struct BackupSource: Sendable {
     /// The cluster may have commits that the backup lacks, for this reason.
     case incomplete(String)
   }
+  /// Receives a note or a warning for the user.
+  package typealias Listener = @Sendable (String) -> Void
+
   package let history: BackupHistory
+  let onNote: Listener
   /// The cluster's file, if its directory was named.
   package let file: ClusterFile?
   /// The destinations to which the backups that this one depends on have moved.
@@ -44,17 +48,18 @@ package struct BackupSource: Sendable {
     return (try file.backup(in: written).place ?? .beside(written), file)
   }
   /// Opens all backups in a destination that `name` selects, or the backup of the cluster in a directory.
-  package static func all(_ written: String, named name: String?, sources: [BackupDestination]) throws -> [BackupSource]
-  {
+  package static func all(
+    _ written: String, named name: String?, sources: [BackupDestination], onNote: @escaping Listener = { _ in }
+  ) throws -> [BackupSource] {
     let (place, file) = try destination(written)
     let found = try wait { try await BackupHistory.all(in: place) }.filter {
       name == nil ? file == nil : $0.cluster == name
     }
-    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources)] }
-    return found.map { BackupSource($0.history, sources: sources) }
+    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources, onNote: onNote)] }
+    return found.map { BackupSource($0.history, sources: sources, onNote: onNote) }
   }
-  private init(_ history: BackupHistory, sources: [BackupDestination]) {
-    (self.history, file, self.sources) = (history, nil, sources)
+  private init(_ history: BackupHistory, sources: [BackupDestination], onNote: @escaping Listener) {
+    (self.history, file, self.sources, self.onNote) = (history, nil, sources, onNote)
   }
 
   /// Finds a backup.
@@ -64,21 +69,24 @@ package struct BackupSource: Sendable {
   ///   - name: A cluster's name or a backup's identifier, if the destination has several backups.
   ///   - point: The point that will be resolved, for which a running cluster archives what it has acknowledged.
   ///   - sources: The destinations to which the backups that this one depends on have moved.
-  package init(_ written: String, named name: String?, for point: PointInTime? = nil, sources: [BackupDestination] = [])
-    throws
-  {
+  ///   - onNote: Receives the notes and warnings of this call and of all later ones.
+  package init(
+    _ written: String, named name: String?, for point: PointInTime? = nil, sources: [BackupDestination] = [],
+    onNote: @escaping Listener = { _ in }
+  ) throws {
+    self.onNote = onNote
     let (place, file) = try Self.destination(written)
     (self.file, self.sources) = (file, sources + (file?.sourceDestinations(in: written) ?? []))
     guard let file else {
-      history = try Self.find(name, in: place)
+      history = try Self.find(name, in: place, onNote)
       return
     }
     let (state, status) = (BackupState.load(from: written), try Self.status(in: written))
     if file.host != nil, file.backupTo == nil {
-      try Self.checkHost(file, status, in: written, isRefused: name == nil && point != nil)
+      try Self.checkHost(file, status, in: written, isRefused: name == nil && point != nil, onNote)
     }
     var own = status?.backup?.history ?? state?.history
-    let named = try name.map { try Self.find($0, in: place) }
+    let named = try name.map { try Self.find($0, in: place, onNote) }
     // A host's own backup is selected by name while the writer runs on another host.
     if let named, named.identifier != own || file.host != nil && file.backupTo == nil {
       history = named
@@ -93,11 +101,11 @@ package struct BackupSource: Sendable {
         (end, own) = (.archived(archived), hexadecimal(archived.history, digits: 16))
       } catch { if isNeeded { throw Self.notArchived(error, place) } }
     }
-    history = try Self.find(own ?? file.identifier, in: place)
+    history = try Self.find(own ?? file.identifier, in: place, onNote)
   }
-  private static func find(_ name: String?, in place: BackupDestination) throws -> BackupHistory {
+  private static func find(_ name: String?, in place: BackupDestination, _ onNote: Listener) throws -> BackupHistory {
     do { return try wait { try await BackupHistory.find(name, in: place) } } catch {
-      for warning in place.sink.warnings { tell("warning: \(warning)") }
+      for warning in place.sink.warnings { onNote("warning: \(warning)") }
       throw error
     }
   }
@@ -135,14 +143,14 @@ package struct BackupSource: Sendable {
     return ClusterFile.hasSpooled(in: directory) ? .incomplete("\(directory)/spool is not empty") : .unknown
   }
   /// A host's own backup ends where the writer has left that host, which must not pass for the cluster's latest state.
-  private static func checkHost(_ file: ClusterFile, _ status: ClusterStatus?, in directory: String, isRefused: Bool)
-    throws
-  {
+  private static func checkHost(
+    _ file: ClusterFile, _ status: ClusterStatus?, in directory: String, isRefused: Bool, _ onNote: Listener
+  ) throws {
     let writer = status?.instances.first { $0.role == "writer" }?.host
     guard writer != file.host?.name else { return }
     let limit = "the backup in \(directory) covers only the periods in which this host ran the writer"
     guard let writer, isRefused else {
-      return tell("note: \(limit); the backup of another host may contain later commits")
+      return onNote("note: \(limit); the backup of another host may contain later commits")
     }
     throw ControlError(
       """
@@ -208,5 +216,5 @@ package struct BackupSource: Sendable {
     if let file, let directory { return BackupDefinition(file, in: directory) }
     return try wait { try await BackupDefinition.read(from: history) }
   }
-  private func tellWarnings() { for warning in history.place.sink.warnings { tell("warning: \(warning)") } }
+  private func tellWarnings() { for warning in history.place.sink.warnings { onNote("warning: \(warning)") } }
 }

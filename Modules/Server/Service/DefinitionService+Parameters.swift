@@ -123,7 +123,8 @@ extension DefinitionService {
       await reviewEdits(engine)
       await reviewRestart(engine)
     }
-    await reviewPassword(engine)
+    // The master user of a managed cluster may change its password at any time.
+    if engine.network == nil { await reviewPassword(engine) }
     await reviewCertificates(engine)
   }
   private func reviewEdits(_ engine: ServerEngine) async {

@@ -25,20 +25,11 @@ extension DefinitionService {
   func addSecretOperations(to hooks: inout ManagementService.Hooks) {
     hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
       let (engine, wanted) = (try serverEngine(), arguments["password"])
-      guard arguments.keys.allSatisfy({ $0 == "password" }), (1...1000).contains(wanted?.utf8.count ?? 1),
-        wanted?.unicodeScalars.allSatisfy({ $0.value >= 32 }) != false
-      else {
-        throw ManagementError(.invalidArgument, "the password must have 1 to 1000 bytes, and no control characters")
+      guard arguments.keys.allSatisfy({ $0 == "password" }) else {
+        throw ManagementError(.invalidArgument, "the only argument of this operation is 'password'")
       }
-      try await inTurn { [self] in
-        // This resumes a paused cluster, and waits for a failover to end.
-        _ = try await cluster.writer.rows("select 1")
-        let change = try await onThread(throwing: { try engine.engine.passwordChange(to: wanted) })
-        do { _ = try await cluster.writer.execute(change.statement) } catch {
-          throw ManagementError(.failed, "the password change did not complete: \(error); run the command again")
-        }
-        try await onThread(throwing: { try engine.engine.store(password: change.password, of: engine.cluster) })
-      }
+      try Self.check(password: wanted)
+      try await inTurn { [cluster] in try await engine.changePassword(to: wanted, in: cluster) }
       cluster.post("passwordRotated", "the superuser has a new password")
       return await distributeSecrets()
     }
@@ -61,6 +52,12 @@ extension DefinitionService {
         "authorityRotated",
         "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'")
       return await distributeSecrets()
+    }
+  }
+  static func check(password: String?) throws(ManagementError) {
+    guard let password else { return }
+    guard (1...1000).contains(password.utf8.count), password.unicodeScalars.allSatisfy({ $0.value >= 32 }) else {
+      throw ManagementError(.invalidArgument, "the password must have 1 to 1000 bytes, and no control characters")
     }
   }
   private func serverEngine() throws(ManagementError) -> ServerEngine {
@@ -93,7 +90,7 @@ extension DefinitionService {
       let snapshot = store.snapshot
       let names =
         snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (launcher.host?.machineNames ?? [])
-        + (launcher.region?.machineNames ?? [])
+        + (launcher.region?.machineNames ?? []) + (engine.network?.addresses ?? [])
       do throws(ServerError) {
         try engine.engine.updateCertificates(of: engine.cluster, names: names)
         report(nil, of: .certificates)
@@ -104,5 +101,18 @@ extension DefinitionService {
       }
       report(problem, of: .authority)
     }
+  }
+}
+
+extension ServerEngine {
+  /// Gives the superuser a password, which is generated if it is nil, and stores it.
+  func changePassword(to wanted: String?, in running: Cluster) async throws {
+    // This resumes a paused cluster, and waits for a failover to end.
+    _ = try await running.writer.rows("select 1")
+    let change = try await onThread(throwing: { try engine.passwordChange(to: wanted) })
+    do { _ = try await running.writer.execute(change.statement) } catch {
+      throw ManagementError(.failed, "the password change did not complete: \(error); run the command again")
+    }
+    try await onThread(throwing: { try engine.store(password: change.password, of: cluster) })
   }
 }

@@ -32,6 +32,8 @@ final class DefinitionService: Sendable {
     var password: (text: String, until: Instant)?
     /// When the servers' certificates are checked next.
     var nextCertificateCheck = Instant.zero
+    /// The file of the start with the settings that have been applied since, or nil if there are none.
+    var inEffect: ClusterFile?
   }
   let store: DefinitionStore
   let cluster: Cluster
@@ -41,7 +43,7 @@ final class DefinitionService: Sendable {
   let launcher: ClusterLauncher
   private let backup: DefinitionBackup
   /// Held while the definition is applied, so that an older one is never applied last.
-  private let applying = Guarded(())
+  let applying = Guarded(())
 
   init(
     _ store: DefinitionStore, _ cluster: Cluster, _ launcher: ClusterLauncher, _ keeper: FileKeeper,
@@ -63,6 +65,7 @@ final class DefinitionService: Sendable {
     }
     addParameterOperations(to: &hooks)
     addSecretOperations(to: &hooks)
+    addManagedOperations(to: &hooks)
     if let failover = store.failover { launcher.host?.relocate(failover.store) }
     var tasks = [
       repeating { [self] in await apply() }, repeating { [self] in await backUp() },
@@ -140,7 +143,8 @@ final class DefinitionService: Sendable {
     }
   }
   private func reportSettings(_ snapshot: DefinitionStore.Snapshot) {
-    let (file, started, wanted) = (snapshot.accepted, store.started.settings, snapshot.accepted.settings)
+    let started = (state.withLock { $0.inEffect } ?? store.started).settings
+    let (file, wanted) = (snapshot.accepted, snapshot.accepted.settings)
     let waiting = ClusterFile.hostSettings.filter { started[file.key(of: $0)] != wanted[file.key(of: $0)] }
     var problems: [String] = []
     if !waiting.isEmpty {

@@ -56,7 +56,9 @@ final class DefinitionStore: Sendable {
       let text = followed?.0 ?? (try? failover?.definition(of: described.identifier))
       let newest = text.flatMap { try? ClusterDefinition($0, at: "") } ?? ClusterDefinition()
       var file = described
-      if isNew { file.inherit(from: newest, sibling: followed?.region, except: given) }
+      if isNew, !ManagedNetwork.exists(in: directory) {
+        file.inherit(from: newest, sibling: followed?.region, except: given)
+      }
       let saved = isNew ? nil : try DefinitionState.load(from: directory)
       var state = saved ?? DefinitionState(file)
       state.ignoreRepeatedOptions(given, in: &file)

@@ -127,6 +127,7 @@ package struct DirectoryService: Sendable {
     _ settings: DefinitionService, _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
     let (host, engine) = (launcher.host, settings.engine)
+    let managed = try await ManagedEndpoints.start(cluster, engine, in: directory)
     #if Router
       let listening = try await ListeningEndpoints.start(
         cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, of: host, in: directory)
@@ -138,6 +139,7 @@ package struct DirectoryService: Sendable {
       try await keeper.change { file in (file.isBegun, file.ports) = (nil, ports) }
     } catch {
       await listening?.stop()
+      await managed?.stop()
       throw error
     }
     keeper.keepFile(of: cluster)
@@ -145,6 +147,7 @@ package struct DirectoryService: Sendable {
     surroundings.onChange = { try await keeper.save(cluster) }
     let usage = UsageKeeper(cluster, directory: directory)
     let counting = Task { await usage.run() }
+    let sampling = Task { [directory] in await MetricSampler.run(cluster, launcher, directory: directory) }
     surroundings.onSaveUsage = { try await usage.save() }
     surroundings.onStop = { stopping.raise() }
     surroundings.operations[CloneDetachment.operation.name] = CloneDetachment.handler
@@ -154,6 +157,7 @@ package struct DirectoryService: Sendable {
         surroundings.onEndpoints = { try await listening.follow($0) }
       }
     #endif
+    managed?.serve(with: &surroundings)
     addForwarding(to: &surroundings, launcher)
     let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
     await addReports(to: &surroundings, launcher, engine, availability)
@@ -166,22 +170,16 @@ package struct DirectoryService: Sendable {
     let status = await surroundings.onStatus(current)
     let help = engine.flatMap { connectionHelp(status, $0) } ?? listening?.help
     await report.begun(status.picture + "\n" + advice(file) + greeting(help, isRegion: file.region != nil))
-    let saving = Task {
-      for await event in events {
-        switch event.kind {
-        // Of a reader that was to be added and could not be started, too.
-        case .failoverCompleted, .instanceRemoved: try? await keeper.save(cluster)
-        default: break
-        }
-      }
-    }
+    let saving = Task { await keeper.save(cluster, after: events) }
     await stopping.wait()
     server.beginStop()
+    sampling.cancel()
     await host?.handOverBeforeStopping()
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await availability.stop()
     await settings.stop()
     await listening?.stop()
+    await managed?.stop()
     await cluster.stop()
     counting.cancel()
     await usage.saveOrWarn()

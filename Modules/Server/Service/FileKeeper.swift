@@ -102,7 +102,7 @@ final class FileKeeper: Sendable {
       state.written = edited
       // If the file is ever rewritten from `known`, the values of the start would count as edits.
       (state.known.backupTo, state.known.backupDays) = (edited.backupTo, edited.backupDays)
-      state.known.storageTier = edited.storageTier
+      (state.known.storageTier, state.known.readerScaling) = (edited.storageTier, edited.readerScaling)
       (state.known.parameters, state.known.localParameters) = (edited.parameters, edited.localParameters)
     }
   }
@@ -121,6 +121,16 @@ final class FileKeeper: Sendable {
       }
       throw ControlError(
         "the change was applied but could not be saved, so a crash would undo it: \(error); saving will be retried")
+    }
+  }
+  /// Writes the file after each event that changes the instances, until the events end.
+  func save(_ cluster: Cluster, after events: AsyncStream<ClusterEvent>) async {
+    for await event in events {
+      switch event.kind {
+      // This includes a new reader that could not be started.
+      case .failoverCompleted, .instanceRemoved: try? await save(cluster)
+      default: break
+      }
     }
   }
   private func write(_ cluster: Cluster) async throws {

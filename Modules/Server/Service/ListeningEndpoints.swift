@@ -27,7 +27,7 @@ import Foundation
       _ cluster: Cluster, _ file: inout ClusterFile, _ engine: ServerEngine?, _ forwarding: Forwarding,
       of clusterHost: ClusterHost?, in directory: String
     ) async throws -> ListeningEndpoints? {
-      guard let engine else { return nil }
+      guard let engine, engine.network == nil else { return nil }
       var ports = file.ports ?? [:]
       let host = engine.engine.options.host
       let makeRoute: @Sendable (ClusterEndpoint, UInt16) -> Route = { endpoint, port in
@@ -95,16 +95,7 @@ import Foundation
       }
     }
     /// The status, with the connections of each endpoint.
-    func counted(_ status: ClusterStatus) async -> ClusterStatus {
-      var status = status
-      for (route, accepted, open) in await router.connections() {
-        guard let i = status.endpoints.firstIndex(where: { $0.name == "\(route.endpoint.endpoint)" }) else { continue }
-        let before = route.host == loopback ? status.endpoints[i] : nil
-        status.endpoints[i].accepted = accepted + (before?.accepted ?? 0)
-        status.endpoints[i].open = open.map { $0 + (before?.open ?? 0) }
-      }
-      return status
-    }
+    func counted(_ status: ClusterStatus) async -> ClusterStatus { await router.counted(status, adding: loopback) }
     private static func open(_ route: Route, _ router: EndpointRouter, _ directory: String) async throws -> Route {
       try await explained("endpoint '\(route.endpoint.endpoint)'", advice(directory)) {
         () async throws(RouterError) in try await router.open(route)
@@ -144,6 +135,20 @@ import Foundation
     func stop() async {
       await router.stop()
       await names.stop()
+    }
+  }
+
+  extension EndpointRouter {
+    /// Returns the status with the connections of each endpoint, including those of its route on `secondHost`.
+    func counted(_ status: ClusterStatus, adding secondHost: String? = nil) async -> ClusterStatus {
+      var status = status
+      for (route, accepted, open) in await connections() {
+        guard let i = status.endpoints.firstIndex(where: { $0.name == "\(route.endpoint.endpoint)" }) else { continue }
+        let before = route.host == secondHost ? status.endpoints[i] : nil
+        status.endpoints[i].accepted = accepted + (before?.accepted ?? 0)
+        status.endpoints[i].open = open.map { $0 + (before?.open ?? 0) }
+      }
+      return status
     }
   }
 #else

@@ -14,15 +14,17 @@
     static var mariadb: MySQLAdapter { MySQLAdapter(flavor: .mariadb) }
 
     let flavor: MySQLFlavor
-    /// The database that is created with the cluster.
-    var database: String { MySQLOptions(flavor: flavor).database }
+    /// Returns the database that is created with the cluster.
+    func database(of server: ServerEngine) -> String { server.database ?? MySQLOptions(flavor: flavor).database }
 
     func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
       // A missing server is reported before the volume of a new cluster is created.
       if settings.file.isBegun == true { _ = try MySQLInstallation.find(flavor) }
       var options = MySQLOptions(flavor: flavor)
-      options.hasAddressForEach = settings.file.listeningHost == nil
-      if let host = settings.host { (options.host, options.encryptsLocally) = (host, true) }
+      (options.hasAddressForEach, options.encryptsLocally) = (settings.hasAddressForEach, settings.encryptsLocally)
+      options.host = settings.host ?? options.host
+      options.superuser = settings.file.superuser ?? options.superuser
+      options.database = settings.file.database ?? options.database
       if let ports = settings.ports { options.ports = ports }
       options.parameters = settings.file.engineParameters
       options.freeSpace = settings.freeSpace
@@ -39,7 +41,7 @@
 
     func connectionString(_ server: ServerEngine, _ addresses: [EngineAddress], hasMachineNames: Bool) -> String {
       let hosts = addresses.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0)" }.joined(separator: ",")
-      let user = server.engine.options.superuser
+      let (user, database) = (server.engine.options.superuser, database(of: server))
       let mode = server.verifiesHost(hasMachineNames: hasMachineNames) ? "VERIFY_IDENTITY" : "VERIFY_CA"
       guard addresses.count == 1 else {
         // Connector/J would apply `user@` to one host only, and make sessions on all but the first one read-only.
@@ -54,7 +56,7 @@
       let client = MySQLInstallation.client(.shell, for: flavor)
       // The options depend on the client, and another directory's client may not be the one in the user's PATH.
       let program = String((client?.path ?? flavor.name).trimmingPrefix("/usr/bin/"))
-      let words = [program] + server.mySQLLogin(address, client: client?.flavor ?? flavor) + [database]
+      let words = [program] + server.mySQLLogin(address, client: client?.flavor ?? flavor) + [database(of: server)]
       let line = "MYSQL_PWD=\(server.passwordExpression) " + words.map { ShellWord.quoted($0) }.joined(separator: " ")
       // The client takes only one host.
       return line + (connectionString.map { "\n  \($0)" } ?? "")
@@ -122,7 +124,7 @@
       else { return nil }
       return MySQLProgram(
         path: client.path, arguments: ["--no-defaults", "--protocol=TCP"] + mySQLLogin(address, client: client.flavor),
-        isMariaDB: client.flavor == .mariadb, defaultDatabase: adapter.database)
+        isMariaDB: client.flavor == .mariadb, defaultDatabase: adapter.database(of: self))
     }
     fileprivate func mySQLLogin(_ address: EngineAddress, client: MySQLFlavor) -> [String] {
       let mode = verifiesHost() ? "VERIFY_IDENTITY" : "VERIFY_CA"

@@ -12,8 +12,9 @@ import Foundation
 struct PostgreSQLAdapter: ServerAdapter {
   func makeEngine(_ settings: ServerSettings) throws -> any DatabaseServerEngine {
     var options = PostgreSQLOptions()
-    options.hasAddressForEach = settings.file.listeningHost == nil
-    if let host = settings.host { (options.host, options.encryptsLocally) = (host, true) }
+    (options.hasAddressForEach, options.encryptsLocally) = (settings.hasAddressForEach, settings.encryptsLocally)
+    options.host = settings.host ?? options.host
+    options.superuser = settings.file.superuser ?? options.superuser
     if let ports = settings.ports { options.ports = ports }
     options.parameters = settings.file.engineParameters
     options.freeSpace = settings.freeSpace

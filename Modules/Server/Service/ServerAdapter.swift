@@ -20,6 +20,8 @@ protocol ServerAdapter: Sendable {
   var overriddenParametersQuery: String? { get }
   /// Refuses parameters that the database's contents do not allow; `ask` returns nil if there is no writer.
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
+  /// Creates or updates the master user of a managed cluster.
+  func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws
   #if Router
     /// Returns the dialogue that tells a client why it is refused; blocks.
     func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue
@@ -33,9 +35,15 @@ struct ServerSettings {
   let folder: String
   /// The address on which the servers listen, or nil for the default loopback address.
   let host: String?
+  /// The addresses of the endpoints, if a service manages the cluster.
+  let network: ManagedNetwork?
   let freeSpace: (@Sendable () -> MountCapacity)?
   let onLog: @Sendable (InstanceIdentifier, String) -> Void
 
+  /// Whether each server gets a loopback address of its own, with the engine's standard port.
+  var hasAddressForEach: Bool { file.listeningHost == nil && network == nil }
+  /// Whether TLS is required on the loopback interface, through which the endpoints relay clients of other machines.
+  var encryptsLocally: Bool { host != nil || network?.isLoopback == false }
   /// The ports of the servers of a host or a Region, which firewall rules rely on.
   ///
   /// It is nil on the default loopback address, where no firewall applies and many clusters may run.

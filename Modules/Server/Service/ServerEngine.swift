@@ -13,6 +13,10 @@ package struct ServerEngine: Sendable {
   /// Whether its endpoints lead to the servers of other machines, too.
   package let isOfHost: Bool
   let adapter: any ServerAdapter
+  /// The addresses of a managed cluster as they were at the start, or nil if no service manages it.
+  let network: ManagedNetwork?
+  /// The default database, or nil for the engine's own.
+  let database: String?
 
   /// The adapters of the engines in this build, by the name of the engine.
   private static var adapters: [String: any ServerAdapter] {
@@ -45,16 +49,21 @@ package struct ServerEngine: Sendable {
       freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
     }
     let isFailure = adapter.makeLogFilter()
+    let network = try ManagedNetwork.load(from: directory)
+    // The Regions of a service share one machine, so their servers need no address that other machines reach.
+    let isLocal = file.listeningHost.map { network != nil && $0.hasPrefix("127.") } ?? true
     let settings = ServerSettings(
-      file: file, folder: kind.folder(in: path), host: file.serverHost(in: directory), freeSpace: freeSpace,
+      file: file, folder: kind.folder(in: path), host: isLocal ? nil : file.serverHost(in: directory),
+      network: network, freeSpace: freeSpace,
       onLog: { instance, line in
         // This runs on the thread that empties the server's pipe.
         if showsLog || isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
       })
     engine = try adapter.makeEngine(settings)
-    (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, file.listeningHost != nil)
+    (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, !isLocal)
+    (self.network, database) = (network, file.database)
     try ClusterFile.check(serverNames: file.serverNames ?? [])
-    try engine.updateCertificates(of: cluster, names: file.knownServerNames)
+    try engine.updateCertificates(of: cluster, names: file.knownServerNames + (network?.addresses ?? []))
   }
 
   /// The superuser's password.

@@ -13,7 +13,13 @@ package struct ArchiverSettings: Sendable {
   package var places: KnownPlaces
   package var cluster: String
   package var engine: String
-  package var window: Duration
+  /// The retention period.
+  package var window: Duration {
+    get { changedWindow.withLock { $0 } ?? initialWindow }
+    set { initialWindow = newValue }
+  }
+  private var initialWindow: Duration
+  private let changedWindow = Guarded<Duration?>(nil)
   /// Whether the log is archived; inherited pages are copied either way.
   package var isOn = true
   /// The longest that a durable record waits for its layer.
@@ -35,8 +41,10 @@ package struct ArchiverSettings: Sendable {
     place: BackupDestination, places: KnownPlaces, cluster: String, engine: String, window: Duration, interval: Duration
   ) {
     (self.place, self.places, self.cluster, self.engine) = (place, places, cluster, engine)
-    (self.window, self.interval) = (window, interval)
+    (initialWindow, self.interval) = (window, interval)
   }
+  /// Changes the retention period in all copies of these settings, including those of running archivers.
+  package func changeWindow(to window: Duration) { changedWindow.withLock { $0 = window } }
 }
 
 /// Runs a `LogArchiver` beside one writer, and keeps the history in the sink: layers, bases, and what may be deleted.
@@ -138,6 +146,7 @@ package actor LogArchiverHost {
   /// How the backup is; never waits.
   package nonisolated var status: BackupStatus {
     var status = shown.withLock { $0 }
+    status.windowSeconds = settings.window.nanoseconds / 1_000_000_000
     let start = retentionStart
     if SystemClock.now < verifiedUntil.withLock({ $0 }), let latest = status.latest, latest >= start {
       status.earliest = status.earliest.map { max($0, start) }

@@ -91,7 +91,7 @@ struct SourceOptions: ParsableArguments {
 
   /// Opens the backup, after a running cluster has archived what `point` needs.
   func open(for point: PointInTime? = nil) throws -> BackupSource {
-    try BackupSource(source, named: backup, for: point, sources: try moved.destinations())
+    try BackupSource(source, named: backup, for: point, sources: try moved.destinations()) { tell($0) }
   }
 }
 

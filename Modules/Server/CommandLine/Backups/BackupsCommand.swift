@@ -26,7 +26,8 @@ struct BackupsCommand: ParsableCommand {
     @Flag(help: "Print each backup as a JSON object on a line of its own.") var json = false
 
     func run() throws {
-      for opened in try BackupSource.all(source.source, named: source.backup, sources: source.moved.destinations()) {
+      let moved = try source.moved.destinations()
+      for opened in try BackupSource.all(source.source, named: source.backup, sources: moved, onNote: { tell($0) }) {
         let summary = try opened.summary()
         if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
       }

@@ -163,14 +163,14 @@ private struct NewCluster {
     (card, definition) = (try source.card(), try source.definition())
   }
 
-  /// Creates the directory and prints the next steps; without `derived`, only the parameters are the original's.
+  /// Creates the directory and prints the next steps; without `derived`, only the server settings are inherited.
   func create(
     _ derived: ClusterFile?, _ options: NewClusterOptions, _ backup: BackupOptions, isCopied: Bool,
     isReplacement: Bool = false
   ) throws {
     let name = options.name ?? card.cluster
     var file = derived ?? ClusterFile(identifier: name, readers: 1, size: InstanceClass.localSmall.name)
-    if derived == nil { file.parameters = definition?.copy(named: name).parameters }
+    if derived == nil, let definition { file.adoptServerSettings(of: definition) }
     file.engine = card.engine
     file = try backup.applied(to: file, in: directory)
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)

@@ -22,7 +22,7 @@ struct TemporaryClone {
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
     file.engine = try source.card().engine
-    file.parameters = try source.definition()?.copy(named: file.identifier).parameters
+    if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try parameters.apply(to: &file, isLive: false)
     // If this process is killed, its hold expires.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds

@@ -26,7 +26,7 @@ struct BacktrackCommand: ParsableCommand {
     let (moment, client) = (try PointInTime.echoing(to), try ControlClient(directory: directory))
     let (source, last): (BackupSource, RestorePoint)
     do {
-      source = try BackupSource(directory, named: nil, for: .latest)
+      source = try BackupSource(directory, named: nil, for: .latest) { tell($0) }
       last = try source.resolve(.latest).described
     } catch {
       throw ControlError(

@@ -66,7 +66,7 @@ struct AddReaderCommand: ParsableCommand {
   @Option(help: "The zone in which the instance runs.") var zone: String?
 
   func run() throws {
-    let client = try ControlClient(directory: directory)
+    let client = try ControlClient(changing: directory, insteadUse: "create-db-instance")
     let start = ContinuousClock.now
     let added = try client.change(.addReader(name: name, size: size, tier: tier, zone: zone))
     print("\(added) takes connections after \(Int((ContinuousClock.now - start) / .milliseconds(1))) ms")
@@ -84,7 +84,7 @@ struct RemoveInstanceCommand: ParsableCommand {
   @Argument(help: "The name of the instance to remove.") var instance: String
 
   func run() throws {
-    let client = try ControlClient(directory: directory)
+    let client = try ControlClient(changing: directory, insteadUse: "delete-db-instance")
     print("\(try client.change(.removeInstance(instance))) was removed")
   }
 }
@@ -108,7 +108,7 @@ struct ModifyCommand: ParsableCommand {
     if size == nil, tier == nil { throw ValidationError("no change was requested; specify --class, --tier or both") }
   }
   func run() throws {
-    let client = try ControlClient(directory: directory)
+    let client = try ControlClient(changing: directory, insteadUse: "modify-db-instance")
     print("\(try client.change(.modifyInstance(instance, size: size, tier: tier))) was changed")
   }
 }
@@ -207,6 +207,9 @@ struct DownCommand: ParsableCommand {
     try client.ask(ControlRequest(.stop), within: ControlClient.patience)
     try awaitEnd(client)
     print("the cluster in \(directory) was stopped")
+    if ControlClient.isManaged(directory) {
+      print("`borealis serve` starts it again; use `aws rds stop-db-cluster` to keep it stopped")
+    }
   }
   /// Waits for the process to exit, and prints what it is waiting for.
   ///

@@ -57,7 +57,7 @@ struct EndpointCommand: ParsableCommand {
     @Option(help: "The port of the endpoint (not for SQLite). Default: any free port.") var port: UInt16?
 
     func run() throws {
-      let client = try ControlClient(directory: directory)
+      let client = try ControlClient(changing: directory, insteadUse: "create-db-cluster-endpoint")
       try client.ask(ControlRequest(.addEndpoint(name, members.rule(), port: port)))
       print(try EndpointCommand.endpoints(client).first { $0.name == name }?.line ?? "")
     }
@@ -76,7 +76,7 @@ struct EndpointCommand: ParsableCommand {
       }
     }
     func run() throws {
-      let client = try ControlClient(directory: directory)
+      let client = try ControlClient(changing: directory, insteadUse: "modify-db-cluster-endpoint")
       try client.ask(ControlRequest(.modifyEndpoint(name, members.rule())))
       print(try EndpointCommand.endpoints(client).first { $0.name == name }?.line ?? "")
     }
@@ -89,7 +89,7 @@ struct EndpointCommand: ParsableCommand {
     @Argument(help: "The name of the endpoint.") var name: String
 
     func run() throws {
-      let client = try ControlClient(directory: directory)
+      let client = try ControlClient(changing: directory, insteadUse: "delete-db-cluster-endpoint")
       try client.ask(ControlRequest(.removeEndpoint(name)))
       print("\(name) was removed")
     }

@@ -72,7 +72,8 @@ struct FirstStartOptions: ParsableArguments {
   /// - Parameter defaultReaders: those of a new cluster, unless the options say how many.
   func cluster(in directory: String, defaultReaders: Int = 1) throws(ControlError) -> ClusterFile {
     let known = try ClusterFile.load(from: directory)
-    if let known, known.isBegun != true {
+    // A service prepares the file of a new cluster that it manages.
+    if let known, known.isBegun != true || ManagedNetwork.exists(in: directory) {
       try compare(with: known, in: directory)
       return known
     }

@@ -69,6 +69,9 @@ struct ParametersCommand: ParsableCommand {
 
   func run() throws {
     let changes = try changes()
+    if !changes.isEmpty {
+      try ControlClient.checkIsNotManaged(directory, insteadUse: "modify-db-cluster-parameter-group")
+    }
     guard ControlClient.isRunning(directory) else { return try show(try changeFile(changes), nil, changes) }
     let client = try ControlClient(directory: directory)
     if action == .reset {

@@ -34,7 +34,7 @@
     var cancel: (() -> Void)?
     private(set) var isLost = false
     private let cutter: SocketCutter
-    private let connection: UnsafeMutablePointer<MYSQL>
+    let connection: UnsafeMutablePointer<MYSQL>
     private var isClosed = false
     /// Whether `begin` has started the open transaction.
     private var hasBegun = false

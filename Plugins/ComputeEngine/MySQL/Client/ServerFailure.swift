@@ -16,6 +16,10 @@
       number = mysql_errno(connection)
       (state, message) = (String(cString: mysql_sqlstate(connection)), String(cString: mysql_error(connection)))
     }
+    init(of statement: UnsafeMutablePointer<MYSQL_STMT>) {
+      (number, state) = (mysql_stmt_errno(statement), String(cString: mysql_stmt_sqlstate(statement)))
+      message = String(cString: mysql_stmt_error(statement))
+    }
     /// The `SQLError.engineCode` of a statement that was cancelled.
     static let cancellation = "SQLSTATE 70100, error 1317"
 

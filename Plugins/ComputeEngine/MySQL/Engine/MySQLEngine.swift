@@ -34,14 +34,15 @@
       throws(ServerError)
     {
       parameters = try LiveParameters(options.parameters, check: ServerSettings.check)
-      for (option, name) in [("superuser", options.superuser), ("database", options.database)] {
-        guard (1...32).contains(name.count),
+      for (option, name, limit) in [("superuser", options.superuser, 32), ("database", options.database, 64)] {
+        guard (1...limit).contains(name.count),
           name.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber) || $0 == "_" }),
           ![Accounts.clusterUser, "root", "mysql", "sys"].contains(name.lowercased())
         else {
           throw ServerError(
             .refusedParameter, option,
-            "use 1 to 32 letters, digits and underscores, and none of \(Accounts.clusterUser), root, mysql and sys")
+            "use 1 to \(limit) letters, digits and underscores, and none of \(Accounts.clusterUser), root, mysql and sys"
+          )
         }
       }
       guard directory.hasPrefix("/") else {

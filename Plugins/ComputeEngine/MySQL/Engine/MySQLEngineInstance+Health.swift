@@ -11,10 +11,13 @@
     /// In SQL: a row of `processlist` is a client of another process, which cannot use the socket.
     static let isOtherClient =
       "host <> 'localhost' AND user NOT IN ('\(Accounts.clusterUser)', 'system user', 'event_scheduler')"
-    private static let healthQuery = """
-      SELECT @@GLOBAL.sync_binlog, COUNT(*), COALESCE(SUM(command NOT IN ('Sleep', 'Binlog Dump', 'Binlog Dump GTID')), 0) \
+    private static func healthQuery(_ flavor: MySQLFlavor) -> String {
+      """
+      SELECT @@GLOBAL.sync_binlog, COUNT(*), \
+      COALESCE(SUM(command NOT IN ('Sleep', 'Binlog Dump', 'Binlog Dump GTID')), 0), \(flavor.commitColumns) \
       FROM information_schema.processlist WHERE \(isOtherClient)
       """
+    }
 
     static func openProbe(_ server: MySQLServer) async throws(SQLError) -> SessionThread {
       try await SessionThread.start(cancellation: "", cancel: {}) { cutter throws(SQLError) in
@@ -52,18 +55,19 @@
     }
     /// Returns whether the server answers, and records what it says.
     private func look(_ attachment: Attachment) async -> Bool {
-      let server = attachment.database.server
+      let (server, query) = (attachment.database.server, Self.healthQuery(engine.options.flavor))
       var probe = state.withLock { $0.attachment?.generation == attachment.generation ? $0.own.probe : nil }
       for _ in 0..<2 {
         do {
           let thread = if let probe { probe } else { try await Self.openProbe(server) }
           state.withLock { if $0.attachment?.generation == attachment.generation { $0.own.probe = thread } }
-          guard let row = try await thread.perform({ try $0.query(Self.healthQuery) }).first else { return false }
+          guard let row = try await thread.perform({ try $0.query(query) }).first else { return false }
           let (others, active): (Int, Int) = (try row.get(1), try row.get(2))
           state.withLock { state in
             state.own.otherConnections = others
             if active > 0 { state.statistics.lastUse = SystemClock.now.nanoseconds }
           }
+          countCommits(row, on: attachment)
           if attachment.database.replica == nil, row[0] != 1, engine.options.overrides.isEmpty {
             context.warn("sync_binlog was changed to \(row[0]), which can lose commits; it is set to 1 again")
             _ = try await thread.perform { try $0.execute("SET GLOBAL sync_binlog = 1") }

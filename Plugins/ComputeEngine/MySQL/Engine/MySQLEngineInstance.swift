@@ -44,6 +44,8 @@
       var probe: SessionThread?
       /// The clients of other processes at the last health check.
       var otherConnections = 0
+      /// The commits of all clients, as of the last health check.
+      var commits = CommitCounter()
       /// The server that a reader had before its current one, while that still has clients.
       var retiring: ServedDatabase?
       /// The earliest time of the next replacement of a reader's server; the maximum during one.
@@ -69,6 +71,7 @@
       state.withLock { state in
         var all = state.statistics
         all.connections += state.own.otherConnections
+        state.own.commits.describe(in: &all)
         return all
       }
     }
@@ -155,6 +158,7 @@
         (state.own.role, state.own.address, state.own.probe) = (role, database.server.address, probe)
         (state.own.isChanging, state.own.retiring) = (false, isReplacement ? old : nil)
         if !isReplacement { state.isDraining = false }
+        state.own.commits.restart()
         old?.server.onExit.withLock { $0 = nil }
         database.server.onExit.withLock { [onEnd = state.own.onEnd] in $0 = isReplacement ? onEnd : nil }
         return true

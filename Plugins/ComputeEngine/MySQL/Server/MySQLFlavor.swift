@@ -18,6 +18,12 @@
   extension MySQLFlavor {
     /// Asks a writer for the GTID position of everything that it has committed.
     var writtenPosition: String { self == .mysql ? "SELECT @@GLOBAL.gtid_executed" : "SELECT @@GLOBAL.gtid_binlog_pos" }
+    /// The prefix of the GTIDs that the server assigns, and the GTID position of everything that it has committed.
+    var commitColumns: String {
+      self == .mysql
+        ? "CONCAT(@@GLOBAL.server_uuid, ':'), @@GLOBAL.gtid_executed"
+        : "CONCAT(@@GLOBAL.gtid_domain_id, '-'), @@GLOBAL.gtid_binlog_pos"
+    }
     /// Asks a reader for the GTID position that it has applied.
     var appliedPosition: String { self == .mysql ? writtenPosition : "SELECT @@GLOBAL.gtid_slave_pos" }
     /// Waits for at most `$2` seconds until a reader has applied the position `$1`, and returns 1 if it has.

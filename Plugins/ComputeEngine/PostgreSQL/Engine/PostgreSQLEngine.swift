@@ -95,14 +95,18 @@ extension PostgreSQLEngine: DatabaseServerEngine {
   ///
   /// The statement contains only a SCRAM verifier, so that the password appears in no log.
   package func passwordChange(to wanted: String?) throws(SQLError) -> (password: String, statement: String) {
+    let (password, name) = (wanted ?? ServerDirectories.randomPassword(), options.superuser)
+    let verifier = try verifier(of: password, for: name)
+    return (password, "ALTER ROLE \"\(name.replacing("\"", with: "\"\""))\" PASSWORD '\(verifier)'")
+  }
+  /// Returns the SCRAM verifier of a role's password; blocks.
+  package func verifier(of password: String, for role: String) throws(SQLError) -> String {
     guard let server = servers.first else {
       throw SQLError(.engine, "no server is running in this directory; `borealis status` shows why")
     }
-    let (password, name) = (wanted ?? ServerDirectories.randomPassword(), options.superuser)
     let session = try PQSession(server.ownTarget(for: .role))
     defer { session.close() }
-    let verifier = try session.verifier(of: password, for: name)
-    return (password, "ALTER ROLE \"\(name.replacing("\"", with: "\"\""))\" PASSWORD '\(verifier)'")
+    return try session.verifier(of: password, for: role)
   }
 
   package func accepts(password: String, at address: EngineAddress, of cluster: String) -> Bool? {

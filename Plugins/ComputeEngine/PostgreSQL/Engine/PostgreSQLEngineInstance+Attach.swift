@@ -89,6 +89,7 @@ extension PostgreSQLEngineInstance {
       state.own.probe = probe
       state.own.askableAt = .zero
       state.own.slots = SlotWatch()
+      state.own.commits.restart()
       return true
     }
   }

@@ -29,7 +29,7 @@ extension PostgreSQLEngineInstance {
     // hangs.
     async let closed = attachment.database.door.trouble(within: timeoutMilliseconds)
     let answered = await withTimeLimit(milliseconds: timeoutMilliseconds) { [self] in
-      await look(isReader, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
+      await look(attachment, timeoutMilliseconds, isIsolated: isIsolated, wasStale: staleness != nil)
     }
     let trouble = await closed
     if self.isTerminated { throw state.ended }
@@ -54,15 +54,17 @@ extension PostgreSQLEngineInstance {
   }
   /// Whether the server answers, and does what it is to do; notes what it says.
   private func look(
-    _ isReader: Bool, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
+    _ attachment: Attachment, _ timeoutMilliseconds: UInt64, isIsolated: Bool, wasStale: Bool
   ) async -> Bool {
     if isIsolated {
       try? await Task.sleep(for: .milliseconds(timeoutMilliseconds))
       return false
     }
     if hasAnsweredLately { return true }
+    let (isReader, snapshot) = (attachment.database.storage.role == .reader, state.withLock { $0.own.commits.position })
+    let query = isReader ? Self.healthQuery : Self.healthQuery(countingSince: snapshot)
     let rows: [SQLRow]
-    do throws(SQLError) { rows = try await ask(Self.healthQuery, timeoutMilliseconds) } catch {
+    do throws(SQLError) { rows = try await ask(query, timeoutMilliseconds) } catch {
       // All connections are taken, a database is dropped, a catalog locked: a server that refuses works.
       return error.isAnswer
     }
@@ -77,6 +79,7 @@ extension PostgreSQLEngineInstance {
       // Lines of the log said so before, and clients have a hand in them: what the server does counts.
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
+    countCommits(row, since: snapshot, on: attachment)
     return inRecovery == isReader
   }
   /// Looks once a second whether readers can log in, and makes the cluster's own role again what it has to be.

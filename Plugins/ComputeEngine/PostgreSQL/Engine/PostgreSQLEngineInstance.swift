@@ -23,6 +23,8 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     var staleness: String?
     /// Clients' connections that are not this process's, at the last health check.
     var otherConnections = 0
+    /// The commits of all clients, as of the last health check.
+    var commits = CommitCounter()
     /// The connection of health checks; it stays where an answer is late, since clients may have taken all others.
     var probe: SessionThread?
     /// When a server without that connection is to be asked next, and what it is being asked now.
@@ -83,11 +85,12 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   public var role: InstanceRole { state.withLock { $0.own.role } }
   /// Where clients connect to; the same for as long as the instance has its name, where the port is free.
   public var address: EngineAddress? { state.withLock { $0.own.address } }
-  /// What it has done; transactions are those of connections of this process, connections those of all.
+  /// What it has done; commits and connections are those of all clients, as of the last health check.
   public var statistics: EngineStatistics {
     state.withLock { state in
       var all = state.statistics
       all.connections += state.own.otherConnections
+      state.own.commits.describe(in: &all)
       return all
     }
   }

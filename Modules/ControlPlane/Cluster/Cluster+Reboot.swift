@@ -1,0 +1,70 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisInstanceHost
+
+// Restarting the engine of one instance without a failover.
+extension Cluster {
+  /// Restarts an instance gracefully in its current role, and returns when it accepts connections again.
+  ///
+  /// A paused cluster is only resumed, because that starts all engines anew.
+  package func reboot(_ name: InstanceIdentifier) async throws(ClusterError) {
+    _ = try index(of: name)
+    let wasPaused = isPaused
+    try await serialized("the reboot of \(name)") { () async throws(ClusterError) in
+      let member = members[try index(of: name)]
+      guard !member.isHeld else { throw .refused("the zone of '\(name)' is down; restore the zone first") }
+      guard !wasPaused else { return }
+      if member.role == .writer { try await rebootWriter(member) } else { await rebootReader(member) }
+    }
+    try await waitUntilAvailable(name)
+    post("instanceRebooted", "\(name) was rebooted", fields: ["instance": name.name])
+  }
+
+  private func rebootWriter(_ writer: Member) async throws(ClusterError) {
+    guard writer.state == .available, !isTaken, hosts?.isAppointed != false, volume?.hasWriteQuorum == true else {
+      throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
+    }
+    let name = writer.identifier
+    await perform(.prepareHandover, on: writer)
+    change(name) { $0.become(.changing) }
+    cancelJoins()
+    await stopEngine(of: writer)
+    do throws(ClusterError) { _ = try await promote(name, isRestart: true) } catch {
+      hasVolume = false
+      fail(name, "it could not be started after a reboot: \(error)")
+      throw error
+    }
+    publish(name)
+    log.add(.instanceStarted(name, .writer))
+    joinReaders()
+  }
+  private func rebootReader(_ reader: Member) async {
+    let name = reader.identifier
+    // While the reader is held, nothing starts it beside the engine that is stopping.
+    change(name) { $0.isHeld = true }
+    await endJoin(name)
+    change(name) { $0.become(.changing) }
+    await stopEngine(of: members.first { $0.identifier == name } ?? reader)
+    change(name) { ($0.isHeld, $0.needsStart) = (false, true) }
+    joinReaders()
+  }
+  private func stopEngine(of member: Member) async {
+    directory.drain(member.identifier)
+    await directory.awaitFollowers()
+    await perform(.drain(milliseconds: configuration.healthChecks.drainMilliseconds), on: member)
+    await perform(.stop, on: member)
+    publish(member.identifier)
+    await directory.awaitFollowers()
+  }
+  private func waitUntilAvailable(_ name: InstanceIdentifier) async throws(ClusterError) {
+    let deadline = ContinuousClock.now + .seconds(600)
+    while !isStopped {
+      let state = members[try index(of: name)].state
+      if state == .available || state == .paused { return }
+      guard state != .failed, .now < deadline, (try? await Task.sleep(for: .milliseconds(50))) != nil else {
+        throw .refused("'\(name)' has not started again, and the cluster keeps trying; `borealis events` shows why")
+      }
+    }
+    throw .stopped
+  }
+}

@@ -1,0 +1,36 @@
+import BorealisComputeEngine
+import BorealisVolume
+
+/// Adds up the commits that a writer's server reports for all its clients, and the time that storage took for them.
+///
+/// The servers do not time their commits. Each commit is therefore charged the mean time in which the recent writes to
+/// the volume reached their quorum.
+package struct CommitCounter: Sendable {
+  /// The server's position at the last health check, in the engine's notation; nil before a server's first check.
+  package private(set) var position: String?
+  private var commits: UInt64 = 0
+  private var nanoseconds: UInt64 = 0
+  /// The volume's totals at the last check in which they had changed.
+  private var quorums: (count: UInt64, nanoseconds: UInt64) = (0, 0)
+  private var meanNanoseconds: UInt64 = 0
+
+  package init() {}
+
+  /// Forgets the position, because another server has started; the totals continue.
+  package mutating func restart() { (position, quorums) = (nil, (0, 0)) }
+  /// Adds the commits between two positions, unless another check has already left the position `old`.
+  package mutating func add(_ count: UInt64, from old: String?, to new: String, _ volume: VolumeWriterStatistics) {
+    guard position == old else { return }
+    position = new
+    if volume.quorums > quorums.count, volume.quorumNanoseconds >= quorums.nanoseconds {
+      meanNanoseconds = (volume.quorumNanoseconds - quorums.nanoseconds) / (volume.quorums - quorums.count)
+      quorums = (volume.quorums, volume.quorumNanoseconds)
+    }
+    commits &+= count
+    nanoseconds &+= count &* meanNanoseconds
+  }
+  /// Replaces the commits in `statistics`, which cover only the connections of this process.
+  package func describe(in statistics: inout EngineStatistics) {
+    (statistics.commits, statistics.commitNanoseconds) = (commits, nanoseconds)
+  }
+}

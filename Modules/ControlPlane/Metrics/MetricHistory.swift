@@ -1,0 +1,86 @@
+import BorealisSystem
+
+/// The metrics of a cluster for each minute of the last 15 days, in the folder `metrics` of its directory.
+///
+/// One process writes the history while any others read it. All methods block. Times are seconds since the Unix epoch.
+package struct MetricHistory: Sendable {
+  /// The samples of one moment or of several.
+  package struct Samples: Sendable {
+    fileprivate var minutes: [Int: [MetricSource: MetricFile.Minute]] = [:]
+
+    package init() {}
+    /// Adds a sample, unless it is nil or not finite.
+    package mutating func add(_ value: Double?, to metric: ClusterMetric, of source: MetricSource, at time: Int) {
+      guard let value, value.isFinite, time >= 0, source.instance?.contains("/") != true else { return }
+      let (new, old) = (MetricStatistics(value), minutes[time / 60]?[source]?[metric])
+      minutes[time / 60, default: [:]][source, default: [:]][metric] = old.map { $0 + new } ?? new
+    }
+  }
+
+  private static let retentionDays = 15
+  /// Limits the history to 360 MiB, however many instances come and go.
+  private static let filesMax = 512
+  /// The minutes that one value of a total covers.
+  private static let totalMinutes = 5
+
+  private let folder: String
+
+  package init(ofClusterIn directory: String) { folder = directory + "/metrics" }
+
+  /// Stores samples and removes the files that have expired; returns false if some samples could not be written.
+  package func append(_ samples: Samples) -> Bool {
+    var isComplete = true
+    for (minute, sources) in samples.minutes {
+      for (source, values) in sources {
+        let file = MetricFile(day: minute / MetricFile.minutesPerDay, source: source)
+        if access(folder + "/" + file.name, F_OK) != 0 { makeRoom(on: file.day) }
+        if !file.add(values, to: minute, in: folder) { isComplete = false }
+      }
+    }
+    return isComplete
+  }
+  private func makeRoom(on day: Int) {
+    mkdir(folder, 0o700)
+    let files = MetricFile.all(in: folder).sorted { $0.day > $1.day }
+    for (index, file) in files.enumerated() where file.day < day - Self.retentionDays || index >= Self.filesMax - 1 {
+      unlink(folder + "/" + file.name)
+    }
+  }
+
+  /// Returns the statistics of each period that has samples, in order, combined over the sources that are selected.
+  ///
+  /// The periods begin at the start of `times`, which like `period` must be a multiple of 60.
+  package func statistics(
+    of metric: ClusterMetric, during times: Range<Int>, period: Int, from isSelected: (MetricSource) -> Bool
+  ) -> [(time: Int, statistics: MetricStatistics)] {
+    let (first, end, step) = (
+      times.lowerBound / 60, (times.upperBound + 59) / 60, metric.isTotal ? Self.totalMinutes : 1
+    )
+    var minutes: [Int: MetricStatistics] = [:]
+    for file in MetricFile.all(in: folder)
+    where (file.source == .cluster) == (metric.scope == .cluster) && isSelected(file.source) {
+      file.read(first..<end + step - 1, in: folder) { minute, found, new in
+        let key = minute / step * step
+        if found == metric, key >= first, key < end { minutes[key] = minutes[key].map { $0 + new } ?? new }
+      }
+    }
+    let periods = minutes.sorted { $0.key < $1.key }.map { minute, value in
+      (first * 60 + (minute - first) * 60 / period * period, metric.isTotal ? MetricStatistics(value.sum) : value)
+    }
+    return Dictionary(periods, uniquingKeysWith: +).sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+  }
+  /// Returns the metrics of each source that have samples during `times`.
+  package func metrics(during times: Range<Int>) -> [MetricSource: Set<ClusterMetric>] {
+    var found: [MetricSource: Set<ClusterMetric>] = [:]
+    for file in MetricFile.all(in: folder) {
+      var isFound = [Bool](repeating: false, count: 256)
+      file.read(times.lowerBound / 60..<(times.upperBound + 59) / 60, in: folder) { _, metric, _ in
+        isFound[Int(metric.rawValue)] = true
+      }
+      for metric in ClusterMetric.allCases where isFound[Int(metric.rawValue)] {
+        found[file.source, default: []].insert(metric)
+      }
+    }
+    return found
+  }
+}

@@ -1,0 +1,25 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+
+  /// What the operations of all services share.
+  struct APIContext: Sendable {
+    /// The only account of a service.
+    static let account = "000000000000"
+
+    let service: LifecycleService
+
+    /// Returns the ARN of an RDS resource of a type such as `cluster` or `db`; a global cluster has an empty Region.
+    static func arn(_ type: String, _ name: String, region: String) -> String {
+      "arn:aws:rds:\(region):\(account):\(type):\(name)"
+    }
+    /// Returns the Region and the name in lower case of an RDS resource that is given by its name or its ARN.
+    static func resource(_ text: String, type: String, region: String) -> (region: String, name: String) {
+      let parts = text.split(separator: ":", maxSplits: 6, omittingEmptySubsequences: false)
+      guard parts.count == 7, parts[0] == "arn", parts[2] == "rds", parts[4] == account, parts[5] == type else {
+        return (region, text.lowercased())
+      }
+      return (String(parts[3]), parts[6].lowercased())
+    }
+  }
+#endif

@@ -1,0 +1,83 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+  import BorealisSystem
+
+  /// Serves the AWS APIs for the clusters of a lifecycle service.
+  package struct APIServer: Sendable {
+    private let server: AWSServer
+    /// The environment variables that direct the AWS tools to this server.
+    package let environment: [(name: String, value: String)]
+
+    /// Writes the files `credentials` and `aws-config` in the service's directory, and starts to accept requests.
+    ///
+    /// `report` receives a line about each internal error.
+    package init(
+      service: LifecycleService, address: String, port: Int, certificate: APICertificate?,
+      report: @escaping @Sendable (String) -> Void
+    ) async throws {
+      let credentials = try await onThread(throwing: { try Credentials(in: service.directory) })
+      let dispatcher = AWSDispatcher(
+        operations: APIContext(service: service).allOperations,
+        secret: { key in await onThread { credentials.secret(for: key) } },
+        translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
+      var tls: (@Sendable () -> (any TLSFilter)?)?
+      if let certificate { tls = { certificate.makeSession() } }
+      let server = try await AWSServer(address: address, port: port, dispatcher: dispatcher, tls: tls)
+      let configuration = service.directory + "/aws-config"
+      let endpoint = try await onThread(throwing: {
+        let endpoint = Self.endpoint(address: address, port: server.port, certificate: certificate)
+        let bundle = certificate?.includesRoot == true ? certificate?.path : nil
+        try ClientConfiguration.write(to: configuration, endpoint: endpoint, bundle: bundle)
+        return endpoint
+      })
+      self.server = server
+      environment = [
+        ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", credentials.path),
+        ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
+        // boto3 and awscli 1 read only this variable, and an inherited value would override the file.
+        ("AWS_DEFAULT_REGION", ClientConfiguration.region), ("AWS_EC2_METADATA_DISABLED", "true"),
+      ]
+    }
+
+    /// Stops accepting connections, and waits briefly for the requests in progress.
+    package func close() async { await server.close() }
+
+    /// Returns the server's URL, with a host that the certificate is valid for if one is known; blocks.
+    private static func endpoint(address: String, port: Int, certificate: APICertificate?) -> String {
+      var name = [CChar](repeating: 0, count: 256)
+      gethostname(&name, 255)
+      let machine = String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+      let hosts =
+        switch address {
+        case "0.0.0.0", "::": [machine, "localhost", "127.0.0.1"]
+        case "127.0.0.1", "::1": [address, "localhost"]
+        default: [address]
+        }
+      let host = certificate?.host(among: hosts) ?? hosts[0]
+      return "\(certificate == nil ? "http" : "https")://\(host.contains(":") ? "[\(host)]" : host):\(port)"
+    }
+  }
+
+  extension APIContext {
+    fileprivate var allOperations: [AWSOperation] {
+      [
+        stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
+        subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
+        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations,
+      ].flatMap { $0 }
+    }
+
+    /// Every key belongs to the root user of the only account.
+    private var stsOperations: [AWSOperation] {
+      [
+        AWSOperation(.sts, "GetCallerIdentity", members: []) { _ in
+          [
+            "Account": .string(Self.account), "UserId": .string(Self.account),
+            "Arn": "arn:aws:iam::\(Self.account):root",
+          ]
+        }
+      ]
+    }
+  }
+#endif

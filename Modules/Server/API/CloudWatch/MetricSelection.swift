@@ -1,0 +1,37 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+  import BorealisMetrics
+
+  /// The part of a cluster's history that a set of dimensions names.
+  struct MetricSelection: Sendable {
+    static let namespace = "AWS/RDS"
+
+    let dimensions: [String: String]
+    /// The directory of the cluster.
+    let directory: String
+    let includes: @Sendable (MetricSource) -> Bool
+
+    var history: MetricHistory { MetricHistory(ofClusterIn: directory) }
+  }
+
+  extension APIContext {
+    /// Returns a selection for each set of dimensions that the clusters of a Region have.
+    func metricSelections(in region: String) -> [MetricSelection] {
+      service.catalog.clusters.filter { $0.region == region }.flatMap { cluster in
+        let (directory, own) = (service.directory(of: cluster), ["DBClusterIdentifier": cluster.identifier])
+        let roles = ["WRITER", "READER"].map { role in
+          MetricSelection(dimensions: own.merging(["Role": role]) { $1 }, directory: directory) { source in
+            source.instance.map { source == (role == "WRITER" ? .writer($0) : .reader($0)) } ?? false
+          }
+        }
+        let instances = service.state(of: cluster).instances.map(\.record).map { record in
+          MetricSelection(dimensions: ["DBInstanceIdentifier": record.identifier], directory: directory) {
+            $0.instance == record.id
+          }
+        }
+        return [MetricSelection(dimensions: own, directory: directory) { _ in true }] + roles + instances
+      }
+    }
+  }
+#endif

@@ -1,0 +1,72 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+
+  extension AWSError {
+    /// Creates the error with which RDS reports a refusal.
+    init(_ error: LifecycleError) {
+      let codes = error.resource.map(Self.codes)
+      let code =
+        switch error.code {
+        case .invalidValue: "InvalidParameterValue"
+        case .invalidCombination: "InvalidParameterCombination"
+        case .notFound: codes?.notFound ?? "ResourceNotFoundFault"
+        case .alreadyExists: codes?.exists ?? "InvalidParameterValue"
+        case .invalidState: codes?.state ?? "InvalidResourceStateFault"
+        case .quotaExceeded: codes?.quota ?? "InvalidParameterValue"
+        case .insufficientCapacity: "InsufficientDBInstanceCapacity"
+        case .unavailable: "ServiceUnavailable"
+        }
+      self.init(code, error.description, status: error.code == .unavailable ? 503 : nil)
+    }
+
+    /// Returns the codes of a kind of resource, which follow no rule.
+    private static func codes(of resource: LifecycleError.Resource)
+      -> (notFound: String, exists: String, state: String, quota: String)
+    {
+      switch resource {
+      case .cluster:
+        (
+          "DBClusterNotFoundFault", "DBClusterAlreadyExistsFault", "InvalidDBClusterStateFault",
+          "DBClusterQuotaExceededFault"
+        )
+      case .instance:
+        ("DBInstanceNotFound", "DBInstanceAlreadyExists", "InvalidDBInstanceState", "InstanceQuotaExceeded")
+      case .endpoint:
+        (
+          "DBClusterEndpointNotFoundFault", "DBClusterEndpointAlreadyExistsFault", "InvalidDBClusterEndpointStateFault",
+          "DBClusterEndpointQuotaExceededFault"
+        )
+      case .snapshot:
+        (
+          "DBClusterSnapshotNotFoundFault", "DBClusterSnapshotAlreadyExistsFault", "InvalidDBClusterSnapshotStateFault",
+          "SnapshotQuotaExceeded"
+        )
+      case .clusterParameterGroup, .instanceParameterGroup:
+        (
+          "DBParameterGroupNotFound", "DBParameterGroupAlreadyExists", "InvalidDBParameterGroupState",
+          "DBParameterGroupQuotaExceeded"
+        )
+      case .globalCluster:
+        (
+          "GlobalClusterNotFoundFault", "GlobalClusterAlreadyExistsFault", "InvalidGlobalClusterStateFault",
+          "GlobalClusterQuotaExceededFault"
+        )
+      }
+    }
+
+    /// Returns an `InvalidParameterValue` error.
+    static func rdsValue(_ message: String) -> AWSError { AWSError("InvalidParameterValue", message) }
+    /// Returns an `InvalidParameterCombination` error.
+    static func rdsCombination(_ message: String) -> AWSError { AWSError("InvalidParameterCombination", message) }
+
+    /// Runs a request that assigns a cluster parameter group, whose absence has a code of its own in such requests.
+    static func namingClusterParameterGroup<Value>(_ body: () async throws -> Value) async throws -> Value {
+      do { return try await body() } catch let error as LifecycleError
+        where error.code == .notFound && error.resource == .clusterParameterGroup
+      {
+        throw AWSError("DBClusterParameterGroupNotFound", error.description)
+      }
+    }
+  }
+#endif

@@ -1,0 +1,54 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+
+  extension APIContext {
+    /// Returns the cluster that a member of a request names by its identifier or its ARN.
+    func namedCluster(_ request: AWSRequest, _ member: String = "DBClusterIdentifier") throws -> ClusterRecord {
+      let (region, name) = Self.resource(request.requiredText(member), type: "cluster", region: request.region)
+      return try service.catalog.cluster(name, in: region)
+    }
+
+    /// Returns the instance that a member of a request names by its identifier or its ARN, and its cluster.
+    func namedInstance(_ request: AWSRequest, _ member: String = "DBInstanceIdentifier") throws
+      -> (cluster: ClusterRecord, instance: ClusterState.Instance)
+    {
+      let (region, name) = Self.resource(request.requiredText(member), type: "db", region: request.region)
+      return try service.instance(name, in: region)
+    }
+
+    /// Returns the snapshot that a member of a request names by its identifier or either of its ARNs.
+    func namedSnapshot(_ request: AWSRequest, _ member: String = "DBClusterSnapshotIdentifier") throws -> SnapshotRecord
+    {
+      let text = request.requiredText(member)
+      let type = text.split(separator: ":").contains("snapshot") ? "snapshot" : "cluster-snapshot"
+      let (region, name) = Self.resource(text, type: type, region: request.region)
+      return try service.catalog.snapshot(name, in: region)
+    }
+  }
+
+  /// The filters of a request, whose values are compared without regard to case.
+  struct ResourceFilters {
+    private var values: [String: Set<String>]
+
+    /// Reads the filters, and treats the members in `shorthands` like the filters that they are mapped to.
+    init(_ request: AWSRequest, allowing names: [String], shorthands: [String: String] = [:]) throws {
+      values = try request.filters(allowing: names).mapValues { Set($0.map { $0.lowercased() }) }
+      for (member, name) in shorthands {
+        guard let value = request.given(member)?.lowercased() else { continue }
+        values[name] = values[name]?.intersection([value]) ?? [value]
+      }
+    }
+
+    /// Returns whether a filter is absent or includes one of the values that describe a resource.
+    func admit(_ name: String, _ candidates: @autoclosure () -> [String]) -> Bool {
+      values[name].map { wanted in candidates().contains { wanted.contains($0.lowercased()) } } ?? true
+    }
+
+    /// Returns whether a cluster passes the filters for its identifier, its resource ID and its engine.
+    func admit(_ cluster: ClusterRecord) -> Bool {
+      admit("db-cluster-id", [cluster.identifier, cluster.clusterARN]) && admit("db-cluster-resource-id", [cluster.id])
+        && admit("engine", [InstalledEngine.rdsName(of: cluster.engine)]) && admit("domain", [])
+    }
+  }
+#endif

@@ -1,0 +1,126 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+  import Borealis
+
+  extension APIContext {
+    /// The operations that return to the data of an earlier time.
+    var restoreOperations: [AWSOperation] {
+      let fromSnapshot = ["SnapshotIdentifier", "Engine", "EngineVersion", "DatabaseName", "AvailabilityZones"]
+      let toTime = [
+        "SourceDBClusterIdentifier", "SourceDbClusterResourceId", "RestoreType", "RestoreToTime",
+        "UseLatestRestorableTime",
+      ]
+      return [
+        clusterOperation("RestoreDBClusterFromSnapshot", ClusterInput.newClusterMembers + fromSnapshot) {
+          try await restoreFromSnapshot($0)
+        },
+        clusterOperation("RestoreDBClusterToPointInTime", ClusterInput.newClusterMembers + toTime) {
+          try await restoreToTime($0)
+        },
+        AWSOperation(
+          .rds, "BacktrackDBCluster",
+          members: ["DBClusterIdentifier", "BacktrackTo", "Force", "UseEarliestTimeOnPointInTimeUnavailable"]
+        ) { try await backtrack($0) },
+        AWSOperation(
+          .rds, "DescribeDBClusterBacktracks",
+          members: ["DBClusterIdentifier", "BacktrackIdentifier", "Filters", "MaxRecords", "Marker"]
+        ) { try describeBacktracks($0) },
+      ]
+    }
+
+    private func restoreFromSnapshot(_ request: AWSRequest) async throws -> ClusterRecord {
+      let snapshot = try namedSnapshot(request, "SnapshotIdentifier")
+      try snapshot.source.checkAgrees(with: request, in: ["Engine", "DatabaseName"])
+      return try await service.restoreCluster(
+        request.requiredText("DBClusterIdentifier"), in: request.region, from: snapshot,
+        settings: ClusterInput(request, context: self).settings)
+    }
+
+    private func restoreToTime(_ request: AWSRequest) async throws -> ClusterRecord {
+      let type = request.given("RestoreType") ?? "full-copy"
+      guard type == "full-copy" || type == "copy-on-write" else {
+        throw AWSError.rdsValue("RestoreType \(type.prefix(64)) does not exist. Specify full-copy or copy-on-write.")
+      }
+      let (time, isLatest) = (request["RestoreToTime"].nanoseconds, request["UseLatestRestorableTime"] == true)
+      guard isLatest == (time == nil) || (type == "copy-on-write" && time == nil) else {
+        throw AWSError.rdsCombination("Specify either RestoreToTime or UseLatestRestorableTime, but not both.")
+      }
+      let (name, source) = (request.requiredText("DBClusterIdentifier"), try restoreSource(request))
+      let (point, settings) = (time.map(PointInTime.time) ?? .latest, try ClusterInput(request, context: self).settings)
+      guard type == "full-copy" else {
+        return try await service.cloneCluster(name, from: source, at: point, settings: settings)
+      }
+      return try await service.restoreCluster(name, from: source, at: point, settings: settings)
+    }
+
+    private func restoreSource(_ request: AWSRequest) throws -> ClusterRecord {
+      let id = request.given("SourceDbClusterResourceId")
+      guard (id == nil) != (request.given("SourceDBClusterIdentifier") == nil) else {
+        throw AWSError.rdsCombination(
+          "Specify either SourceDBClusterIdentifier or SourceDbClusterResourceId, but not both.")
+      }
+      let source = try id.map(service.catalog.cluster(id:)) ?? namedCluster(request, "SourceDBClusterIdentifier")
+      guard let source, source.region == request.region else {
+        throw LifecycleError(.notFound, .cluster, "The source cluster was not found in \(request.region).")
+      }
+      return source
+    }
+
+    private func backtrack(_ request: AWSRequest) async throws -> AWSValue {
+      let cluster = try namedCluster(request)
+      var time = request["BacktrackTo"].nanoseconds ?? 0
+      if request["UseEarliestTimeOnPointInTimeUnavailable"] == true, cluster.backtrackWindowSeconds > 0,
+        let earliest = cluster.earliestBacktrack(in: service.state(of: cluster)), time < earliest
+      {
+        // The start of the window moves on while the request is checked.
+        time = earliest + 100_000_000
+      }
+      return dbBacktrack(try await service.backtrack(cluster, to: time), of: cluster)
+    }
+
+    private func describeBacktracks(_ request: AWSRequest) throws -> AWSValue {
+      let cluster = try namedCluster(request)
+      let filters = try ResourceFilters(
+        request, allowing: ["db-cluster-backtrack-id", "db-cluster-backtrack-status"],
+        shorthands: ["BacktrackIdentifier": "db-cluster-backtrack-id"])
+      if let id = request.given("BacktrackIdentifier"), !cluster.backtracks.contains(where: { $0.id == id }) {
+        throw AWSError(
+          "DBClusterBacktrackNotFoundFault", "Cluster \(cluster.identifier) has no backtrack \(id.prefix(64)).")
+      }
+      let backtracks = cluster.backtracks.filter {
+        filters.admit("db-cluster-backtrack-id", [$0.id])
+          && filters.admit("db-cluster-backtrack-status", [$0.status.rawValue])
+      }
+      // The key puts the latest backtrack first, as in RDS.
+      return try request.page(backtracks, as: "DBClusterBacktracks", key: { String(UInt64.max - $0.created) }) {
+        dbBacktrack($0, of: cluster)
+      }
+    }
+
+    private func dbBacktrack(_ backtrack: BacktrackRecord, of cluster: ClusterRecord) -> AWSValue {
+      let created = AWSValue(nanoseconds: backtrack.created)
+      return [
+        "DBClusterIdentifier": .string(cluster.identifier), "BacktrackIdentifier": .string(backtrack.id),
+        "BacktrackTo": AWSValue(nanoseconds: backtrack.target), "BacktrackedFrom": created,
+        "BacktrackRequestCreationTime": created, "Status": .string(backtrack.status.rawValue),
+      ]
+    }
+  }
+
+  extension ClusterRecord {
+    /// Throws if one of the members of a request contradicts the value that it can only inherit from this cluster.
+    func checkAgrees(with request: AWSRequest, in members: [String]) throws {
+      let inherited = [
+        "Engine": InstalledEngine.rdsName(of: engine), "EngineVersion": engineVersion, "DatabaseName": databaseName,
+        "DBSubnetGroupName": annotations[attribute: "DBSubnetGroupName"].string ?? request.given("DBSubnetGroupName"),
+      ]
+      for member in members {
+        let actual = inherited[member] ?? nil
+        guard let value = request.given(member), value.lowercased() != actual?.lowercased() else { continue }
+        throw AWSError.rdsCombination(
+          "\(member) must be that of cluster \(identifier), which has \(actual ?? "none"). Correct it or omit it.")
+      }
+    }
+  }
+#endif

@@ -1,0 +1,108 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+
+  /// The members of a request for a cluster or an instance that are only stored and returned.
+  struct StoredSettings: Sendable {
+    /// The members that are returned under the same name.
+    static let plainMembers = [
+      "PreferredBackupWindow", "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "CopyTagsToSnapshot",
+      "NetworkType", "PubliclyAccessible", "EngineLifecycleSupport", "DatabaseInsightsMode", "AvailabilityZones",
+    ]
+    /// The members that would enable a feature that does not exist, with the name of the feature.
+    private static let missingFeatures: KeyValuePairs = [
+      "StorageEncrypted": "Storage encryption", "KmsKeyId": "Storage encryption",
+      "EnableIAMDatabaseAuthentication": "IAM database authentication", "EnableCloudwatchLogsExports": "Log export",
+      "MonitoringInterval": "Enhanced Monitoring", "EnablePerformanceInsights": "Performance Insights",
+    ]
+    private static let choices: KeyValuePairs = [
+      "NetworkType": ["IPV4", "DUAL"], "DatabaseInsightsMode": ["standard"], "EngineMode": ["provisioned"],
+      "StorageType": ["aurora", "aurora-iopt1"],
+      "EngineLifecycleSupport": ["open-source-rds-extended-support", "open-source-rds-extended-support-disabled"],
+    ]
+
+    /// The values by the name of their attribute; `.null` removes an attribute.
+    var values: [String: AWSValue] = [:]
+
+    /// Reads the members of a request, and refuses those that ask for a feature that does not exist.
+    init(_ request: AWSRequest, context: APIContext) throws {
+      try Self.refuseMissingFeatures(request)
+      try Self.checkValues(request)
+      for member in Self.plainMembers + ["VpcSecurityGroupIds"] where request[member] != .null {
+        values[member] = request[member] == "" ? AWSValue.null : request[member]
+      }
+      if let name = request.given("DBSubnetGroupName")?.lowercased() {
+        guard context.hasSubnetGroup(name, region: request.region) else {
+          throw AWSError("DBSubnetGroupNotFoundFault", "Subnet group \(name.prefix(256)) was not found.")
+        }
+        values["DBSubnetGroupName"] = .string(name)
+      }
+    }
+
+    /// Writes the values, unless they promise a protection that the cluster's network does not give.
+    func write(to annotations: inout Annotations, in cluster: ClusterRecord) throws {
+      let hasGroups = values["VpcSecurityGroupIds"]?.list?.isEmpty == false
+      guard cluster.isOnLoopback || (!hasGroups && values["PubliclyAccessible"] != false) else {
+        throw AWSError.rdsCombination(
+          "Other machines can reach this cluster's addresses, and the service has no firewall, so security groups "
+            + "and PubliclyAccessible=false would have no effect. Omit the groups, set PubliclyAccessible to true, "
+            + "and protect the network yourself.")
+      }
+      for (name, value) in values { annotations[attribute: name] = value }
+    }
+
+    private static func refuseMissingFeatures(_ request: AWSRequest) throws {
+      let disabled: [AWSValue] = [.null, false, 0, "", []]
+      for (member, feature) in missingFeatures where !disabled.contains(request[member]) {
+        throw AWSError.rdsCombination("\(feature) is not supported. Omit \(member).")
+      }
+      guard disabled.contains(request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"]) else {
+        throw AWSError.rdsCombination("Log export is not supported. Omit EnableLogTypes.")
+      }
+    }
+
+    private static func checkValues(_ request: AWSRequest) throws {
+      for (member, allowed) in choices {
+        guard let value = request.given(member), !allowed.contains(value) else { continue }
+        throw AWSError.rdsValue(
+          "\(member) \(value.prefix(64)) is not supported. Specify \(allowed.joined(separator: " or ")).")
+      }
+      if let window = request.given("PreferredBackupWindow"),
+        window.wholeMatch(of: /([01][0-9]|2[0-3]):[0-5][0-9]-([01][0-9]|2[0-3]):[0-5][0-9]/) == nil
+      {
+        throw AWSError.rdsValue("PreferredBackupWindow is not valid. Use the form 07:00-09:00.")
+      }
+      if let window = request.given("PreferredMaintenanceWindow") {
+        let ends = window.prefix(32).lowercased().split(separator: "-", omittingEmptySubsequences: false)
+        let time = /(mon|tue|wed|thu|fri|sat|sun):([01][0-9]|2[0-3]):[0-5][0-9]/
+        guard ends.count == 2, ends.allSatisfy({ $0.wholeMatch(of: time) != nil }) else {
+          throw AWSError.rdsValue("PreferredMaintenanceWindow is not valid. Use the form sun:05:00-sun:06:00.")
+        }
+      }
+      let (groups, zones) = (request["VpcSecurityGroupIds"].strings ?? [], request["AvailabilityZones"].strings ?? [])
+      guard groups.count <= 16, groups.allSatisfy({ $0.utf8.count <= 255 }), zones.count <= 3 else {
+        throw AWSError.rdsValue("Specify at most 3 Availability Zones and 16 security groups of up to 255 bytes.")
+      }
+      for zone in zones { _ = try request.zone(named: zone) }
+    }
+  }
+
+  extension AWSRequest {
+    /// Returns a member as text, or nil if it is absent or empty.
+    func given(_ member: String) -> String? { self[member].string.flatMap { $0.isEmpty ? nil : $0 } }
+
+    /// Returns the letter of an Availability Zone of the request's Region.
+    func zone(named name: String) throws -> String {
+      guard let letter = ["a", "b", "c"].first(where: { region + $0 == name }) else {
+        throw AWSError.rdsValue(
+          "The Availability Zone \(name.prefix(64)) does not exist. Specify \(region)a, \(region)b or \(region)c.")
+      }
+      return letter
+    }
+  }
+
+  extension ClusterRecord {
+    /// Whether only programs on this machine can reach the cluster.
+    var isOnLoopback: Bool { writerAddress.hasPrefix("127.") }
+  }
+#endif

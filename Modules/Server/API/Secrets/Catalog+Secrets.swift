@@ -1,0 +1,90 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+  import BorealisSystem
+  import Foundation
+
+  extension Catalog {
+    /// The limits for the secrets of users, which keep the catalog small enough to be rewritten with every change.
+    private static let (maximumSecrets, maximumSecretBytes) = (500, 4 << 20)
+
+    /// The secrets as JSON by Region and name.
+    private var secretDocuments: [String: String] {
+      get { documents["secret"] ?? [:] }
+      set { documents["secret"] = newValue.isEmpty ? nil : newValue }
+    }
+    private static func decode(secret text: String) -> Secret? {
+      (try? JSONDecoder().decode(Secret.self, from: Data(text.utf8))).flatMap { $0.hasExpired ? nil : $0 }
+    }
+
+    func secrets(in region: String) -> [Secret] {
+      secretDocuments.filter { $0.key.hasPrefix("\(region):") }.values.compactMap(Self.decode(secret:))
+    }
+
+    /// Returns the secret with a name, an ARN, or an ARN without its random suffix.
+    func secret(_ id: String, in region: String) -> Secret? {
+      func named(_ name: Substring) -> Secret? { secretDocuments["\(region):\(name)"].flatMap(Self.decode(secret:)) }
+      let prefix = "arn:aws:secretsmanager:\(region):\(APIContext.account):secret:"
+      guard id.hasPrefix(prefix) else { return named(id[...]) }
+      let name = id.dropFirst(prefix.count)
+      if let secret = named(name.dropLast(7)), secret.arn == id { return secret }
+      return named(name)
+    }
+
+    /// Stores a user's secret, and removes the secrets whose recovery window has ended.
+    mutating func put(_ secret: Secret) throws(AWSError) {
+      func size(_ documents: [String: String]) -> Int { documents.values.reduce(0) { $0 + $1.utf8.count } }
+      secretDocuments = secretDocuments.filter { _, text in
+        !text.contains("\"expires\":") || Self.decode(secret: text) != nil
+      }
+      let before = secretDocuments
+      store(secret)
+      let after = secretDocuments
+      guard after.count <= max(Self.maximumSecrets, before.count),
+        secret.deleted != nil || size(after) <= max(Self.maximumSecretBytes, size(before))
+      else {
+        throw AWSError(
+          "LimitExceededException",
+          "The service stores at most \(Self.maximumSecrets) secrets with \(Self.maximumSecretBytes >> 20) MiB in "
+            + "total. Delete a secret with ForceDeleteWithoutRecovery first.")
+      }
+    }
+    mutating func remove(_ secret: Secret) { secretDocuments["\(secret.region):\(secret.name)"] = nil }
+
+    private mutating func store(_ secret: Secret) {
+      var secret = secret
+      secret.changed = SystemClock.wallClock
+      guard let data = try? JSONEncoder().encode(secret) else { preconditionFailure("a secret can always be encoded") }
+      secretDocuments["\(secret.region):\(secret.name)"] = String(decoding: data, as: UTF8.self)
+    }
+
+    // MARK: Master secrets
+
+    private static func masterSecretName(of cluster: ClusterRecord) -> String { "rds!cluster-\(cluster.id)" }
+    private func managedSecret(of cluster: ClusterRecord) -> Secret? {
+      secret(Self.masterSecretName(of: cluster), in: cluster.region)
+    }
+
+    /// Returns the ARN of the secret that holds a cluster's master password, if the service manages that password.
+    func masterSecret(of cluster: ClusterRecord) -> String? { managedSecret(of: cluster)?.arn }
+
+    /// Creates the master secret of a cluster or adds a version to it, and returns its ARN.
+    @discardableResult
+    mutating func putMasterSecret(of cluster: ClusterRecord, password: String) -> String {
+      var secret =
+        managedSecret(of: cluster) ?? Secret(region: cluster.region, name: Self.masterSecretName(of: cluster))
+      let owner = APIContext.arn("cluster", cluster.identifier, region: cluster.region)
+      secret.description = "The secret associated with the primary RDS DB cluster: \(owner)"
+      secret.tags = ["aws:rds:primaryDBClusterArn": owner, "aws:secretsmanager:owningService": "rds"]
+      let value = JSONText.object([("username", .string(cluster.masterUsername)), ("password", .string(password))])
+      // This cannot fail, because the version's ID is new and the secret has only the two standard labels.
+      try? secret.add(Secret.Version(string: value))
+      store(secret)
+      return secret.arn
+    }
+
+    mutating func removeMasterSecret(of cluster: ClusterRecord) {
+      if let secret = managedSecret(of: cluster) { remove(secret) }
+    }
+  }
+#endif

@@ -1,0 +1,51 @@
+import BorealisSystem
+
+/// The file `network.json`, with which `borealis serve` gives each endpoint of a cluster an address of its own.
+///
+/// All endpoints have the same port, as in RDS. The service writes the file, and the cluster only reads it.
+package struct ManagedNetwork: Codable, Equatable, Sendable {
+  /// The last bytes of the addresses of custom endpoints; the writer and reader endpoints have 1 and 2.
+  package static let endpointHosts = 3...7
+  /// The last bytes of the addresses of the instances that users create.
+  package static let instanceHosts = 10...25
+  /// The last bytes of the addresses of the readers that auto scaling adds.
+  package static let scaledHosts = 31...45
+
+  private var format = 1
+  /// The first three bytes of the IPv4 addresses, such as `127.77.1`.
+  package var prefix: String
+  package var port: UInt16
+  /// The last byte of the address of each custom endpoint and instance, by name.
+  package var hosts: [String: Int]
+
+  package init(prefix: String, port: UInt16, hosts: [String: Int]) {
+    (self.prefix, self.port, self.hosts) = (prefix, port, hosts)
+  }
+  private static func path(in directory: String) -> String { directory + "/network.json" }
+
+  /// Returns whether a service manages the directory; blocks.
+  package static func exists(in directory: String) -> Bool { Files.exists(path(in: directory)) }
+  /// Reads the file, or returns nil if no service manages the directory; blocks.
+  package static func load(from directory: String) throws(ControlError) -> ManagedNetwork? {
+    guard let text = Files.text(of: path(in: directory)) else { return nil }
+    return try StoredJSON.decode(text, at: path(in: directory)) as ManagedNetwork
+  }
+  /// Writes the file; durable on return.
+  package func save(in directory: String) throws(SystemError) {
+    try Files.write(StoredJSON.encode(self) + "\n", to: Self.path(in: directory), mode: 0o600)
+  }
+
+  /// Returns the last byte of the address of `cluster`, `reader`, a custom endpoint or an instance.
+  package func host(of name: String) -> Int? {
+    if let host = ["cluster": 1, "reader": 2][name] ?? hosts[name] { return host }
+    guard let number = name.firstMatch(of: /-auto-([0-9]{1,2})$/).flatMap({ Int($0.1) }) else { return nil }
+    let host = Self.scaledHosts.lowerBound + number - 1
+    return Self.scaledHosts.contains(host) ? host : nil
+  }
+  /// Whether only this machine can reach the endpoints.
+  package var isLoopback: Bool { prefix.hasPrefix("127.") }
+  /// All addresses that endpoints can have, which the servers' certificates include.
+  package var addresses: [String] {
+    [1...2, Self.endpointHosts, Self.instanceHosts, Self.scaledHosts].joined().map { "\(prefix).\($0)" }
+  }
+}

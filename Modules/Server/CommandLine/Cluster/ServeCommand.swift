@@ -1,0 +1,184 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisLifecycle
+import BorealisParsing
+import BorealisService
+import BorealisSystem
+import Foundation
+
+#if API
+  import BorealisAPI
+  import BorealisAWSProtocol
+#endif
+
+/// `borealis serve`: runs many clusters behind the RDS API.
+struct ServeCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "serve", abstract: "Serve the RDS API, so that the AWS CLI, boto3 and Terraform manage clusters.",
+    discussion: """
+      The first run writes a random access key to DIRECTORY/credentials, and the settings for the AWS tools to \
+      DIRECTORY/aws-config. Every run prints the environment variables to export, and then the events of its \
+      clusters. Every profile in the credentials file is a valid key, and changes to that file apply immediately.
+
+      Each cluster runs in a process of its own, and keeps running when this command exits. The next run takes \
+      over the running clusters and starts the others.
+
+      Do not use the Region us-east-1 with version 1 of the AWS CLI, which then sends RDS requests to Amazon \
+      unless you specify --endpoint-url.
+
+      Examples:
+        borealis serve /srv/rds
+        borealis serve /srv/rds --listen 0.0.0.0 --tls-certificate api.pem --tls-key api.key
+      """)
+
+  @Argument(help: "The directory for the catalog, the keys and all clusters.") var directory: String
+  @Option(help: "The port of the API, or 0 for any free port.") var port: UInt16 = 7480
+  @Option(
+    help: ArgumentHelp("The IP address of the API. Any but a loopback address requires TLS.", valueName: "address"))
+  var listen = "127.0.0.1"
+  @Option(help: ArgumentHelp("A PEM file with the API's certificate, followed by its chain.", valueName: "file"))
+  var tlsCertificate: String?
+  @Option(help: ArgumentHelp("A PEM file with the private key of the certificate.", valueName: "file"))
+  var tlsKey: String?
+  @Option(
+    help: ArgumentHelp(
+      "The IPv4 network of which each new cluster gets 256 addresses. Default: a part of 127.0.0.0/8.",
+      valueName: "cidr"))
+  var addresses: String?
+  @Option(
+    help: ArgumentHelp(
+      "The memory for all instances together, such as 8GiB. Default: three quarters of the machine's memory.",
+      valueName: "size"))
+  var memory: String?
+  @Option(
+    help: ArgumentHelp(
+      "The backup destination of new clusters: a directory or s3://bucket/prefix. Default: DIRECTORY/backups.",
+      valueName: "destination"))
+  var backupTo: String?
+  @Option(help: ArgumentHelp("The replication policy of new clusters. Default: aurora.", valueName: "policy"))
+  var replication: String?
+  @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
+
+  #if API
+    func run() async throws {
+      let (options, certificate) = (try serviceOptions(), try await certificate())
+      let (stop, start) = (StopSignal(), SystemClock.wallClock)
+      OpenFileLimit.raise()
+      let service = try await LifecycleService(directory: directory, options: options)
+      let server: APIServer
+      do {
+        server = try await APIServer(service: service, address: listen, port: Int(port), certificate: certificate) {
+          LineWriter.errors.add(Self.escaped($0))
+        }
+      } catch {
+        await service.close()
+        throw ControlError(
+          error is SystemError
+            ? "cannot write the files for the AWS tools: \(error)"
+            : "cannot listen on port \(port) of \(listen): \(error); choose another with --port or --listen")
+      }
+      announce(server, service)
+      let printer = Task { await Self.printEvents(of: service, since: start) }
+      await stop.wait()
+      await server.close()
+      if stopClusters { await service.stopClusters() }
+      await service.close()
+      printer.cancel()
+      await printer.value
+      LineWriter.output.add(
+        stopClusters
+          ? "The API and all clusters have stopped."
+          : "The API has stopped, and the clusters keep running. To stop them too, run this command with "
+            + "--stop-clusters and end it.")
+      await LineWriter.errors.finish()
+      await LineWriter.output.finish()
+    }
+
+    private func serviceOptions() throws -> LifecycleService.Options {
+      var options = LifecycleService.Options()
+      options.program = SystemInfo.executable
+      options.addresses = addresses
+      options.backupDestination = backupTo.map { $0.contains("://") || $0 == "none" ? $0 : Self.absolute($0) }
+      if let replication { options.replication = replication }
+      if let memory {
+        guard let bytes = SizeParser.bytes(memory), bytes > 0 else {
+          throw ValidationError("--memory must be a size with a unit, such as 8GiB")
+        }
+        options.memory = ByteCount(bytes)
+      }
+      return options
+    }
+
+    /// Checks the address and the TLS options, and returns the certificate if there is one.
+    private func certificate() async throws -> APICertificate? {
+      guard let isLoopback = AWSServer.isLoopback(listen) else {
+        throw ValidationError("--listen must be an IP address without a port, such as 127.0.0.1 or 0.0.0.0")
+      }
+      guard let tlsCertificate, let tlsKey else {
+        guard tlsCertificate == nil, tlsKey == nil else {
+          throw ValidationError("--tls-certificate and --tls-key must be specified together")
+        }
+        guard isLoopback else {
+          throw ValidationError(
+            "--listen \(listen) requires --tls-certificate and --tls-key, because requests contain passwords")
+        }
+        return nil
+      }
+      let found = await onThread { APICertificate(path: Self.absolute(tlsCertificate), key: Self.absolute(tlsKey)) }
+      guard let found else {
+        throw ControlError(
+          "cannot use \(tlsCertificate) and \(tlsKey) for TLS; they must be readable PEM files with a certificate "
+            + "and its unencrypted private key")
+      }
+      return found
+    }
+
+    private func announce(_ server: APIServer, _ service: LifecycleService) {
+      let exports = server.environment.map { "export \($0.name)=\(ShellWord.quoted($0.value))" }
+      let lines =
+        ["The API accepts requests. To direct the AWS tools to it, run:"] + exports
+        + ["The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))"]
+      LineWriter.output.add(lines.joined(separator: "\n"))
+      LineWriter.errors.add(
+        "warning: do not use the Region us-east-1 with awscli 1, which then sends RDS requests to Amazon unless you "
+          + "specify --endpoint-url")
+      guard geteuid() != 0 else { return }
+      LineWriter.errors.add(
+        "warning: this process is not root, so all clusters share its user ID and are not isolated from each other or "
+          + "from the access keys; run it as root if their users do not trust each other")
+    }
+
+    /// Prints each new event until the task is cancelled.
+    private static func printEvents(of service: LifecycleService, since start: UInt64) async {
+      var (next, isLast) = (start, false)
+      while !isLast {
+        isLast = (try? await Task.sleep(for: .milliseconds(250))) == nil
+        for event in service.events(since: next) {
+          let time = TimestampFormatter.dateAndTime(Int(event.time / 1_000_000_000), offset: 0)
+          LineWriter.output.add(
+            escaped("\(time) UTC \(event.region) \(event.sourceType) \(event.source): \(event.message)"))
+          next = max(next, event.time + 1)
+        }
+      }
+    }
+
+    /// Returns a text as one line, with escape sequences in place of control and formatting characters.
+    private static func escaped(_ text: String) -> String {
+      text.unicodeScalars.map { scalar in
+        switch scalar.properties.generalCategory {
+        case .control, .format, .lineSeparator, .paragraphSeparator: scalar.escaped(asASCII: true)
+        default: String(scalar)
+        }
+      }.joined()
+    }
+
+    private static func absolute(_ path: String) -> String {
+      path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
+    }
+  #else
+    func run() async throws {
+      throw ControlError("this build of borealis does not include the API; build it with `--traits API`")
+    }
+  #endif
+}

@@ -1,0 +1,53 @@
+/// Everything that the users of a `LifecycleService` have requested.
+///
+/// The catalog records the desired state. `LifecycleService.state(of:)` reports how far a cluster has reached it.
+/// All times are in nanoseconds since the Unix epoch, and all identifiers are in lower case.
+public struct Catalog: Codable, Equatable, Sendable {
+  var format = 1
+  /// The clusters of all Regions, in the order of their creation.
+  public internal(set) var clusters: [ClusterRecord] = []
+  /// The snapshots of all Regions, in the order of their creation.
+  public internal(set) var snapshots: [SnapshotRecord] = []
+  /// The parameter groups that users have created.
+  public internal(set) var parameterGroups: [ParameterGroupRecord] = []
+  /// The global clusters.
+  public internal(set) var globalClusters: [GlobalClusterRecord] = []
+  /// The backups of deleted clusters that still exist.
+  var retainedBackups: [RetainedBackup] = []
+  /// The resources that only a front end interprets, such as subnet groups, by kind and key.
+  package var documents: [String: [String: String]] = [:]
+
+  /// Returns the cluster with a resource ID.
+  public func cluster(id: String) -> ClusterRecord? { clusters.first { $0.id == id } }
+
+  /// Changes the cluster with a resource ID, if it exists.
+  package mutating func update(cluster id: String, _ change: (inout ClusterRecord) throws -> Void) rethrows {
+    if let index = clusters.firstIndex(where: { $0.id == id }) { try change(&clusters[index]) }
+  }
+  /// Returns a new resource ID, which begins like `identifier` so that operators recognize it.
+  static func newID(for identifier: String) -> String {
+    let stem = identifier.prefix(16).split(separator: "-").joined(separator: "-")
+    return "\(stem)-\(String(UInt32.random(in: 0x1000_0000...UInt32.max), radix: 16))"
+  }
+}
+
+/// The tags and the settings of a resource that have no effect on it.
+public struct Annotations: Codable, Equatable, Sendable {
+  /// The tags by key.
+  public var tags: [String: String] = [:]
+  /// The settings that a front end stores and returns, as JSON by name.
+  package var attributes: [String: String] = [:]
+
+  /// Creates annotations with tags.
+  public init(tags: [String: String] = [:]) { self.tags = tags }
+}
+
+/// The backup of a deleted cluster, which is removed once it has expired and no snapshot or clone needs it.
+struct RetainedBackup: Codable, Equatable, Sendable {
+  /// The resource ID of the deleted cluster.
+  var cluster: String
+  var location: String
+  /// The location of the backup in which the cluster has a hold, if it was a clone or a restore.
+  var sourceLocation: String?
+  var expires: UInt64
+}

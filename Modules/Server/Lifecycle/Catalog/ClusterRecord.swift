@@ -1,0 +1,196 @@
+public import Borealis
+
+/// The desired state of one cluster.
+public struct ClusterRecord: Codable, Equatable, Sendable {
+  /// The capacity range of the cluster's Serverless v2 instances.
+  public struct ServerlessRange: Codable, Equatable, Sendable {
+    /// The minimum in Aurora capacity units; 0 allows the cluster to pause.
+    public var minimum: Double
+    /// The maximum in Aurora capacity units.
+    public var maximum: Double
+    /// The idle time before a pause, or nil for five minutes.
+    public var secondsUntilPause: Int?
+
+    /// Creates a range.
+    public init(minimum: Double, maximum: Double, secondsUntilPause: Int? = nil) {
+      (self.minimum, self.maximum, self.secondsUntilPause) = (minimum, maximum, secondsUntilPause)
+    }
+  }
+  /// The data with which a restored or cloned cluster begins.
+  struct Origin: Codable, Equatable, Sendable {
+    /// The resource ID of the cluster that wrote the backup, which may have been deleted.
+    var cluster: String
+    var backupLocation: String
+    /// The point to restore; a snapshot is named by its resource ID.
+    var point: PointInTime
+    /// Whether all pages are copied in the background; a clone keeps reading them from the backup.
+    var isCopied: Bool
+  }
+  /// How far the creation of the database has come.
+  enum Phase: String, Codable, Sendable {
+    /// The directory does not have a cluster yet.
+    case new
+    /// The directory has a cluster, which has never been available.
+    case prepared
+    /// The database has been available, so a directory without it is an error.
+    case created
+  }
+  /// The request to delete the cluster.
+  struct Deletion: Codable, Equatable, Sendable {
+    /// The time until which the backup is kept even if nothing depends on it.
+    var backupExpires: UInt64
+  }
+
+  /// The resource ID, which names the cluster's directory and is never reused.
+  public let id: String
+  /// The Region, within which `identifier` is unique.
+  public let region: String
+  /// The name that users have given the cluster.
+  public internal(set) var identifier: String
+  /// The time of the request that created the cluster.
+  public let created: UInt64
+  /// The server that runs the cluster: `postgresql`, `mysql` or `mariadb`.
+  public let engine: String
+  /// The engine version as it was requested.
+  public internal(set) var engineVersion: String
+  /// The first three bytes of the IPv4 addresses of all endpoints, such as `127.77.1`.
+  let network: String
+  /// The port of all endpoints.
+  public internal(set) var port: UInt16
+  /// The location of the cluster's own backup.
+  let backupLocation: String
+  /// The name of the master user.
+  public internal(set) var masterUsername: String
+  /// The name of the database that is created with the cluster.
+  public internal(set) var databaseName: String?
+  /// A password of the master user that the database does not have yet.
+  var pendingPassword: String?
+  /// The instances, in the order of their creation.
+  public internal(set) var instances: [InstanceRecord] = []
+  /// The custom endpoints.
+  public internal(set) var endpoints: [EndpointRecord] = []
+  /// The name of the cluster parameter group, or nil for the default group.
+  public internal(set) var parameterGroup: String?
+  /// The backup retention period in days.
+  public internal(set) var backupRetentionDays = 1
+  /// How far back a backtrack may go, in seconds; 0 disables backtracks.
+  public internal(set) var backtrackWindowSeconds = 0
+  /// Whether storage is billed as I/O-Optimized instead of Standard.
+  public internal(set) var isIOOptimized = false
+  /// The capacity range of the instances of class `db.serverless`.
+  public internal(set) var serverless: ServerlessRange?
+  /// The reader scaler in the form that `BuiltInScalers.readerScaler(named:)` parses.
+  public internal(set) var readerScaling: String?
+  /// Whether a deletion is refused.
+  public internal(set) var hasDeletionProtection = false
+  /// The tags of the cluster.
+  public package(set) var annotations = Annotations()
+  /// The backtracks that were requested, the oldest first.
+  public internal(set) var backtracks: [BacktrackRecord] = []
+
+  var isStopped = false
+  var origin: Origin?
+  var phase = Phase.new
+  /// The time at which the database first had its master user; no earlier time can be restored.
+  var firstAvailable: UInt64?
+  var deletion: Deletion?
+  /// The one-time operations that have not finished, in the order of their requests.
+  var commands: [ClusterCommand] = []
+  /// The cluster's part in replication between Regions, which stays set after it has left its global cluster.
+  var replication: RegionReplication?
+  /// Why the cluster could not be created.
+  var failure: String?
+
+  /// The address of the writer endpoint.
+  public var writerAddress: String { address(ofHost: 1) }
+  /// The address of the reader endpoint.
+  public var readerAddress: String { address(ofHost: 2) }
+  /// Returns the address of a custom endpoint.
+  public func address(of endpoint: EndpointRecord) -> String { address(ofHost: endpoint.host) }
+  func address(ofHost host: Int) -> String { "\(network).\(host)" }
+}
+
+/// The desired state of one instance.
+public struct InstanceRecord: Codable, Equatable, Sendable {
+  /// The class of Serverless v2 instances.
+  public static let serverlessClass = "db.serverless"
+
+  /// The resource ID, which is the instance's name in the cluster's directory.
+  public let id: String
+  /// The name that users have given the instance, which is unique in its Region.
+  public internal(set) var identifier: String
+  /// The time of the request that created the instance.
+  public let created: UInt64
+  /// The last byte of the instance's address, from `ManagedNetwork.instanceHosts`.
+  let host: Int
+  /// The name of an `InstanceClass`, or `serverlessClass`.
+  public internal(set) var instanceClass: String
+  /// The memory in MiB that the instance gets if the service's budget does not allow that of its class.
+  var memoryLimit: Int?
+  /// The promotion tier, from 0 to 15.
+  public internal(set) var promotionTier = 1
+  /// The zone: `a`, `b` or `c`.
+  public internal(set) var zone: String
+  /// The name of the instance parameter group, or nil for the default group.
+  public internal(set) var parameterGroup: String?
+  /// The tags of the instance.
+  public package(set) var annotations = Annotations()
+
+  var hasBeenAvailable = false
+  var isDeleting = false
+}
+
+/// The desired state of one custom endpoint.
+public struct EndpointRecord: Codable, Equatable, Sendable {
+  /// The resource ID, which is the endpoint's name in the cluster's directory.
+  public let id: String
+  /// The name that users have given the endpoint, which is unique in its Region.
+  public let identifier: String
+  /// The last byte of the endpoint's address, from `ManagedNetwork.endpointHosts`.
+  let host: Int
+  /// The roles to which the endpoint routes.
+  public internal(set) var kind: CustomEndpoint.Kind
+  /// The resource IDs of the only members, or nil if all instances but `excludedMembers` are members.
+  public internal(set) var staticMembers: [String]?
+  /// The resource IDs of the instances to which the endpoint does not route.
+  public internal(set) var excludedMembers: [String] = []
+  /// The tags of the endpoint.
+  public package(set) var annotations = Annotations()
+
+  var isDeleting = false
+}
+
+/// A backtrack and its outcome.
+public struct BacktrackRecord: Codable, Equatable, Sendable {
+  /// The progress of a backtrack, in the words of RDS.
+  public enum Status: String, Codable, Sendable { case pending, applying, completed, failed }
+
+  /// The identifier of the backtrack.
+  public let id: String
+  /// The time of the request.
+  public let created: UInt64
+  /// The time to which the cluster is rewound.
+  public let target: UInt64
+  /// The progress.
+  public internal(set) var status = Status.pending
+}
+
+/// An operation that is performed once; instances and clusters are named by their resource IDs.
+enum ClusterCommand: Codable, Equatable, Sendable {
+  case failover(to: String)
+  case reboot(instance: String)
+  /// Performs the entry of `ClusterRecord.backtracks` with this ID.
+  case backtrack(id: String)
+  /// Makes this secondary cluster the primary of its global cluster.
+  case promote(allowsDataLoss: Bool)
+  /// Makes this secondary cluster independent, and then removes it from its global cluster.
+  case detach
+}
+
+/// The settings with which a cluster runs as a Region of a global database.
+struct RegionReplication: Codable, Equatable, Sendable {
+  /// The name in `cluster.json`, which all Regions of a database share: the resource ID of its first cluster.
+  var databaseID: String
+  /// The writer address of the cluster that this one has copied, or nil if it has created the database.
+  var sourceAddress: String?
+}

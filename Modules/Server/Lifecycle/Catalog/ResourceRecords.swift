@@ -1,0 +1,68 @@
+/// A manual snapshot of a cluster.
+public struct SnapshotRecord: Codable, Equatable, Sendable {
+  /// The progress of a snapshot, in the words of RDS.
+  public enum Status: String, Codable, Sendable { case creating, available, deleting, failed }
+
+  /// The resource ID, which is the snapshot's name in the backup.
+  public let id: String
+  /// The Region, within which `identifier` is unique.
+  public let region: String
+  /// The name that users have given the snapshot.
+  public let identifier: String
+  /// The time of the request that created the snapshot.
+  public let created: UInt64
+  /// The cluster as it was at the time of the request, without its instances, endpoints, backtracks and commands.
+  public internal(set) var source: ClusterRecord
+  /// The progress.
+  public internal(set) var status = Status.creating
+  /// The tags of the snapshot.
+  public package(set) var annotations = Annotations()
+
+  /// The resource ID of the snapshot of which this is a copy.
+  var original: String?
+  /// The identifier of the backup history that has the snapshot, once it is available.
+  var history: String?
+  /// Whether the cluster had no database yet, so that a restore creates an empty one from `source`.
+  var isEmpty = false
+}
+
+/// A named set of server parameters.
+public struct ParameterGroupRecord: Codable, Equatable, Sendable {
+  /// What a group is assigned to.
+  public enum Kind: String, Codable, Sendable { case cluster, instance }
+
+  /// The Region, within which `name` is unique for each kind.
+  public let region: String
+  /// What the group is assigned to.
+  public let kind: Kind
+  /// The name of the group.
+  public let name: String
+  /// The family, such as `aurora-postgresql15`.
+  public let family: String
+  /// The user's description.
+  public let description: String
+  /// The values that users have set, by the parameter's name in lower case.
+  public internal(set) var parameters: [String: String] = [:]
+  /// The tags of the group.
+  public package(set) var annotations = Annotations()
+}
+
+/// A database that is replicated between the clusters of several Regions.
+public struct GlobalClusterRecord: Codable, Equatable, Sendable {
+  /// The resource ID.
+  public let id: String
+  /// The name that users have given the global cluster, which is unique in the service.
+  public internal(set) var identifier: String
+  /// The server that runs the members: `postgresql`, `mysql` or `mariadb`.
+  public let engine: String
+  /// The engine version as it was requested.
+  public internal(set) var engineVersion: String
+  /// The name of the database that is created with the first member.
+  public internal(set) var databaseName: String?
+  /// Whether a deletion is refused.
+  public internal(set) var hasDeletionProtection = false
+  /// The resource IDs of the clusters, the primary first.
+  public internal(set) var members: [String] = []
+  /// The tags of the global cluster.
+  public package(set) var annotations = Annotations()
+}

@@ -1,0 +1,105 @@
+public import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// Creates, modifies, snapshots, restores, clones and deletes the clusters in one directory.
+///
+/// A request is validated, stored in the catalog and answered. The service then brings each cluster to the requested
+/// state in the background. Each cluster runs in a `borealis up` process of its own, which keeps running when the
+/// service stops or is killed. The service prints nothing; it reports through `events(since:)`.
+public final class LifecycleService: Sendable {
+  /// The settings of a service.
+  public struct Options: Sendable {
+    /// The path of the `borealis` program, which runs the clusters.
+    public var program = SystemInfo.sibling(named: "borealis")
+    /// The memory that all provisioned instances may use together; instance classes are scaled down to fit.
+    public var memory = ByteCount(SystemInfo.memoryBytes / 4 * 3)
+    /// A directory or `s3://bucket/prefix` for the backups of new clusters, or nil for the folder `backups`.
+    public var backupDestination: String?
+    /// The IPv4 network, of size /24 or larger, of which each new cluster gets 256 addresses.
+    ///
+    /// The default is a /16 network on the loopback interface that is derived from the directory's path.
+    public var addresses: String?
+    /// The replication policy of new clusters.
+    public var replication = "aurora"
+
+    /// Creates the default options.
+    public init() {}
+  }
+
+  /// The absolute path of the service's directory.
+  public let directory: String
+  /// The settings with which the service was opened.
+  public let options: Options
+  let store: CatalogStore
+  let log: EventLog
+  let supervisor: Supervisor
+
+  /// Opens or creates the service in a directory, and takes over the clusters that run there.
+  ///
+  /// - Throws: `.unavailable` if another process has opened the directory or its files cannot be used.
+  public init(directory: String, options: Options = Options()) async throws(LifecycleError) {
+    let layout = try await onThread(throwing: { () throws(LifecycleError) in try ServiceDirectory(directory, options) })
+    (self.directory, self.options) = (layout.path, options)
+    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout) })
+    log = await onThread { EventLog(in: layout.path) }
+    supervisor = Supervisor(layout, options, store, log)
+    await supervisor.start()
+  }
+  /// Stops supervising the clusters, which keep running.
+  public func close() async { await supervisor.stop(withClusters: false) }
+  /// Stops supervising the clusters and ends their processes; the next service starts them again.
+  public func stopClusters() async { await supervisor.stop(withClusters: true) }
+
+  /// The current catalog.
+  public var catalog: Catalog { store.current }
+  /// The path of the CA certificate with which clients verify the servers of all clusters.
+  public var certificateAuthority: String { supervisor.layout.authority }
+  /// Returns the directory of a cluster, on which the `borealis` commands work.
+  public func directory(of cluster: ClusterRecord) -> String { supervisor.layout.directory(of: cluster.id) }
+  /// Returns the state of a cluster from the latest observation, without contacting the cluster.
+  public func state(of cluster: ClusterRecord) -> ClusterState { supervisor.state(of: cluster, in: catalog) }
+  /// Returns the events of the last 14 days that are not older than `time`, the oldest first.
+  public func events(since time: UInt64 = 0) -> [LifecycleEvent] { log.events(since: time) }
+
+  /// Changes the catalog atomically and durably; if `body` throws, nothing is changed.
+  ///
+  /// Changes run one at a time on a thread of their own, so `body` may block briefly and may call `state(of:)`.
+  @discardableResult
+  package func change<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value) async throws
+    -> Value
+  {
+    let value = try await onThread(throwing: { [store] in try store.change(body) })
+    supervisor.catalogChanged()
+    return value
+  }
+  /// Records an event; `sourceType` and `category` are those of `LifecycleEvent`.
+  package func post(_ message: String, category: String, sourceType: String, source: String, region: String) {
+    log.add(
+      LifecycleEvent(
+        time: SystemClock.wallClock, region: region, sourceType: sourceType, source: source, category: category,
+        message: message))
+  }
+  /// Returns a network that no cluster in `catalog` has and in which `port` is free; blocks.
+  func allocateNetwork(port: UInt16, in catalog: Catalog) throws(LifecycleError) -> String {
+    try supervisor.layout.allocateNetwork(port: port, in: catalog)
+  }
+  /// Returns the location for the backup of a new cluster.
+  func backupLocation(ofCluster id: String) -> String { supervisor.layout.backupLocation(of: id) }
+  /// Throws `.invalidValue` unless the backup of a cluster can restore `point`.
+  func checkRestorable(_ point: PointInTime, of cluster: ClusterRecord) async throws(LifecycleError) {
+    let directory = directory(of: cluster)
+    if case .time(let time) = point, time < cluster.firstAvailable ?? .max {
+      throw LifecycleError(
+        .invalidValue, .cluster,
+        "Cluster \(cluster.identifier) had no database at that time. Specify a time after its earliest restorable time."
+      )
+    }
+    do {
+      _ = try await onThread(throwing: { try BackupSource(directory, named: nil, for: point).resolve(point) })
+    } catch {
+      throw LifecycleError(.invalidValue, .cluster, "Cluster \(cluster.identifier) cannot be restored: \(error)")
+    }
+  }
+}

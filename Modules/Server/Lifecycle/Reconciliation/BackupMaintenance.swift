@@ -1,0 +1,128 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// Copies and deletes snapshots, and removes the backups of deleted clusters; all calls block.
+///
+/// This work needs only the backups, so it continues after a cluster has been deleted.
+struct BackupMaintenance {
+  let supervisor: Supervisor
+
+  /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
+  func run() -> [String: String] {
+    var failures: [String: String] = [:]
+    let catalog = supervisor.store.current
+    for snapshot in catalog.snapshots where snapshot.status == .creating || snapshot.status == .deleting {
+      do { try snapshot.status == .creating ? copy(snapshot, catalog) : delete(snapshot, catalog) } catch {
+        failures[snapshot.id] = "\(error)"
+      }
+    }
+    // A clone is removed before its source, which it has a hold on.
+    for backup in catalog.retainedBackups.reversed() {
+      do { try remove(backup, supervisor.store.current) } catch { failures[backup.cluster] = "\(error)" }
+    }
+    return failures
+  }
+
+  private func copy(_ snapshot: SnapshotRecord, _ catalog: Catalog) throws {
+    guard let id = snapshot.original else { return }
+    let original = catalog.snapshots.first { $0.id == id }
+    guard original?.status != .creating else { return }
+    var failure = original == nil || original?.status == .failed ? "the original is not available" : nil
+    if let history = original?.history {
+      do {
+        try BackupSource(snapshot.source.backupLocation, named: history).replaceSnapshot(snapshot.id, at: .snapshot(id))
+      } catch { failure = "\(error)" }
+    }
+    try supervisor.change { catalog in
+      catalog.update(snapshot: snapshot.id) { copy in
+        (copy.history, copy.isEmpty) = (original?.history, original?.isEmpty == true)
+        copy.source.pendingPassword = original?.source.pendingPassword
+        if copy.status == .creating { copy.status = failure == nil ? .available : .failed }
+      }
+    }
+    let message = failure.map { "The copy of the snapshot has failed: \($0)" }
+    supervisor.log.add(message ?? "Manual cluster snapshot copied", failure == nil ? "backup" : "failure", of: snapshot)
+  }
+
+  private func delete(_ snapshot: SnapshotRecord, _ catalog: Catalog) throws {
+    let isRead =
+      catalog.clusters.contains { $0.pendingOrigin?.point == .snapshot(snapshot.id) }
+      || catalog.snapshots.contains { $0.status == .creating && $0.original == snapshot.id }
+    guard !isRead else { return }
+    // An interrupted attempt may have stored the snapshot without recording its history.
+    for source in try BackupSource.existing(at: snapshot.source.backupLocation) {
+      try source.removeSnapshot(snapshot.id)
+    }
+    try supervisor.change { $0.snapshots.removeAll { $0.id == snapshot.id } }
+    supervisor.log.add("Deleted manual snapshot", "deletion", of: snapshot)
+  }
+
+  private func remove(_ backup: RetainedBackup, _ catalog: Catalog) throws {
+    let now = SystemClock.wallClock
+    guard backup.expires <= now, !catalog.snapshots.contains(where: { $0.source.id == backup.cluster }),
+      !catalog.clusters.contains(where: { $0.pendingOrigin?.cluster == backup.cluster })
+    else { return }
+    func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
+    // Operators can also create snapshots and clones with the command line.
+    for source in try BackupSource.existing(at: backup.location) {
+      let summary = try source.summary()
+      guard summary.snapshots.isEmpty, summary.holds.allSatisfy({ isOwn($0) || $0.expires ?? .max < now }) else {
+        return
+      }
+    }
+    for location in [backup.location, backup.sourceLocation].compactMap(\.self) {
+      for source in try BackupSource.existing(at: location) {
+        for name in Set(try source.summary().holds.filter(isOwn).map(\.name)).sorted() {
+          try blocking { try await source.history.release(hold: name, sources: source.places.places) }
+        }
+      }
+    }
+    try BackupSource.removeAll(at: backup.location)
+    try supervisor.change { $0.retainedBackups.removeAll { $0.cluster == backup.cluster } }
+  }
+}
+
+extension Catalog {
+  mutating func update(snapshot id: String, _ change: (inout SnapshotRecord) -> Void) {
+    if let index = snapshots.firstIndex(where: { $0.id == id }) { change(&snapshots[index]) }
+  }
+}
+
+extension BackupSource {
+  /// Opens all backups at a location, which need not exist.
+  fileprivate static func existing(at location: String) throws -> [BackupSource] {
+    guard location.contains("://") || Files.exists(location) else { return [] }
+    let place = try BackupDestination(saved: location)
+    return try blocking { try await BackupHistory.all(in: place) }.map {
+      try BackupSource(location, named: $0.history.identifier)
+    }
+  }
+  /// Deletes everything at a location, beginning with the list of its backups.
+  fileprivate static func removeAll(at location: String) throws {
+    guard location.contains("://") else {
+      for path in [location + "/histories", location] { Files.removeAll(path) }
+      return
+    }
+    let sink = try BackupDestination(saved: location).sink
+    try blocking {
+      for prefix in ["histories/", ""] {
+        while case let objects = try await sink.list(prefix, after: nil, limit: 1000), !objects.isEmpty {
+          for object in objects { try await sink.delete(object.name) }
+        }
+      }
+    }
+  }
+  /// Creates a snapshot in place of what an interrupted attempt has left.
+  func replaceSnapshot(_ name: String, at moment: PointInTime) throws {
+    let point = try resolve(moment)
+    try removeSnapshot(name)
+    try blocking { try await history.makeSnapshot(name, at: point, places) }
+  }
+  func removeSnapshot(_ name: String) throws {
+    do throws(BackupError) {
+      try blocking { () async throws(BackupError) in try await history.deleteSnapshot(name, sources: places.places) }
+    } catch { if error.code != .notFound { throw error } }
+  }
+}

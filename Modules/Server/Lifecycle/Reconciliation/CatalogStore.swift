@@ -1,0 +1,54 @@
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+/// The file `catalog.json` and its contents.
+///
+/// One file holds all resources, so that a request that changes several of them is atomic.
+final class CatalogStore: Sendable {
+  private let path: String
+  private let catalog: Guarded<Catalog>
+  /// Held during a change; readers never wait for the disk.
+  private let isOpen = Guarded(true)
+
+  /// Reads or creates the catalog; blocks.
+  init(_ layout: ServiceDirectory) throws(LifecycleError) {
+    let path = layout.path + "/catalog.json"
+    var found = Catalog()
+    do {
+      if let text = Files.text(of: path, bytesMax: 1 << 30) {
+        found = try StoredJSON.decode(text, at: path, advice: "restore it from a copy; the clusters are not affected")
+      } else if Files.exists(path) || !Files.names(in: layout.path + "/clusters").isEmpty {
+        throw ControlError("cannot read \(path), although the directory has clusters; restore that file")
+      } else {
+        try Self.write(found, to: path)
+      }
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    (self.path, catalog) = (path, Guarded(found))
+  }
+  private static func write(_ catalog: Catalog, to path: String) throws {
+    let encoder = JSONEncoder()
+    encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+    try Files.write(String(decoding: try encoder.encode(catalog), as: UTF8.self) + "\n", to: path, mode: 0o600)
+  }
+
+  var current: Catalog { catalog.withLock { $0 } }
+
+  /// Applies `body` to the catalog, and returns when the result is durable; blocks.
+  func change<Value>(_ body: (inout Catalog) throws -> Value) throws -> Value {
+    try isOpen.withLock { isOpen in
+      guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }
+      let before = current
+      var after = before
+      let value = try body(&after)
+      guard after != before else { return value }
+      do { try Self.write(after, to: path) } catch {
+        throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
+      }
+      catalog.withLock { [after] in $0 = after }
+      return value
+    }
+  }
+  /// Refuses all later changes; blocks.
+  func close() { isOpen.withLock { $0 = false } }
+}

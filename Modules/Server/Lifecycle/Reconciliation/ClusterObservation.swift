@@ -1,0 +1,35 @@
+import Borealis
+import BorealisClusterDirectory
+
+/// What was seen of a cluster's directory and process at one time.
+struct ClusterObservation: Sendable {
+  enum Process: Sendable {
+    /// No process runs the cluster; one that was killed may have left mounts and commits that are not archived.
+    case absent(wasKilled: Bool)
+    /// The process is starting or stopping.
+    case changing
+    /// The process does not respond.
+    case unresponsive
+    case running(ClusterStatus)
+  }
+  var process: Process
+  var file: ClusterFile?
+  var network: ManagedNetwork?
+  /// The instances that have been in the state `failed` for more than a minute.
+  var failedInstances: Set<String> = []
+  /// The restorable times of a cluster that is not running.
+  var storedWindow: ClosedRange<UInt64>?
+  /// The subjects of the steps that have failed several times in a row.
+  var failing: Set<ClusterStep.Subject> = []
+
+  var status: ClusterStatus? { if case .running(let status) = process { status } else { nil } }
+  var isAbsent: Bool { if case .absent = process { true } else { false } }
+  var wasKilled: Bool { if case .absent(true) = process { true } else { false } }
+  var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
+  func instance(_ id: String) -> ClusterStatus.Instance? { status?.instances.first { $0.identifier == id } }
+}
+
+extension ClusterStatus.Instance {
+  /// Whether a client that connects is served, if necessary after the cluster has resumed.
+  var acceptsClients: Bool { state == "available" || state == "paused" }
+}

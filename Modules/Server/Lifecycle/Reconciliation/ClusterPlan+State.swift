@@ -1,0 +1,102 @@
+import Borealis
+import BorealisClusterDirectory
+
+// The state that users see, which follows from the same differences as the steps.
+extension ClusterPlan {
+  var state: ClusterState {
+    let record = target.record
+    var state = ClusterState(status: clusterStatus)
+    state.isApplyingParameters = seen.status != nil && !parameterChanges.isEmpty
+    let writer = target.isSecondary ? nil : target.writer(in: seen.file)
+    state.instances = record.instances.map { instance in
+      let found = seen.instance(instance.id)
+      return ClusterState.Instance(
+        record: instance, status: status(of: instance, state),
+        isWriter: seen.status == nil ? instance.id == writer : found?.role == "writer",
+        address: record.address(ofHost: instance.host), needsReboot: found?.pendingRestart != nil)
+    }
+    state.instances += (seen.status?.instances ?? []).filter { $0.isScaled == true }.compactMap(scaled)
+    for endpoint in record.endpoints { state.endpoints[endpoint.id] = status(of: endpoint) }
+    state.restorableTimes = restorableTimes
+    state.dataBytes = seen.status?.dataBytes
+    return state
+  }
+
+  private var clusterStatus: ClusterState.Status {
+    let record = target.record
+    if record.deletion != nil { return .deleting }
+    if record.failure != nil { return .failed }
+    if record.isStopped { return seen.isAbsent ? .stopped : .stopping }
+    if record.pendingOrigin != nil { return .creating }
+    if record.commands.contains(.detach) { return .modifying }
+    guard target.shouldRun else { return .available }
+    if isProcessFailing { return .failed }
+    // A cluster is available while its first instance is being created, as in RDS.
+    guard target.instances.contains(where: \.hasBeenAvailable) else { return .available }
+    guard let status = seen.status else { return seen.network?.port == record.port ? .starting : .modifying }
+    if status.instances.allSatisfy({ seen.failedInstances.contains($0.identifier) })
+      || status.redundancy?.hasWriteQuorum == false
+    {
+      return .failed
+    }
+    for command in record.commands {
+      switch command {
+      case .failover: return .failingOver
+      case .backtrack: return .backtracking
+      case .promote, .detach: return .modifying
+      case .reboot: continue
+      }
+    }
+    let changes = [(record.pendingPassword != nil, ClusterStep.Subject.masterUser), (hasOtherSettings, .settings)]
+    if changes.contains(where: { $0.0 && seen.failing.contains($0.1) }) { return .failed }
+    return needsRestart || changes.contains(where: \.0) ? .modifying : .available
+  }
+  private var isProcessFailing: Bool {
+    if case .unresponsive = seen.process { return true }
+    if target.record.phase != .created, seen.failing.contains(.masterUser) { return true }
+    return seen.status == nil && !seen.failing.isDisjoint(with: [.start, .directory])
+  }
+
+  private func status(of instance: InstanceRecord, _ cluster: ClusterState) -> ClusterState.Status {
+    if instance.isDeleting { return .deleting }
+    if [.deleting, .stopped, .stopping, .failed].contains(cluster.status) { return cluster.status }
+    if seen.failing.contains(.instance(instance.id)) || seen.failedInstances.contains(instance.id) { return .failed }
+    guard instance.hasBeenAvailable else { return .creating }
+    guard let found = seen.instance(instance.id) else { return .starting }
+    if isModified(instance) || needsRestart { return .modifying }
+    if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }
+    guard cluster.isApplyingParameters else { return .available }
+    return seen.failing.contains(.parameters) ? .incompatibleParameters : .modifying
+  }
+  private func status(of endpoint: EndpointRecord) -> ClusterState.Status {
+    if endpoint.isDeleting { return .deleting }
+    guard target.shouldRun else { return .available }
+    if isProcessFailing || seen.failing.contains(.endpoint(endpoint.id)) { return .failed }
+    guard let status = seen.status else { return .creating }
+    guard case .setEndpoint(_, _, let isNew)? = step(for: endpoint, status) else { return .available }
+    return isNew ? .creating : .modifying
+  }
+  /// Describes a reader that auto scaling has added.
+  private func scaled(_ found: ClusterStatus.Instance) -> ClusterState.Instance? {
+    let (record, writer) = (target.record, target.writer(in: seen.file))
+    guard let host = target.network.host(of: found.identifier),
+      let model = record.instances.first(where: { $0.id == writer })
+    else { return nil }
+    let number = host - ManagedNetwork.scaledHosts.lowerBound + 1
+    var instance = InstanceRecord(
+      id: found.identifier, identifier: "application-autoscaling-\(record.id)-\(number)", created: model.created,
+      host: host, instanceClass: model.instanceClass, zone: found.zone)
+    instance.promotionTier = found.tier
+    return ClusterState.Instance(
+      record: instance, status: found.acceptsClients ? .available : found.state == "leaving" ? .deleting : .creating,
+      isWriter: found.role == "writer", isScaled: true, address: record.address(ofHost: host),
+      needsReboot: found.pendingRestart != nil)
+  }
+  private var restorableTimes: ClosedRange<UInt64>? {
+    let backup = seen.status?.backup
+    guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
+      let latest = backup?.latest ?? seen.storedWindow?.upperBound, max(first, earliest) <= latest
+    else { return nil }
+    return max(first, earliest)...latest
+  }
+}

@@ -1,0 +1,185 @@
+import Borealis
+import BorealisClusterDirectory
+
+/// One action that brings a cluster closer to its target.
+///
+/// A step can be interrupted at any point and then repeated. Resources are named by their IDs.
+enum ClusterStep: Equatable, Sendable {
+  /// What a step is about; the steps of one subject share their delay after a failure.
+  enum Subject: Hashable, Sendable {
+    case directory, start, stop, masterUser, parameters, settings, command
+    case instance(String)
+    case endpoint(String)
+    case snapshot(String)
+  }
+  case prepare, start, stop, kill
+  /// Removes the directory and the record.
+  case destroy
+  case setUpDatabase, setPassword
+  case setParameters([String: String?])
+  case setSettings
+  case addInstance(InstanceRecord)
+  case modifyInstance(InstanceRecord, needsReboot: Bool)
+  case removeInstance(String)
+  /// Records that an instance has become available for the first time.
+  case confirmInstance(String)
+  /// Removes the record of a deleted instance.
+  case forgetInstance(String)
+  case setEndpoint(String, ManagementRequest.EndpointRule, isNew: Bool)
+  case removeEndpoint(String)
+  case forgetEndpoint(String)
+  case snapshot(String)
+  case perform(ClusterCommand)
+  /// Drops a command that needs a running cluster.
+  case abandon(ClusterCommand)
+
+  var subject: Subject {
+    switch self {
+    case .prepare, .destroy: .directory
+    case .start: .start
+    case .stop, .kill: .stop
+    case .setUpDatabase, .setPassword: .masterUser
+    case .setParameters: .parameters
+    case .setSettings: .settings
+    case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
+    case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
+    case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
+    case .snapshot(let id): .snapshot(id)
+    case .perform, .abandon: .command
+    }
+  }
+}
+
+/// Decides what to do next for a cluster, without any I/O.
+struct ClusterPlan {
+  let target: ClusterTarget
+  let seen: ClusterObservation
+  var dependencies = ClusterDependencies()
+
+  private var record: ClusterRecord { target.record }
+
+  /// The steps that are possible now, the most urgent first; the plan is made again after each one.
+  var steps: [ClusterStep] {
+    var steps: [ClusterStep] = []
+    if let command = record.commands.first, !target.shouldRun, command != .detach { steps.append(.abandon(command)) }
+    switch seen.process {
+    case .absent: return steps + stepsWithoutProcess
+    case .changing: return steps + (needsProcess ? [] : [.stop])
+    case .unresponsive: return steps + (target.shouldRun ? [] : [.kill])
+    case .running(let status): return steps + self.steps(for: status)
+    }
+  }
+
+  /// Whether the cluster has to run, for its users or only for a while.
+  private var needsProcess: Bool {
+    if target.shouldRun { return true }
+    guard record.failure == nil else { return false }
+    if record.commands.first == .detach { return record.phase == .created }
+    // A restore has no backup of its own until it has run.
+    let isRead = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies
+    return isRead && record.phase != .created && record.origin != nil
+  }
+
+  private var stepsWithoutProcess: [ClusterStep] {
+    var steps: [ClusterStep] = []
+    let isStartFailing = seen.failing.contains(.start) || seen.failing.contains(.directory)
+    if record.phase == .new {
+      if needsProcess || record.pendingOrigin != nil, dependencies.isSourceReady { steps.append(.prepare) }
+    } else if needsProcess && dependencies.isSourceReady || seen.wasKilled && !isStartFailing {
+      // After a kill, a start removes the mounts and archives the last commits.
+      steps.append(.start)
+    }
+    // A cluster that cannot start must still be possible to delete.
+    let isSettled = steps.isEmpty || isStartFailing
+    if isSettled, !(needsProcess && !isStartFailing) { steps += dependencies.snapshots.map(ClusterStep.snapshot) }
+    if isSettled {
+      steps += record.instances.filter(\.isDeleting).map { .forgetInstance($0.id) }
+      steps += record.endpoints.filter(\.isDeleting).map { .forgetEndpoint($0.id) }
+      if record.commands.first == .detach { steps.append(.perform(.detach)) }
+    }
+    let isNeeded = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies || !record.commands.isEmpty
+    if isSettled, record.deletion != nil, !isNeeded { steps.append(.destroy) }
+    return steps
+  }
+
+  private func steps(for status: ClusterStatus) -> [ClusterStep] {
+    guard record.phase == .created else {
+      // A secondary receives its users from the primary, and is complete once it can be read.
+      let isReady = status.instances.contains(where: \.acceptsClients) && seen.localRegion?.state != "copying"
+      return (isReady ? [.setUpDatabase] : []) + (needsProcess ? [] : [.stop])
+    }
+    let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
+    guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
+    guard target.shouldRun else { return snapshots + [.perform(.detach)] }
+    var steps = record.pendingPassword == nil ? [] : [ClusterStep.setPassword]
+    steps += snapshots
+    let parameters = parameterChanges
+    if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
+    if hasOtherSettings { steps.append(.setSettings) }
+    let (additions, removals) = instanceSteps(status)
+    steps += additions + endpointSteps(status) + removals
+    return steps + record.commands.prefix(1).map(ClusterStep.perform)
+  }
+
+  private func instanceSteps(_ status: ClusterStatus) -> (additions: [ClusterStep], removals: [ClusterStep]) {
+    let wanted = target.instances
+    let additions = wanted.compactMap { instance -> ClusterStep? in
+      guard let found = seen.instance(instance.id) else { return .addInstance(instance) }
+      guard !isModified(instance) else {
+        // A server takes its memory settings when it starts.
+        let size = target.size(of: instance)
+        let isRange = [size, found.size].allSatisfy { $0.hasPrefix("serverless") }
+        return .modifyInstance(instance, needsReboot: size != found.size && !isRange)
+      }
+      return instance.hasBeenAvailable || !found.acceptsClients ? nil : .confirmInstance(instance.id)
+    }
+    let hasSuccessor = wanted.contains { seen.instance($0.id)?.acceptsClients == true }
+    let unwanted = status.instances.filter { found in
+      found.isScaled != true && !wanted.contains { $0.id == found.identifier }
+    }
+    let removable = unwanted.filter { $0.role != "writer" && status.instances.count > 1 || hasSuccessor }
+    let gone = record.instances.filter { $0.isDeleting && seen.instance($0.id) == nil }
+    return (
+      additions, removable.reversed().map { .removeInstance($0.identifier) } + gone.map { .forgetInstance($0.id) }
+    )
+  }
+  private func endpointSteps(_ status: ClusterStatus) -> [ClusterStep] {
+    let unwanted = status.endpoints.filter { found in
+      found.kind != nil && !record.endpoints.contains { $0.id == found.name && !$0.isDeleting }
+    }
+    return unwanted.map { .removeEndpoint($0.name) } + record.endpoints.compactMap { step(for: $0, status) }
+  }
+
+  // MARK: Differences, which also determine the reported state
+
+  /// Whether the process has settings that change only when it starts.
+  var needsRestart: Bool {
+    guard let status = seen.status else { return false }
+    return seen.network?.port != record.port || record.replication != nil && status.regions == nil
+  }
+  var hasOtherSettings: Bool {
+    guard let file = seen.file else { return false }
+    return file.readerScaling != record.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
+      || file.storageTier ?? "standard" != target.storageTier
+  }
+  /// The parameters that differ from the target, with nil for those that are to be reset.
+  var parameterChanges: [String: String?] {
+    guard let wanted = target.parameters, let file = seen.file, case let found = file.parameters ?? [:], found != wanted
+    else { return [:] }
+    let names = Set(wanted.keys).union(found.keys).filter { wanted[$0] != found[$0] }
+    return Dictionary(uniqueKeysWithValues: names.map { ($0, wanted[$0]) })
+  }
+  func isModified(_ instance: InstanceRecord) -> Bool {
+    seen.instance(instance.id).map { $0.size != target.size(of: instance) || $0.tier != instance.promotionTier }
+      ?? false
+  }
+  func step(for endpoint: EndpointRecord, _ status: ClusterStatus) -> ClusterStep? {
+    let found = status.endpoints.first { $0.name == endpoint.id }
+    guard !endpoint.isDeleting else { return found == nil ? .forgetEndpoint(endpoint.id) : nil }
+    let rule = target.rule(of: endpoint, among: status.instances.map(\.identifier))
+    let current = ManagementRequest.EndpointRule(
+      kind: found?.kind, staticMembers: found?.staticMembers?.sorted(),
+      excludedMembers: found?.excludedMembers?.sorted())
+    return current == rule ? nil : .setEndpoint(endpoint.id, rule, isNew: found == nil)
+  }
+}

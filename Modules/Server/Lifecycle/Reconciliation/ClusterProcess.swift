@@ -1,0 +1,136 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisSystem
+import Foundation
+
+/// Blocks until `isDone` returns true, and returns false if that has not happened in time.
+func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
+  let deadline = ContinuousClock.now + .seconds(seconds)
+  while !isDone() {
+    guard .now < deadline else { return false }
+    Thread.sleep(forTimeInterval: 0.05)
+  }
+  return true
+}
+
+/// The `borealis up` process of a cluster's directory, whoever has started it; all calls block.
+struct ClusterProcess: Sendable {
+  /// The time after which a process that does not reply counts as unresponsive.
+  private static let replySeconds = 15
+  let directory: String
+
+  private var logPath: String { directory + "/up.log" }
+  private var pid: Int32? { if case .held(let pid) = ClusterLease.state(of: directory) { pid } else { nil } }
+  var exists: Bool { pid != nil }
+
+  func observe() -> ClusterObservation.Process {
+    switch ClusterLease.state(of: directory) {
+    case .none: return .absent(wasKilled: false)
+    case .left: return .absent(wasKilled: true)
+    case .held: break
+    }
+    let began = ContinuousClock.now
+    var found: ClusterStatus?
+    _ = try? ControlClient(directory: directory, duringStart: false, seconds: Self.replySeconds)
+      .ask(ControlRequest(.status), within: Self.replySeconds) { if case .status(let status) = $0 { found = status } }
+    return found.map { .running($0) } ?? (.now - began >= .seconds(Self.replySeconds - 1) ? .unresponsive : .changing)
+  }
+  func send(_ request: ManagementRequest) throws {
+    try ControlClient(directory: directory).ask(ControlRequest(request))
+  }
+  @discardableResult
+  func perform(_ operation: ManagementOperation) throws -> [String: String] {
+    try ControlClient(directory: directory).perform(operation)
+  }
+
+  /// Runs `body` while no process can start the cluster.
+  func whileAbsent(_ body: () throws -> Void) throws {
+    var lease: ClusterLease?
+    // An observation holds the lock for a moment.
+    for _ in 0..<20 where lease == nil {
+      lease = try ClusterLease.take(directory)
+      if lease == nil { Thread.sleep(forTimeInterval: 0.01) }
+    }
+    guard let lease else { throw ControlError("a process has started to run the cluster in \(directory)") }
+    try withExtendedLifetime(lease, body)
+  }
+
+  /// Starts the process in a session of its own, and waits until it takes requests or `isWanted` returns false.
+  func start(program: String, while isWanted: () -> Bool) throws {
+    rename(logPath, logPath + ".1")
+    let child = try spawn([program, "up", directory, "--existing"])
+    let hasExited = Guarded(false)
+    _ = WorkerThread {
+      while waitpid(child, nil, 0) < 0, errno == EINTR {}
+      hasExited.withLock { $0 = true }
+    }
+    while isWanted(), (try? ControlClient(directory: directory)) == nil {
+      guard !hasExited.withLock({ $0 }) else {
+        let lines = Files.text(of: logPath)?.split(separator: "\n").suffix(6).joined(separator: " ") ?? ""
+        throw ControlError("its process has exited; \(logPath) ends with: \(lines.suffix(1000))")
+      }
+      Thread.sleep(forTimeInterval: 0.05)
+    }
+  }
+  private func spawn(_ arguments: [String]) throws(ControlError) -> pid_t {
+    var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
+    posix_spawn_file_actions_init(&actions)
+    posix_spawnattr_init(&attributes)
+    let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
+    let strings = [arguments, environment].map { $0.map { strdup($0) } + [nil] }
+    defer {
+      posix_spawn_file_actions_destroy(&actions)
+      posix_spawnattr_destroy(&attributes)
+      for string in strings.joined() { free(string) }
+    }
+    posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
+    posix_spawn_file_actions_addopen(&actions, 1, logPath, O_WRONLY | O_CREAT | O_APPEND, 0o600)
+    posix_spawn_file_actions_adddup2(&actions, 1, 2)
+    // A socket that the process inherited would keep the service's port in use after the service has ended.
+    for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > 2 {
+      posix_spawn_file_actions_addclose(&actions, descriptor)
+    }
+    var (all, none) = (sigset_t(), sigset_t())
+    sigfillset(&all)
+    sigemptyset(&none)
+    posix_spawnattr_setsigdefault(&attributes, &all)
+    posix_spawnattr_setsigmask(&attributes, &none)
+    // The C library declares POSIX_SPAWN_SETSID only as a GNU extension.
+    let newSession: Int32 = 0x80
+    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | newSession))
+    var child: pid_t = 0
+    let code = posix_spawn(&child, arguments[0], &actions, &attributes, strings[0], strings[1])
+    guard code == 0 else { throw ControlError("cannot run \(arguments[0]): \(Files.reason(code))") }
+    return child
+  }
+
+  /// Asks the process to stop gracefully, and returns whether it has ended in time.
+  func stop(seconds: Int) -> Bool {
+    _ = try? ControlClient(directory: directory, duringStart: true).ask(
+      ControlRequest(.stop), within: Self.replySeconds)
+    return waitUntil(seconds: seconds) { !exists }
+  }
+  /// Kills the process, which loses no acknowledged commit.
+  func kill() throws(ControlError) {
+    if let pid, pid > 0 { _ = ProcessTree.signal(pid, SIGKILL) }
+    guard waitUntil(seconds: 30, { !exists }) else { throw ControlError("its process has not ended after SIGKILL") }
+  }
+
+  /// Removes a file tree within the directory, after the mounts that a killed process has left there.
+  func remove(_ path: String) throws(ControlError) {
+    for mount in mounts(below: path) {
+      let program = Program(path: "/usr/bin/env", arguments: ["fusermount3", "-u", "-z", mount])
+      _ = try? ChildProcess.run(program, milliseconds: 10_000, failing: SystemError.self)
+    }
+    if let mount = mounts(below: path).first { throw ControlError("\(mount) is still mounted; unmount it") }
+    Files.removeAll(path)
+    guard !Files.exists(path) else { throw ControlError("\(path) could not be removed; check its permissions") }
+  }
+  private func mounts(below path: String) -> [String] {
+    let prefix = URL(fileURLWithPath: path).resolvingSymlinksInPath().path + "/"
+    let lines = Files.text(of: "/proc/self/mounts", bytesMax: 64 << 20)?.split(separator: "\n") ?? []
+    return lines.compactMap { $0.split(separator: " ").dropFirst().first?.replacingOccurrences(of: "\\040", with: " ") }
+      .filter { $0.hasPrefix(prefix) }
+  }
+}

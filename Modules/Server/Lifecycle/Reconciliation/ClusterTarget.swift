@@ -1,0 +1,137 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+
+/// The settings that the catalog asks of one cluster, in the terms of its directory.
+struct ClusterTarget: Equatable, Sendable {
+  let record: ClusterRecord
+  /// The server parameters, or nil for a secondary cluster, which receives those of its primary.
+  let parameters: [String: String]?
+
+  init(_ record: ClusterRecord, in catalog: Catalog) {
+    self.record = record
+    let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
+    // A copy must not act on behalf of its source, for example by consuming its subscriptions.
+    let defaults = record.origin == nil ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
+    let isSecondary = global.map { $0.members.first != record.id } ?? false
+    parameters = isSecondary ? nil : defaults.merging(catalog.parameters(of: record)) { $1 }
+  }
+
+  /// The instances that are not being deleted.
+  var instances: [InstanceRecord] { record.instances.filter { !$0.isDeleting } }
+  /// Whether users expect the cluster to accept connections.
+  var shouldRun: Bool {
+    !record.isStopped && record.deletion == nil && record.failure == nil && record.instances.contains { !$0.isDeleting }
+  }
+  var isSecondary: Bool { parameters == nil }
+  /// The name in `cluster.json`.
+  var name: String { record.replication?.databaseID ?? record.id }
+  var storageTier: String { record.isIOOptimized ? "io-optimized" : "standard" }
+
+  var network: ManagedNetwork {
+    let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
+    return ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { first, _ in first })
+  }
+  /// The Region settings of `cluster.json`; the Regions of a service always connect through the loopback interface.
+  var region: ClusterFile.Region? {
+    func address(_ host: String) -> String {
+      "127.\(host.split(separator: ".").dropFirst().prefix(2).joined(separator: ".")).250:7500"
+    }
+    return record.replication.map {
+      ClusterFile.Region(name: record.region, listen: address(record.network), follow: $0.sourceAddress.map(address))
+    }
+  }
+
+  /// Returns the size of an instance as a cluster's status reports it.
+  func size(of instance: InstanceRecord) -> String {
+    if instance.instanceClass == InstanceRecord.serverlessClass, let range = record.serverless {
+      func text(_ acu: Double) -> String { acu == acu.rounded() ? "\(Int(acu))" : "\(acu)" }
+      let pause = range.minimum == 0 ? " pause \(range.secondsUntilPause ?? 300)" : ""
+      return "serverless \(text(range.minimum))-\(text(range.maximum))\(pause)"
+    }
+    guard let limit = instance.memoryLimit else { return instance.instanceClass }
+    return "\(limit) MiB, \(InstanceClass.named(instance.instanceClass)?.processors ?? 1) processors"
+  }
+  /// Returns the members of a custom endpoint, as far as they are among the instances in `present`.
+  func rule(of endpoint: EndpointRecord, among present: [String]) -> ManagementRequest.EndpointRule {
+    let only = endpoint.staticMembers?.filter(present.contains).sorted()
+    return ManagementRequest.EndpointRule(
+      kind: endpoint.kind, staticMembers: only,
+      excludedMembers: only == nil ? endpoint.excludedMembers.filter(present.contains).sorted() : nil)
+  }
+
+  /// Returns the `cluster.json` of a cluster that has not started yet.
+  func newFile(replication: String) -> ClusterFile {
+    var file = ClusterFile(identifier: name, readers: 0, size: InstanceClass.localSmall.name)
+    (file.engine, file.replication, file.isBegun) = (record.engine, replication, true)
+    (file.superuser, file.database) =
+      record.engine == "postgresql" ? ("rdsadmin", nil) : (record.masterUsername, record.databaseName)
+    return applied(to: file)
+  }
+  /// Returns the `cluster.json` for the next start.
+  ///
+  /// Without instances, the cluster runs only to recover or to be backed up, and keeps those of `old`.
+  func applied(to old: ClusterFile) -> ClusterFile {
+    var file = old
+    let wanted = instances
+    if let template = old.instances.first, !wanted.isEmpty {
+      let writer = writer(in: old)
+      file.instances = wanted.map { instance in
+        var entry = template
+        (entry.identifier, entry.role) = (instance.id, instance.id == writer ? .writer : .reader)
+        (entry.size, entry.tier, entry.zone) = (size(of: instance), instance.promotionTier, instance.zone)
+        return entry
+      }
+    }
+    // The endpoints are added once the cluster runs.
+    file.endpoints.removeAll { known in
+      !record.endpoints.contains { $0.id == known.name }
+        || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])
+    }
+    (file.backupTo, file.backupDays) = (record.backupLocation, record.backupRetentionDays)
+    (file.storageTier, file.readerScaling) = (storageTier, shouldRun ? record.readerScaling : nil)
+    if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
+    file.region = old.region ?? region
+    return file
+  }
+  /// Returns the instance that is the writer at the next start.
+  func writer(in file: ClusterFile?) -> String? {
+    let (last, wanted) = (file?.instances.first { $0.role == .writer }?.identifier, instances)
+    return (wanted.first { $0.id == last } ?? wanted.first)?.id
+  }
+}
+
+/// What other resources in the catalog need of a cluster, and what it needs of them.
+struct ClusterDependencies: Equatable, Sendable {
+  /// The resource IDs of the snapshots that are to be taken of the cluster.
+  var snapshots: [String] = []
+  /// Whether another cluster is about to be restored, cloned or replicated from it.
+  var hasPendingCopies = false
+  /// Whether the cluster or snapshot from which this one gets its data can be read yet.
+  var isSourceReady = true
+
+  init() {}
+  /// Derives the dependencies; `isRegionRunning` tells whether the cluster with a resource ID accepts secondaries.
+  init(of record: ClusterRecord, in catalog: Catalog, isRegionRunning: (String) -> Bool) {
+    snapshots = catalog.snapshots.filter { $0.status == .creating && $0.original == nil && $0.source.id == record.id }
+      .map(\.id)
+    hasPendingCopies = catalog.clusters.contains { $0.sourceCluster == record.id }
+    guard record.phase != .created else { return }
+    if case .snapshot(let id)? = record.origin?.point {
+      isSourceReady = catalog.snapshots.first { $0.id == id }?.status != .creating
+    } else if let source = record.sourceCluster.flatMap(catalog.cluster(id:)) {
+      isSourceReady = source.phase == .created || source.failure != nil
+    } else if record.replication?.sourceAddress != nil {
+      isSourceReady = catalog.globalCluster(of: record)?.members.first.map(isRegionRunning) ?? false
+    }
+  }
+}
+
+extension ClusterRecord {
+  /// The origin of a restore or a clone whose directory has yet to be created.
+  var pendingOrigin: Origin? { phase == .new && failure == nil && deletion == nil ? origin : nil }
+  /// The resource ID of the cluster whose directory a restore or a clone has yet to read.
+  fileprivate var sourceCluster: String? {
+    if case .snapshot? = pendingOrigin?.point { nil } else { pendingOrigin?.cluster }
+  }
+}

@@ -1,0 +1,174 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// Observes one cluster and performs its steps, one at a time, on a thread of its own.
+final class ClusterWorker: Sendable {
+  /// The consecutive failures of one subject.
+  private struct Failures {
+    /// The number of attempts after which a failure is reported in the status, or is final.
+    static let limit = 4
+    var count = 0
+    var nextAttempt = ContinuousClock.now
+    var message = ""
+  }
+  private struct State {
+    var seen: ClusterObservation?
+    var seenAt = ContinuousClock.now
+    var failures: [ClusterStep.Subject: Failures] = [:]
+    var failedSince: [String: ContinuousClock.Instant] = [:]
+    var lastEvent: UInt64
+    var window: (times: ClosedRange<UInt64>?, until: ContinuousClock.Instant)?
+  }
+  /// The events of a cluster that are recorded although they are not warnings, with their categories.
+  private static let categories = [
+    "failoverCompleted": "failover", "paused": "serverless", "resumed": "serverless", "readersScaled": "notification",
+    "backtracked": "backtrack", "parametersChanged": "configuration change",
+  ]
+
+  private let id: String
+  private let supervisor: Supervisor
+  private let process: ClusterProcess
+  private let state: Guarded<State>
+  /// Held during an observation, so that an older one is never stored last.
+  private let observing = Guarded(())
+  private let signal = ThreadSignal()
+
+  init(_ record: ClusterRecord, _ supervisor: Supervisor) {
+    (id, self.supervisor) = (record.id, supervisor)
+    process = ClusterProcess(directory: supervisor.layout.directory(of: record.id))
+    state = Guarded(State(lastEvent: supervisor.log.lastTime(of: record)))
+  }
+
+  /// The latest observation, or nil before the first one.
+  var observation: ClusterObservation? {
+    state.withLock { state in
+      var seen = state.seen
+      seen?.failing = Set(state.failures.filter { $0.value.count >= Failures.limit }.keys)
+      if seen?.status != nil, .now - state.seenAt > .seconds(60) { seen?.process = .unresponsive }
+      return seen
+    }
+  }
+  /// Makes the worker look at the catalog.
+  func wake() { signal.raise() }
+
+  /// Runs until the cluster has been deleted or the service stops.
+  func run() {
+    var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
+    while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
+      let target = ClusterTarget(record, in: catalog)
+      let dependencies = ClusterDependencies(of: record, in: catalog, isRegionRunning: supervisor.isRegionRunning)
+      if let last, last.target == target, last.dependencies == dependencies, .now < last.until,
+        observation?.isAbsent != process.exists
+      {
+        _ = signal.wait(milliseconds: UInt64(max(1, min(2000, (last.until - .now) / .milliseconds(1)))))
+        continue
+      }
+      observe(record)
+      guard let seen = observation else { continue }
+      let plan = ClusterPlan(target: target, seen: seen, dependencies: dependencies)
+      last = performStep(of: plan) ? nil : (target, dependencies, .now + pause(after: plan))
+    }
+  }
+  /// Returns the time until the next observation of a cluster for which no step is due.
+  private func pause(after plan: ClusterPlan) -> Duration {
+    let state = plan.state
+    let statuses = [state.status] + state.instances.map(\.status)
+    if !plan.steps.isEmpty || statuses.contains(where: \.isTransitional) { return .milliseconds(250) }
+    return plan.seen.isAbsent || plan.seen.status?.isPaused == true ? .seconds(20) : .seconds(2)
+  }
+
+  /// Performs the first step that is not waiting after a failure, and returns whether there was one.
+  private func performStep(of plan: ClusterPlan) -> Bool {
+    let steps = plan.steps
+    let step = state.withLock { state in
+      // A start that has failed stays known, so that the plan does not ask for it again.
+      let isStartKept = plan.seen.wasKilled && !plan.target.shouldRun
+      state.failures = state.failures.filter { subject, _ in
+        steps.contains { $0.subject == subject } || subject == .start && isStartKept
+      }
+      return steps.first { state.failures[$0.subject].map { $0.nextAttempt <= .now } ?? true }
+    }
+    guard let step else { return false }
+    let (record, runner) = (plan.target.record, StepRunner(plan: plan, supervisor: supervisor))
+    // The status stays current during a long step.
+    let done = ThreadSignal()
+    _ = WorkerThread { [self] in while !done.wait(milliseconds: 1000) { observe(record) } }
+    defer { done.raise() }
+    do {
+      try runner.run(step)
+      state.withLock { $0.failures[step.subject] = nil }
+    } catch { note(error, of: step, runner) }
+    return true
+  }
+  private func note(_ error: any Error, of step: ClusterStep, _ runner: StepRunner) {
+    guard !supervisor.isStopped else { return }
+    let (count, isNews) = state.withLock { state in
+      var failures = state.failures[step.subject] ?? Failures()
+      failures.count += 1
+      failures.nextAttempt = .now + .seconds(min(60, 1 << min(6, failures.count - 1)))
+      let isNews = failures.message != "\(error)" && failures.count <= Failures.limit
+      failures.message = "\(error)"
+      state.failures[step.subject] = failures
+      return (failures.count, isNews)
+    }
+    if isNews { runner.post("\(step.subject.title) has failed: \(error)", "failure") }
+    if count >= Failures.limit { try? runner.giveUp(step, error) }
+  }
+
+  // MARK: Observations
+
+  private func observe(_ record: ClusterRecord) {
+    observing.withLock { _ in
+      var seen = ClusterObservation(process: process.observe())
+      seen.file = try? ClusterFile.load(from: process.directory)
+      seen.network = try? ManagedNetwork.load(from: process.directory)
+      seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)
+      let failed = (seen.status?.instances ?? []).filter { $0.state == "failed" }.map(\.identifier)
+      state.withLock { [seen] state in
+        state.failedSince = Dictionary(failed.map { ($0, state.failedSince[$0] ?? .now) }) { first, _ in first }
+        (state.seen, state.seenAt) = (seen, .now)
+        state.seen?.failedInstances = Set(state.failedSince.filter { .now - $0.value > .seconds(60) }.keys)
+      }
+      if seen.status != nil { importEvents(of: record) }
+    }
+  }
+  private func storedWindow(isNeeded: Bool) -> ClosedRange<UInt64>? {
+    if isNeeded, let known = state.withLock({ $0.window }), .now < known.until { return known.times }
+    let window = isNeeded ? try? BackupSource(process.directory, named: nil).summary().windows.last : nil
+    let times = window.map { $0.from.time...max($0.from.time, $0.to.time) }
+    state.withLock { $0.window = isNeeded ? (times, .now + .seconds(300)) : nil }
+    return times
+  }
+  private func importEvents(of record: ClusterRecord) {
+    let after = state.withLock { $0.lastEvent }
+    guard let events = try? ManagedEvents(process.perform(ManagedOperation.events(after: after))) else { return }
+    for entry in events.entries {
+      state.withLock { $0.lastEvent = max($0.lastEvent, entry.time) }
+      guard let category = Self.categories[entry.name] ?? (entry.level == "info" ? nil : "failure") else { continue }
+      supervisor.log.add(entry.text, category, of: record, time: entry.time)
+    }
+  }
+}
+
+extension ClusterRecord {
+  fileprivate var isInUse: Bool { deletion != nil || !isStopped && instances.contains { !$0.isDeleting } }
+}
+
+extension ClusterStep.Subject {
+  fileprivate var title: String {
+    switch self {
+    case .directory: "The creation or removal of the cluster's directory"
+    case .start: "The start of the cluster"
+    case .stop: "The shutdown of the cluster"
+    case .masterUser: "The setup of the master user"
+    case .parameters: "The change of the parameters"
+    case .settings: "The modification of the cluster"
+    case .command: "An operation"
+    case .instance(let id): "The change of instance \(id)"
+    case .endpoint(let id): "The change of endpoint \(id)"
+    case .snapshot(let id): "The snapshot \(id)"
+    }
+  }
+}

@@ -1,0 +1,57 @@
+import BorealisSystem
+import Foundation
+
+/// The events of the last 14 days, in memory and in the file `events.log`.
+///
+/// The file is not flushed, and an event that cannot be written is kept only in memory.
+final class EventLog: Sendable {
+  private static let retention: UInt64 = 14 * 86_400 * 1_000_000_000
+  private static let (countMax, bytesMax) = (50_000, 8 << 20)
+
+  private let path: String
+  private let kept: Guarded<[LifecycleEvent]>
+
+  /// Reads the events of earlier processes; blocks.
+  init(in directory: String) {
+    let (path, decoder) = (directory + "/events.log", JSONDecoder())
+    let lines = [path + ".1", path].flatMap { Files.bytes(of: $0, bytesMax: 2 * Self.bytesMax).split(separator: 10) }
+    let found = lines.suffix(Self.countMax).compactMap { try? decoder.decode(LifecycleEvent.self, from: Data($0)) }
+    (self.path, kept) = (path, Guarded(found.sorted { $0.time < $1.time }))
+  }
+
+  func add(_ event: LifecycleEvent) {
+    let line = String(decoding: (try? JSONEncoder().encode(event)) ?? Data(), as: UTF8.self)
+    kept.withLock { events in
+      events.insert(event, at: events.lastIndex { $0.time <= event.time }.map { $0 + 1 } ?? 0)
+      if events.count > Self.countMax { events.removeFirst(Self.countMax / 10) }
+      Files.append(line, to: path, bytesMax: Self.bytesMax)
+    }
+  }
+  /// Adds an event of a cluster, or of one of its instances.
+  func add(
+    _ message: String, _ category: String, of cluster: ClusterRecord, instance: String? = nil,
+    time: UInt64 = SystemClock.wallClock
+  ) {
+    let name = cluster.instances.first { $0.id == instance }?.identifier
+    let text = cluster.instances.reduce(message) { $0.replacingOccurrences(of: $1.id, with: $1.identifier) }
+    add(
+      LifecycleEvent(
+        time: time, region: cluster.region, sourceType: name == nil ? "db-cluster" : "db-instance",
+        source: name ?? cluster.identifier, category: category, message: text))
+  }
+  func add(_ message: String, _ category: String, of snapshot: SnapshotRecord) {
+    add(
+      LifecycleEvent(
+        time: SystemClock.wallClock, region: snapshot.region, sourceType: "db-cluster-snapshot",
+        source: snapshot.identifier, category: category, message: message))
+  }
+
+  func events(since time: UInt64) -> [LifecycleEvent] {
+    let oldest = max(time, SystemClock.wallClock - Self.retention)
+    return kept.withLock { events in Array(events[(events.lastIndex { $0.time < oldest }.map { $0 + 1 } ?? 0)...]) }
+  }
+  /// Returns the time of the last event of a cluster, or 0.
+  func lastTime(of cluster: ClusterRecord) -> UInt64 {
+    kept.withLock { $0.last { $0.source == cluster.identifier && $0.region == cluster.region }?.time ?? 0 }
+  }
+}

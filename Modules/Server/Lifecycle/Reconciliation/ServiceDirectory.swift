@@ -1,0 +1,139 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisSystem
+import Foundation
+
+/// The directory of a service, which one process at a time may open; all calls block.
+///
+///     catalog.json      the desired state
+///     events.log        the events, one JSON object on each line
+///     ca.crt            the certificate authority of all clusters; its key is in authority/
+///     clusters/ID/      the directory of each cluster
+///     backups/ID/       the backup of each cluster, unless another destination is configured
+final class ServiceDirectory: Sendable {
+  /// The absolute path.
+  let path: String
+  private let backups: String
+  /// The first address of the pool of networks, and the number of /24 networks in it.
+  private let pool: (first: UInt32, count: UInt32)
+  private let lock: Guarded<Int32>
+
+  init(_ given: String, _ options: LifecycleService.Options) throws(LifecycleError) {
+    do {
+      let absolute = URL(fileURLWithPath: given).standardizedFileURL.path
+      try Self.check(absolute, options)
+      pool = try Self.pool(options.addresses, for: absolute)
+      backups =
+        try options.backupDestination.map {
+          $0.contains("://") ? try BackupDestination(written: $0).location : URL(fileURLWithPath: $0).standardized.path
+        } ?? absolute + "/backups"
+      path = absolute
+      lock = Guarded(try Self.open(absolute))
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+  }
+  deinit { unlock() }
+
+  private static func check(_ path: String, _ options: LifecycleService.Options) throws(ControlError) {
+    // The longest resource ID has 25 characters, and the path of a Unix socket has at most 107 bytes.
+    let longest = 107 - ClusterDirectory.socketPath(in: "/clusters/").utf8.count - 25
+    guard path.utf8.count <= longest else {
+      throw ControlError("the path \(path) is too long for the clusters' Unix sockets; use at most \(longest) bytes")
+    }
+    guard !Files.exists(ClusterFile.path(in: path)) else {
+      throw ControlError("\(path) is the directory of a single cluster; specify another directory for the service")
+    }
+    guard BuiltInPolicies.named(options.replication) != nil else {
+      let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
+      throw ControlError("unknown replication policy '\(options.replication)'; valid values are \(known)")
+    }
+    guard Files.isExecutable(options.program) else {
+      throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
+    }
+  }
+  /// Creates and locks the directory, and returns the descriptor of the lock.
+  private static func open(_ path: String) throws -> Int32 {
+    try ClusterDirectory.prepare(path)
+    let lock = Foundation.open(path + "/serve.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard lock >= 0 else { throw ControlError("cannot write \(path)/serve.lock: \(Files.reason())") }
+    do {
+      // A process that was just killed keeps its lock for a moment.
+      guard waitUntil(seconds: 2, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
+        throw ControlError("another process serves \(path); stop it first")
+      }
+      try Files.makeDirectory(path + "/clusters", mode: 0o711)
+      try Files.makeDirectory(path + "/authority", mode: 0o700)
+      let made = try ServerCertificates.makeAuthority(in: path + "/authority", cluster: "service")
+      if let text = Files.text(of: made), text != Files.text(of: path + "/ca.crt") {
+        try Files.write(text, to: path + "/ca.crt", mode: 0o644)
+      }
+    } catch {
+      close(lock)
+      throw error
+    }
+    return lock
+  }
+  /// Lets another service open the directory.
+  func unlock() {
+    lock.withLock { descriptor in
+      if descriptor >= 0 { close(descriptor) }
+      descriptor = -1
+    }
+  }
+
+  var authority: String { path + "/ca.crt" }
+  func directory(of cluster: String) -> String { "\(path)/clusters/\(cluster)" }
+  func backupLocation(of cluster: String) -> String {
+    // The location of a bucket can end with options.
+    let address = backups.prefix { $0 != "?" || !backups.contains("://") }
+    return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)
+  }
+  /// Gives a cluster the service's certificate authority, unless it has one.
+  func installAuthority(in secrets: String) throws {
+    guard !Files.exists(secrets + "/ca.crt") else { return }
+    try Files.makeDirectory(secrets, mode: 0o711)
+    for (name, mode) in [("ca.key", mode_t(0o600)), ("ca.crt", 0o644)] {
+      guard let text = Files.text(of: "\(path)/authority/\(name)") else {
+        throw ControlError("cannot read \(path)/authority/\(name); restore that file")
+      }
+      try Files.write(text, to: "\(secrets)/\(name)", mode: mode)
+    }
+  }
+
+  // MARK: Addresses
+
+  private static func pool(_ text: String?, for path: String) throws(ControlError) -> (UInt32, UInt32) {
+    guard let text else {
+      // FNV-1a, so that the services of one machine seldom have the same network.
+      let hash = path.utf8.reduce(UInt32(2_166_136_261)) { ($0 ^ UInt32($1)) &* 16_777_619 }
+      return (127 << 24 | (1 + hash % 254) << 16, 256)
+    }
+    let parts = text.split(separator: "/").map(String.init)
+    var address = in_addr()
+    guard parts.count == 2, inet_pton(AF_INET, parts[0], &address) == 1, let bits = UInt32(parts[1]),
+      (8...24).contains(bits)
+    else { throw ControlError("'\(text)' is not an IPv4 network of size /8 to /24; use a form such as 10.88.0.0/16") }
+    return (UInt32(bigEndian: address.s_addr) & ~(UInt32.max >> bits), 1 << (24 - bits))
+  }
+  /// Returns the first three bytes of a network that no cluster has, and in which `port` is free.
+  func allocateNetwork(port: UInt16, in catalog: Catalog) throws(LifecycleError) -> String {
+    let taken = Set(catalog.clusters.map(\.network) + ["127.0.0"])
+    // A random start keeps the clients of a deleted cluster from reaching the next one that is created.
+    let start = UInt32.random(in: 0..<pool.count)
+    let unused = (0..<pool.count).lazy.map { [pool] index in
+      let address = pool.first + ((start + index) % pool.count) * 256
+      return "\(address >> 24).\(address >> 16 & 255).\(address >> 8 & 255)"
+    }.filter { !taken.contains($0) }
+    guard let first = unused.first else {
+      throw LifecycleError(
+        .quotaExceeded, .cluster, "All networks of the service are in use. Delete a cluster, or widen --addresses.")
+    }
+    guard let free = unused.prefix(16).first(where: { ListeningAddress.isFree($0 + ".1", port) }) else {
+      throw LifecycleError(
+        .invalidValue, .cluster,
+        "The cluster cannot listen on \(first).1:\(port). Either a program uses that port on all addresses, or the "
+          + "address does not belong to this machine. Specify another port, or stop that program.")
+    }
+    return free
+  }
+}

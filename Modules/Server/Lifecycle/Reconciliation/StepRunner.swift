@@ -1,0 +1,188 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// Carries out the steps of one plan, and records their results in the catalog and as events; all calls block.
+struct StepRunner {
+  let plan: ClusterPlan
+  let supervisor: Supervisor
+
+  var target: ClusterTarget { plan.target }
+  var record: ClusterRecord { target.record }
+  var directory: String { supervisor.layout.directory(of: record.id) }
+  var process: ClusterProcess { ClusterProcess(directory: directory) }
+
+  func run(_ step: ClusterStep) throws {
+    switch step {
+    case .prepare: try prepare()
+    case .start: try start()
+    case .stop: if process.stop(seconds: 10), record.isStopped { post("DB cluster stopped", "notification") }
+    case .kill: try process.kill()
+    case .destroy: try destroy()
+    case .setUpDatabase, .setPassword: try setUpMasterUser()
+    case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
+    case .setSettings:
+      try process.perform(
+        ManagedOperation.settings(
+          readerScaling: record.readerScaling, backupDays: record.backupRetentionDays,
+          isIOOptimized: record.isIOOptimized))
+    case .addInstance(let instance):
+      try target.network.save(in: directory)
+      try process.send(
+        .addReader(
+          name: instance.id, size: target.size(of: instance), tier: instance.promotionTier, zone: instance.zone))
+    case .modifyInstance(let instance, let needsReboot):
+      let reboot = ClusterCommand.reboot(instance: instance.id)
+      if needsReboot { try update { if !$0.commands.contains(reboot) { $0.commands.append(reboot) } } }
+      try process.send(.modifyInstance(instance.id, size: target.size(of: instance), tier: instance.promotionTier))
+      post("Finished applying the modification of the DB instance", "configuration change", instance: instance.id)
+    case .removeInstance(let id): try process.send(.removeInstance(id))
+    case .confirmInstance(let id):
+      try update {
+        for i in $0.instances.indices where $0.instances[i].id == id { $0.instances[i].hasBeenAvailable = true }
+      }
+      post("DB instance created", "creation", instance: id)
+    case .forgetInstance(let id):
+      if let file = plan.seen.file { try process.remove("\(file.serverFolder(in: directory))/\(id)") }
+      try update { $0.instances.removeAll { $0.id == id } }
+      post("DB instance deleted", "deletion", instance: id)
+    case .setEndpoint(let id, let rule, let isNew):
+      if isNew { try target.network.save(in: directory) }
+      try process.send(isNew ? .addEndpoint(id, rule, port: nil) : .modifyEndpoint(id, rule))
+    case .removeEndpoint(let id): try process.send(.removeEndpoint(id))
+    case .forgetEndpoint(let id): try update { $0.endpoints.removeAll { $0.id == id } }
+    case .snapshot(let id): try takeSnapshot(id)
+    case .perform(let command): try perform(command)
+    case .abandon(let command): try finish(command, failure: "the cluster is not running")
+    }
+  }
+
+  /// Records the failure of a step that has failed several times, if it is not to be tried forever.
+  func giveUp(_ step: ClusterStep, _ error: any Error) throws {
+    switch step {
+    case .prepare where record.origin != nil: try update { $0.failure = "\(error)" }
+    case .snapshot(let id):
+      try supervisor.change { catalog in
+        catalog.update(snapshot: id) { if $0.status == .creating { $0.status = .failed } }
+        // The data must not be deleted without its final snapshot.
+        catalog.update(cluster: record.id) { $0.deletion = nil }
+      }
+      if record.deletion != nil { post("The DB cluster was not deleted, because its snapshot has failed", "failure") }
+    case .perform(let command): try finish(command, failure: "\(error)")
+    default: break
+    }
+  }
+
+  func update(_ change: (inout ClusterRecord) -> Void) throws {
+    try supervisor.change { $0.update(cluster: record.id, change) }
+  }
+  func post(_ message: String, _ category: String, instance: String? = nil) {
+    supervisor.log.add(message, category, of: record, instance: instance)
+  }
+
+  // MARK: The directory and the process
+
+  private func prepare() throws {
+    if try ClusterFile.load(from: directory) == nil {
+      let file = target.newFile(replication: supervisor.options.replication)
+      if let origin = record.origin {
+        let source = try backup(of: origin)
+        _ = try source.makeCluster(file, in: directory, at: source.resolve(origin.point), isCopied: origin.isCopied)
+        post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation")
+      } else {
+        try ClusterDirectory.prepare(directory)
+        try file.save(in: directory)
+      }
+      try Files.syncDirectory(of: directory)
+    }
+    try update { $0.phase = .prepared }
+  }
+  private func backup(of origin: ClusterRecord.Origin) throws -> BackupSource {
+    guard case .snapshot(let id) = origin.point else {
+      return try BackupSource(supervisor.layout.directory(of: origin.cluster), named: nil, for: origin.point)
+    }
+    let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
+    return try BackupSource(origin.backupLocation, named: history)
+  }
+
+  private func start() throws {
+    guard let old = try ClusterFile.load(from: directory) else {
+      throw ControlError("\(ClusterFile.path(in: directory)) is missing; restore it, or delete the cluster")
+    }
+    if plan.seen.wasKilled { post("The cluster's process has ended unexpectedly, and is started again", "recovery") }
+    try process.whileAbsent {
+      let file = target.applied(to: old)
+      let secrets = file.serverFolder(in: directory) + "/secrets"
+      // A restored master user keeps its password, which the service does not know.
+      if record.origin != nil, file.superuser == record.masterUsername, !Files.exists(secrets + "/ca.crt") {
+        try Files.makeDirectory(secrets, mode: 0o711)
+        try Files.write("", to: "\(secrets)/\(ServerSecrets.unknownMark)", mode: 0o600)
+      }
+      try supervisor.layout.installAuthority(in: secrets)
+      try target.network.save(in: directory)
+      if file != old { try file.save(in: directory) }
+    }
+    try process.start(program: supervisor.options.program) { [wasRequested = target.shouldRun] in
+      let catalog = supervisor.store.current
+      let isRequested = catalog.cluster(id: record.id).map { ClusterTarget($0, in: catalog).shouldRun } ?? false
+      return !supervisor.isStopped && (isRequested || !wasRequested)
+    }
+    if target.shouldRun, record.phase == .created { post("DB cluster started", "notification") }
+  }
+
+  private func setUpMasterUser() throws {
+    let (isFirst, password) = (record.phase != .created, record.pendingPassword)
+    if !target.isSecondary {
+      let database = isFirst && record.origin == nil ? record.databaseName : nil
+      try process.perform(
+        ManagedOperation.masterUser(name: record.masterUsername, password: password, database: database))
+    }
+    try update { current in
+      if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }
+      // The password may have been changed again in the meantime.
+      if current.pendingPassword == password { current.pendingPassword = nil }
+    }
+    if !isFirst { post("Reset master credentials", "configuration change") }
+  }
+
+  func removeDirectory() throws {
+    guard Files.exists(directory) else { return }
+    // Without this file, a process that is just starting fails.
+    try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
+    try process.remove(directory)
+  }
+  private func destroy() throws {
+    try removeDirectory()
+    try supervisor.change { catalog in
+      catalog.clusters.removeAll { $0.id == record.id }
+      catalog.retainedBackups.append(
+        RetainedBackup(
+          cluster: record.id, location: record.backupLocation, sourceLocation: record.origin?.backupLocation,
+          expires: record.deletion?.backupExpires ?? 0))
+    }
+    post("DB cluster deleted", "deletion")
+  }
+
+  private func takeSnapshot(_ id: String) throws {
+    var history: String?
+    if record.phase == .created || record.origin != nil {
+      let source = try BackupSource(directory, named: nil, for: .latest)
+      try source.replaceSnapshot(id, at: .latest)
+      history = source.history.identifier
+    }
+    try supervisor.change { catalog in
+      catalog.update(snapshot: id) { snapshot in
+        (snapshot.history, snapshot.isEmpty) = (history, history == nil)
+        if history != nil, record.pendingPassword == nil { snapshot.source.pendingPassword = nil }
+        if snapshot.status == .creating { snapshot.status = .available }
+      }
+    }
+    if let snapshot = supervisor.store.current.snapshots.first(where: { $0.id == id }) {
+      supervisor.log.add("Manual cluster snapshot created", "backup", of: snapshot)
+    } else if history != nil {
+      // The snapshot was deleted while it was being taken.
+      try BackupSource(directory, named: nil).removeSnapshot(id)
+    }
+  }
+}

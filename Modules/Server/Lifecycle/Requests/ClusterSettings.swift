@@ -1,0 +1,123 @@
+import Borealis
+import BorealisSystem
+
+/// The settings of a cluster that can be chosen at its creation and changed later.
+///
+/// A nil value selects the default for a new cluster, and keeps the current value for an existing one.
+public struct ClusterSettings: Sendable {
+  /// The engine version, which must belong to an installed major version and cannot leave that of the data.
+  public var engineVersion: String?
+  /// The port of all endpoints, from 1150 to 65535; a change restarts the cluster.
+  public var port: Int?
+  /// The name of the cluster parameter group.
+  public var parameterGroup: String?
+  /// The backup retention period, from 1 to 35 days.
+  public var backupRetentionDays: Int?
+  /// How far back a backtrack may go: at most 72 hours and the retention period, or 0 to disable backtracks.
+  public var backtrackWindowSeconds: Int?
+  /// Whether storage is billed as I/O-Optimized instead of Standard.
+  public var isIOOptimized: Bool?
+  /// The capacity range of the instances of class `db.serverless`.
+  public var serverless: ClusterRecord.ServerlessRange?
+  /// Whether a deletion is refused.
+  public var hasDeletionProtection: Bool?
+  /// The tags, which replace all existing ones.
+  public var tags: [String: String]?
+  /// A front end's own edit, which is part of the same atomic change and receives the changed cluster.
+  package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
+
+  /// Creates settings.
+  public init(
+    engineVersion: String? = nil, port: Int? = nil, parameterGroup: String? = nil, backupRetentionDays: Int? = nil,
+    backtrackWindowSeconds: Int? = nil, isIOOptimized: Bool? = nil, serverless: ClusterRecord.ServerlessRange? = nil,
+    hasDeletionProtection: Bool? = nil, tags: [String: String]? = nil
+  ) {
+    (self.engineVersion, self.port, self.parameterGroup) = (engineVersion, port, parameterGroup)
+    (self.backupRetentionDays, self.backtrackWindowSeconds) = (backupRetentionDays, backtrackWindowSeconds)
+    (self.isIOOptimized, self.serverless) = (isIOOptimized, serverless)
+    (self.hasDeletionProtection, self.tags) = (hasDeletionProtection, tags)
+  }
+
+  /// Returns the requested port, if there is one.
+  func checkedPort() throws(LifecycleError) -> UInt16? {
+    guard let port else { return nil }
+    try Catalog.check(port, in: 1150...65535, as: "The port")
+    return UInt16(port)
+  }
+
+  /// Validates the settings and writes them to a cluster; blocks.
+  func apply(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+    if let engineVersion, engineVersion != cluster.engineVersion {
+      try Self.check(version: engineVersion, of: cluster)
+      cluster.engineVersion = engineVersion
+    }
+    if let port = try checkedPort(), port != cluster.port {
+      try Self.check(port: port, of: cluster, in: catalog)
+      cluster.port = port
+    }
+    if let parameterGroup {
+      cluster.parameterGroup = try catalog.checkParameterGroup(
+        parameterGroup, kind: .cluster, region: cluster.region, engine: cluster.engine)
+      try catalog.checkParameters(of: cluster)
+    }
+    if let serverless { cluster.serverless = try Self.checked(serverless) }
+    cluster.backupRetentionDays = backupRetentionDays ?? cluster.backupRetentionDays
+    cluster.backtrackWindowSeconds = backtrackWindowSeconds ?? cluster.backtrackWindowSeconds
+    cluster.isIOOptimized = isIOOptimized ?? cluster.isIOOptimized
+    cluster.hasDeletionProtection = hasDeletionProtection ?? cluster.hasDeletionProtection
+    cluster.annotations.tags = tags ?? cluster.annotations.tags
+    try Catalog.check(cluster.backupRetentionDays, in: 1...35, as: "The backup retention period in days")
+    try Catalog.check(
+      cluster.backtrackWindowSeconds, in: 0...min(3, cluster.backupRetentionDays) * 86_400,
+      as: "The backtrack window in seconds, which is limited to 72 hours and to the backup retention period,")
+    try cluster.checkReplication()
+  }
+
+  private static func check(version: String, of cluster: ClusterRecord) throws(LifecycleError) {
+    let name = InstalledEngine.rdsName(of: cluster.engine)
+    let requested = try InstalledEngine.find(rdsEngine: name, version: version)
+    let current = try InstalledEngine.find(rdsEngine: name, version: cluster.engineVersion)
+    guard requested.engine == cluster.engine, requested.family == current.family else {
+      throw LifecycleError(
+        .invalidCombination, .cluster,
+        "Version \(cluster.engineVersion) cannot be changed to \(version), because major version upgrades are not "
+          + "supported. Create a new cluster and copy the data into it.")
+    }
+  }
+
+  private static func check(port: UInt16, of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+    try catalog.checkIsAlone(cluster, toDo: "change its port")
+    guard ListeningAddress.isFree(cluster.writerAddress, port) else {
+      throw LifecycleError(
+        .invalidValue, .cluster, "Another program listens on \(cluster.writerAddress):\(port). Choose another port.")
+    }
+  }
+
+  private static func checked(_ range: ClusterRecord.ServerlessRange) throws(LifecycleError)
+    -> ClusterRecord.ServerlessRange
+  {
+    let isInSteps = [range.minimum, range.maximum].allSatisfy { (0...256).contains($0) && ($0 * 2).rounded() == $0 * 2 }
+    guard isInSteps, range.minimum <= range.maximum, range.maximum > 0 else {
+      throw LifecycleError(
+        .invalidValue, .cluster,
+        "The capacity range \(range.minimum) to \(range.maximum) is not valid. Specify multiples of 0.5 from 0 to "
+          + "256, with a maximum that is at least 0.5 and not below the minimum.")
+    }
+    if let seconds = range.secondsUntilPause {
+      try Catalog.check(seconds, in: 1...86_400, as: "The number of seconds until a pause")
+    }
+    // Only a cluster with a minimum of 0 pauses. Clients repeat the old delay when they raise the minimum.
+    return range.minimum == 0 ? range : .init(minimum: range.minimum, maximum: range.maximum)
+  }
+}
+
+extension ClusterRecord {
+  /// Throws if the cluster is replicated between Regions and has settings that replication does not allow.
+  func checkReplication() throws(LifecycleError) {
+    guard replication != nil, backtrackWindowSeconds > 0 || serverless?.minimum == 0 else { return }
+    throw LifecycleError(
+      .invalidCombination, .cluster,
+      "Cluster \(identifier) is set up for replication between Regions, so it cannot backtrack or pause. Specify a "
+        + "backtrack window of 0 and a minimum capacity of at least 0.5.")
+  }
+}

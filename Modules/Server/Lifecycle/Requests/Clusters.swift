@@ -1,0 +1,241 @@
+import Borealis
+import BorealisSystem
+
+extension LifecycleService {
+  /// Creates a cluster without instances; its database starts when the first instance is added.
+  ///
+  /// - Parameters:
+  ///   - identifier: The name of the cluster.
+  ///   - region: The Region, which is a namespace for identifiers.
+  ///   - engine: `aurora-postgresql` or `aurora-mysql`.
+  ///   - masterUsername: The name of the master user; nil only for a secondary cluster of a global cluster.
+  ///   - password: The master user's password; nil only for a secondary cluster.
+  ///   - databaseName: The name of a database to create.
+  ///   - globalCluster: The identifier of a global cluster to join.
+  ///   - settings: The settings that differ from the defaults.
+  @discardableResult
+  public func createCluster(
+    _ identifier: String, in region: String, engine: String, masterUsername: String?, password: String?,
+    databaseName: String? = nil, globalCluster: String? = nil, settings: ClusterSettings = ClusterSettings()
+  ) async throws(LifecycleError) -> ClusterRecord {
+    let global = catalog.globalClusters.first { $0.identifier == globalCluster?.lowercased() }
+    let globalVersion = global.flatMap { InstalledEngine.rdsName(of: $0.engine) == engine ? $0.engineVersion : nil }
+    let version = settings.engineVersion ?? globalVersion
+    let installed = try await onThread(throwing: { () throws(LifecycleError) in
+      try InstalledEngine.find(rdsEngine: engine, version: version)
+    })
+    if let masterUsername { try Catalog.check(masterUsername: masterUsername, engine: installed.engine) }
+    if let password { try Catalog.check(password: password, engine: installed.engine) }
+    if let databaseName { try Catalog.check(databaseName: databaseName, engine: installed.engine) }
+    let cluster = try await submit { [self] catalog in
+      var cluster = try newCluster(
+        identifier, in: region, engine: installed.engine, version: version ?? installed.version,
+        port: settings.checkedPort() ?? installed.defaultPort, catalog: catalog)
+      cluster.masterUsername = masterUsername ?? ""
+      (cluster.pendingPassword, cluster.databaseName) = (password, databaseName)
+      try settings.apply(to: &cluster, in: catalog)
+      if let globalCluster { try catalog.join(&cluster, toGlobalCluster: globalCluster) }
+      try cluster.checkReplication()
+      if catalog.isSecondaryCluster(cluster) {
+        guard password == nil, masterUsername ?? cluster.masterUsername == cluster.masterUsername else {
+          throw LifecycleError(
+            .invalidCombination, .cluster,
+            "A secondary cluster has the users of its primary cluster. Omit the master user name and password.")
+        }
+      } else if masterUsername == nil || password == nil {
+        throw LifecycleError(.invalidValue, .cluster, "A new cluster needs a master user name and a password.")
+      }
+      return try catalog.store(cluster, then: settings.edit)
+    }
+    post(
+      "DB cluster created. Engine version \(cluster.engineVersion) is served by \(installed.server).",
+      category: "creation", sourceType: "db-cluster", source: cluster.identifier, region: region)
+    return cluster
+  }
+
+  /// Changes the name, the master password or the settings of a cluster.
+  @discardableResult
+  public func modifyCluster(
+    _ cluster: ClusterRecord, identifier: String? = nil, password: String? = nil,
+    settings: ClusterSettings = ClusterSettings()
+  ) async throws(LifecycleError) -> ClusterRecord {
+    try await submit { catalog in
+      var cluster = try catalog.changeable(cluster)
+      if let identifier, identifier.lowercased() != cluster.identifier {
+        cluster.identifier = try catalog.unusedClusterIdentifier(identifier, in: cluster.region)
+      }
+      if let password {
+        try Catalog.check(password: password, engine: cluster.engine)
+        try catalog.checkIsWritable(cluster, toDo: "change the master password")
+        cluster.pendingPassword = password
+      }
+      try settings.apply(to: &cluster, in: catalog)
+      return try catalog.store(cluster, then: settings.edit)
+    }
+  }
+
+  /// Deletes a cluster whose instances have been deleted or are being deleted.
+  ///
+  /// - Parameters:
+  ///   - cluster: The cluster.
+  ///   - finalSnapshot: The identifier of a snapshot to take first.
+  ///   - backupRetention: How long to keep the backup; snapshots and clones keep what they need in any case.
+  @discardableResult
+  public func deleteCluster(
+    _ cluster: ClusterRecord, finalSnapshot: String? = nil, backupRetention: Duration = .seconds(86_400)
+  ) async throws(LifecycleError) -> ClusterRecord {
+    try await deleteCluster(cluster, finalSnapshot: finalSnapshot, snapshotTags: [:], backupRetention: backupRetention)
+    {
+      _, _ in
+    }
+  }
+
+  /// Deletes a cluster, and makes a front end's own edit in the same atomic change.
+  package func deleteCluster(
+    _ cluster: ClusterRecord, finalSnapshot: String?, snapshotTags: [String: String], backupRetention: Duration,
+    edit: @escaping @Sendable (inout Catalog, ClusterRecord) throws -> Void
+  ) async throws(LifecycleError) -> ClusterRecord {
+    try await submit { catalog in
+      var cluster = try catalog.changeable(cluster)
+      guard !cluster.hasDeletionProtection else {
+        throw LifecycleError(
+          .invalidCombination, .cluster,
+          "Cluster \(cluster.identifier) is protected. To delete it, disable deletion protection and try again.")
+      }
+      try catalog.checkIsAlone(cluster, toDo: "be deleted")
+      if let instance = cluster.instances.first(where: { !$0.isDeleting }) {
+        throw cluster.stateError("still has the instance \(instance.identifier). Delete its instances first.")
+      }
+      if let finalSnapshot {
+        _ = try catalog.addSnapshot(finalSnapshot, of: cluster, annotations: Annotations(tags: snapshotTags))
+      }
+      for index in catalog.globalClusters.indices {
+        catalog.globalClusters[index].members.removeAll { $0 == cluster.id }
+      }
+      let seconds = UInt64(min(max(0, backupRetention.components.seconds), Int64(Int32.max)))
+      cluster.deletion = .init(backupExpires: SystemClock.wallClock + seconds * 1_000_000_000)
+      return try catalog.store(cluster, then: edit)
+    }
+  }
+
+  /// Waits until a cluster, its instances, its endpoints and its snapshots have no change in progress.
+  ///
+  /// - Returns: The state, whose status may be `.failed`, or nil once the cluster has been deleted.
+  /// - Throws: `CancellationError` if the task is canceled.
+  @discardableResult
+  public func waitUntilSettled(_ cluster: ClusterRecord) async throws -> ClusterState? {
+    while true {
+      let catalog = catalog
+      guard let current = catalog.cluster(id: cluster.id) else { return nil }
+      let state = state(of: current)
+      let statuses = [state.status] + state.instances.map(\.status) + state.endpoints.values
+      let hasSnapshotInProgress = catalog.snapshots.contains {
+        $0.source.id == cluster.id && ($0.status == .creating || $0.status == .deleting)
+      }
+      if !statuses.contains(where: \.isTransitional), !hasSnapshotInProgress { return state }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  /// Changes the catalog like `change`, and reports every failure as a `LifecycleError`.
+  func submit<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value)
+    async throws(LifecycleError) -> Value
+  {
+    do { return try await change(body) } catch {
+      throw error as? LifecycleError ?? LifecycleError(.unavailable, nil, "The request was not stored: \(error)")
+    }
+  }
+
+  /// Returns the record of a cluster that has no master user and is not in the catalog yet; blocks.
+  func newCluster(
+    _ identifier: String, in region: String, engine: String, version: String, port: UInt16, catalog: Catalog
+  ) throws(LifecycleError) -> ClusterRecord {
+    let identifier = try catalog.unusedClusterIdentifier(identifier, in: region)
+    let quota = 250
+    guard catalog.clusters.count < quota else {
+      throw LifecycleError(.quotaExceeded, .cluster, "A service can have \(quota) clusters. Delete one first.")
+    }
+    let id = Catalog.newID(for: identifier)
+    return ClusterRecord(
+      id: id, region: region, identifier: identifier, created: SystemClock.wallClock, engine: engine,
+      engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,
+      backupLocation: backupLocation(ofCluster: id), masterUsername: "")
+  }
+}
+
+extension Catalog {
+  /// Returns the cluster with an identifier, in upper or lower case.
+  public func cluster(_ identifier: String, in region: String) throws(LifecycleError) -> ClusterRecord {
+    let identifier = identifier.lowercased()
+    guard let cluster = clusters.first(where: { $0.identifier == identifier && $0.region == region }) else {
+      throw LifecycleError(.notFound, .cluster, "Cluster \(identifier.prefix(64)) was not found in \(region).")
+    }
+    return cluster
+  }
+
+  /// Returns the current record of a cluster, unless it has been deleted or is being deleted.
+  func changeable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
+    guard let current = self.cluster(id: cluster.id) else {
+      throw LifecycleError(.notFound, .cluster, "Cluster \(cluster.identifier) has been deleted.")
+    }
+    guard current.deletion == nil else { throw current.stateError("is already being deleted.") }
+    return current
+  }
+
+  /// Returns the current record of a cluster, unless it is being deleted, is stopped or has failed.
+  func started(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
+    let current = try changeable(cluster)
+    try current.checkHasNotFailed()
+    guard !current.isStopped else { throw current.stateError("is stopped. Start it first.") }
+    return current
+  }
+
+  /// Returns whether the cluster is a member of a global cluster other than the primary.
+  func isSecondaryCluster(_ cluster: ClusterRecord) -> Bool {
+    globalCluster(of: cluster).map { $0.members.first != cluster.id } ?? false
+  }
+
+  /// Throws if the cluster is a secondary cluster; `action` follows "cannot" in the message.
+  func checkIsWritable(_ cluster: ClusterRecord, toDo action: String) throws(LifecycleError) {
+    guard isSecondaryCluster(cluster) else { return }
+    throw cluster.stateError("is a secondary cluster, so it cannot \(action). Use the primary cluster.")
+  }
+
+  /// Throws if the cluster shares a global cluster with other clusters; `action` follows "cannot" in the message.
+  func checkIsAlone(_ cluster: ClusterRecord, toDo action: String) throws(LifecycleError) {
+    guard let global = globalCluster(of: cluster), global.members.count > 1 else { return }
+    throw cluster.stateError(
+      "is a part of a global cluster with other members, so it cannot \(action). Remove the secondary clusters from "
+        + "\(global.identifier) first.")
+  }
+
+  /// Adds or replaces a cluster, runs a front end's edit, and returns the resulting record.
+  mutating func store(
+    _ cluster: ClusterRecord, then edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)? = nil
+  ) throws -> ClusterRecord {
+    if self.cluster(id: cluster.id) == nil { clusters.append(cluster) }
+    update(cluster: cluster.id) { $0 = cluster }
+    try edit?(&self, cluster)
+    return self.cluster(id: cluster.id) ?? cluster
+  }
+
+  fileprivate func unusedClusterIdentifier(_ identifier: String, in region: String) throws(LifecycleError) -> String {
+    let identifier = try Self.check(identifier: identifier, of: .cluster)
+    guard (try? cluster(identifier, in: region)) == nil else {
+      throw LifecycleError(.alreadyExists, .cluster, "Cluster \(identifier) already exists. Choose another identifier.")
+    }
+    return identifier
+  }
+}
+
+extension ClusterRecord {
+  /// Returns an `.invalidState` error whose message continues after the cluster's name.
+  func stateError(_ predicate: String) -> LifecycleError {
+    LifecycleError(.invalidState, .cluster, "Cluster \(identifier) \(predicate)")
+  }
+
+  /// Throws if the cluster could not be created.
+  func checkHasNotFailed() throws(LifecycleError) {
+    if let failure { throw stateError("could not be created, and can only be deleted. The reason was: \(failure)") }
+  }
+}

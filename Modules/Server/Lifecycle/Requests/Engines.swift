@@ -1,0 +1,98 @@
+import BorealisMySQL
+import BorealisPostgreSQL
+
+/// An engine version that clusters can use, with the installed server that runs it.
+public struct InstalledEngine: Equatable, Sendable {
+  enum Installation: Equatable, Sendable {
+    case postgreSQL(PostgreSQLInstallation)
+    #if MySQL
+      case mySQL(MySQLInstallation)
+    #endif
+  }
+
+  /// The server: `postgresql`, `mysql` or `mariadb`.
+  public let engine: String
+  /// The version in the form of RDS, such as `15.14` or `8.0.mysql_aurora.3.04.2`.
+  public let version: String
+  /// The major version in the form of RDS, such as `15` or `8.0`.
+  public let majorVersion: String
+  /// A description of the installed program.
+  public let server: String
+  let installation: Installation
+
+  /// The family of parameter groups, such as `aurora-postgresql15`.
+  public var family: String { Self.rdsName(of: engine) + majorVersion }
+  /// The port of a cluster for which none is specified.
+  public var defaultPort: UInt16 { engine == "postgresql" ? 5432 : 3306 }
+
+  /// Returns the name by which RDS knows the engine that a server runs.
+  public static func rdsName(of engine: String) -> String {
+    engine == "postgresql" ? "aurora-postgresql" : "aurora-mysql"
+  }
+
+  /// The available engine versions, with the default version of each engine first.
+  ///
+  /// The first use blocks while the servers report their versions.
+  public static var all: [InstalledEngine] {
+    ["aurora-postgresql", "aurora-mysql"].flatMap { (try? versions(of: $0)) ?? [] }
+  }
+
+  /// Returns the engine with the major version of `version`, or the default version if that is nil; may block.
+  public static func find(rdsEngine: String, version: String?) throws(LifecycleError) -> InstalledEngine {
+    let versions = try versions(of: rdsEngine.lowercased())
+    let found = versions.first { engine in
+      guard let version else { return true }
+      return (version + ".").hasPrefix(engine.majorVersion + ".")
+        && version.wholeMatch(of: /[0-9]{1,2}(\.[0-9]{1,3}){0,2}(\.mysql_aurora(\.[0-9]{1,3}){1,4})?/) != nil
+    }
+    guard let found else {
+      throw LifecycleError(
+        .invalidValue, nil,
+        "Cannot find version \(version ?? "") for \(rdsEngine), because no such server is installed; use "
+          + versions.map(\.version).joined(separator: " or ") + ".")
+    }
+    return found
+  }
+
+  /// Returns the engine of a parameter group family; may block.
+  public static func find(family: String) throws(LifecycleError) -> InstalledEngine {
+    let all = all
+    guard let found = all.first(where: { $0.family == family.lowercased() }) else {
+      throw LifecycleError(
+        .invalidValue, nil,
+        "No server is installed for the parameter group family \(family); the available families are: "
+          + all.map(\.family).joined(separator: ", ") + ".")
+    }
+    return found
+  }
+
+  private static func versions(of rdsEngine: String) throws(LifecycleError) -> [InstalledEngine] {
+    guard ["aurora-postgresql", "aurora-mysql"].contains(rdsEngine) else {
+      throw LifecycleError(
+        .invalidValue, nil, "The engine '\(rdsEngine)' is not supported; use aurora-postgresql or aurora-mysql.")
+    }
+    do {
+      guard rdsEngine == "aurora-postgresql" else { return try mySQLVersions() }
+      let found = try PostgreSQLInstallation.find()
+      return [
+        InstalledEngine(
+          engine: "postgresql", version: found.fullVersion, majorVersion: "\(found.version)",
+          server: found.description, installation: .postgreSQL(found))
+      ]
+    } catch { throw LifecycleError(.invalidValue, nil, "The engine \(rdsEngine) is not available: \(error).") }
+  }
+
+  private static func mySQLVersions() throws(ServerError) -> [InstalledEngine] {
+    #if MySQL
+      let found: MySQLInstallation
+      do { found = try MySQLInstallation.find(.mysql) } catch { found = try MySQLInstallation.find(.mariadb) }
+      return [("8.0", "3.04.2"), ("8.4", "8.4.0")].map { major, release in
+        InstalledEngine(
+          engine: found.flavor.name, version: "\(major).mysql_aurora.\(release)", majorVersion: major,
+          server: found.description, installation: .mySQL(found))
+      }
+    #else
+      throw ServerError(.notInstalled, "MySQL", "this program was built without it; build it with the trait MySQL")
+    #endif
+  }
+}

@@ -1,0 +1,242 @@
+/// A switchover or failover of a global cluster that has not finished.
+public struct PendingPromotion: Equatable, Sendable {
+  /// The resource ID of the cluster that becomes the primary.
+  public let cluster: String
+  /// Whether this is a failover, which does not wait for the commits of the current primary.
+  public let allowsDataLoss: Bool
+}
+
+extension Catalog {
+  /// Returns the global cluster with an identifier.
+  public func globalCluster(_ identifier: String) throws(LifecycleError) -> GlobalClusterRecord {
+    globalClusters[try index(ofGlobalCluster: identifier)]
+  }
+  /// Returns the global cluster of which a cluster is a member.
+  public func globalCluster(of cluster: ClusterRecord) -> GlobalClusterRecord? {
+    globalClusters.first { $0.members.contains(cluster.id) }
+  }
+  /// Returns the switchover or failover that is in progress in a global cluster.
+  public func promotion(in global: GlobalClusterRecord) -> PendingPromotion? {
+    for member in global.members.compactMap(cluster(id:)) {
+      for case .promote(let allowsDataLoss) in member.commands {
+        return PendingPromotion(cluster: member.id, allowsDataLoss: allowsDataLoss)
+      }
+    }
+    return nil
+  }
+
+  /// Makes a cluster a member of a global cluster; any member but the first must not be in the catalog yet.
+  package mutating func join(_ cluster: inout ClusterRecord, toGlobalCluster identifier: String) throws(LifecycleError)
+  {
+    let index = try index(ofGlobalCluster: identifier)
+    let global = globalClusters[index]
+    let members = global.members.compactMap(self.cluster(id:))
+    func refusal(_ reason: String) -> LifecycleError {
+      LifecycleError(
+        .invalidCombination, .globalCluster,
+        "Cluster \(cluster.identifier) cannot join global cluster \(global.identifier), because \(reason).")
+    }
+    guard cluster.engine == global.engine else {
+      throw refusal("their engines differ; use \(InstalledEngine.rdsName(of: global.engine))")
+    }
+    guard cluster.serverless?.minimum != 0 else { throw refusal("members cannot pause; use at least 0.5 ACU") }
+    guard cluster.backtrackWindowSeconds == 0 else { throw refusal("members cannot backtrack; use a window of 0") }
+    guard !members.contains(where: { [region = cluster.region] in $0.region == region }) else {
+      throw refusal("that already has a member in \(cluster.region); use another Region")
+    }
+    if let primary = members.first {
+      guard cluster.origin == nil else { throw refusal("a secondary gets its data from the primary; create a new one") }
+      try checkNoPromotion(in: global)
+      guard primary.deletion == nil, !primary.isStopped, primary.failure == nil else {
+        throw LifecycleError(
+          .invalidState, .cluster,
+          "The primary cluster \(primary.identifier) is not available, so no secondary can copy it; start it first.")
+      }
+      let databaseID = primary.replication?.databaseID ?? primary.id
+      update(cluster: primary.id) { $0.replication = $0.replication ?? RegionReplication(databaseID: databaseID) }
+      cluster.replication = RegionReplication(databaseID: databaseID, sourceAddress: primary.writerAddress)
+      (cluster.masterUsername, cluster.databaseName) = (primary.masterUsername, primary.databaseName)
+      cluster.pendingPassword = nil
+    } else if cluster.phase == .new, cluster.origin == nil {
+      cluster.databaseName = cluster.databaseName ?? global.databaseName
+    }
+    globalClusters[index].members.append(cluster.id)
+  }
+
+  func index(ofGlobalCluster identifier: String) throws(LifecycleError) -> Int {
+    guard let index = globalClusters.firstIndex(where: { $0.identifier == identifier.lowercased() }) else {
+      throw LifecycleError(.notFound, .globalCluster, "Global cluster \(identifier) does not exist.")
+    }
+    return index
+  }
+  fileprivate func freeGlobalIdentifier(_ identifier: String) throws(LifecycleError) -> String {
+    guard (try? globalCluster(identifier)) == nil else {
+      throw LifecycleError(
+        .alreadyExists, .globalCluster, "Global cluster \(identifier) already exists; choose another name.")
+    }
+    return try Self.check(identifier: identifier, of: .globalCluster)
+  }
+  fileprivate func checkNoPromotion(in global: GlobalClusterRecord) throws(LifecycleError) {
+    guard promotion(in: global) != nil else { return }
+    throw LifecycleError(
+      .invalidState, .globalCluster,
+      "Global cluster \(global.identifier) is changing its primary; wait until it is available.")
+  }
+  fileprivate func member(_ identifier: String, in region: String, of global: GlobalClusterRecord)
+    throws(LifecycleError) -> ClusterRecord
+  {
+    let cluster = try cluster(identifier, in: region)
+    guard global.members.contains(cluster.id) else {
+      // Terraform's provider recognizes the words "is not found in global cluster".
+      throw LifecycleError(
+        .invalidValue, .cluster,
+        "Cluster \(identifier) of \(region) is not found in global cluster \(global.identifier)."
+      )
+    }
+    return cluster
+  }
+}
+
+extension LifecycleService {
+  /// Creates a global cluster without members; the first cluster that joins it becomes its primary.
+  @discardableResult
+  public func createGlobalCluster(
+    _ identifier: String, rdsEngine: String, engineVersion: String? = nil, databaseName: String? = nil,
+    hasDeletionProtection: Bool = false, annotations: Annotations = Annotations()
+  ) async throws -> GlobalClusterRecord {
+    if let databaseName, databaseName.wholeMatch(of: /[A-Za-z][A-Za-z0-9_]{0,62}/) == nil {
+      throw LifecycleError(
+        .invalidValue, .globalCluster,
+        "'\(databaseName)' is not a valid database name; use up to 63 letters, digits and underscores, and begin with "
+          + "a letter.")
+    }
+    return try await change { catalog in
+      let identifier = try catalog.freeGlobalIdentifier(identifier)
+      let installed = try InstalledEngine.find(rdsEngine: rdsEngine, version: engineVersion)
+      let global = GlobalClusterRecord(
+        id: Catalog.newID(for: identifier), identifier: identifier, engine: installed.engine,
+        engineVersion: engineVersion ?? installed.version, databaseName: databaseName,
+        hasDeletionProtection: hasDeletionProtection, annotations: annotations)
+      catalog.globalClusters.append(global)
+      return global
+    }
+  }
+
+  /// Creates a global cluster whose primary is an existing cluster.
+  @discardableResult
+  public func createGlobalCluster(
+    _ identifier: String, from source: String, in region: String, hasDeletionProtection: Bool = false,
+    annotations: Annotations = Annotations()
+  ) async throws -> GlobalClusterRecord {
+    try await change { catalog in
+      let identifier = try catalog.freeGlobalIdentifier(identifier)
+      var cluster = try catalog.cluster(source, in: region)
+      guard catalog.globalCluster(of: cluster) == nil, cluster.deletion == nil else {
+        throw LifecycleError(
+          .invalidState, .cluster,
+          "Cluster \(source) is being deleted or is a member of a global cluster; choose another source.")
+      }
+      catalog.globalClusters.append(
+        GlobalClusterRecord(
+          id: Catalog.newID(for: identifier), identifier: identifier, engine: cluster.engine,
+          engineVersion: cluster.engineVersion, databaseName: cluster.databaseName,
+          hasDeletionProtection: hasDeletionProtection, annotations: annotations))
+      try catalog.join(&cluster, toGlobalCluster: identifier)
+      return try catalog.globalCluster(identifier)
+    }
+  }
+
+  /// Changes the settings of a global cluster that are not nil.
+  ///
+  /// A new engine version must be served by the installed server, and is recorded for the members as well.
+  @discardableResult
+  public func modifyGlobalCluster(
+    _ identifier: String, newIdentifier: String? = nil, hasDeletionProtection: Bool? = nil, engineVersion: String? = nil
+  ) async throws -> GlobalClusterRecord {
+    try await change { catalog in
+      let index = try catalog.index(ofGlobalCluster: identifier)
+      var global = catalog.globalClusters[index]
+      if let newIdentifier, newIdentifier.lowercased() != global.identifier {
+        global.identifier = try catalog.freeGlobalIdentifier(newIdentifier)
+      }
+      if let engineVersion {
+        _ = try InstalledEngine.find(rdsEngine: InstalledEngine.rdsName(of: global.engine), version: engineVersion)
+        global.engineVersion = engineVersion
+        for member in global.members { catalog.update(cluster: member) { $0.engineVersion = engineVersion } }
+      }
+      global.hasDeletionProtection = hasDeletionProtection ?? global.hasDeletionProtection
+      catalog.globalClusters[index] = global
+      return global
+    }
+  }
+
+  /// Deletes a global cluster that has no members.
+  @discardableResult
+  public func deleteGlobalCluster(_ identifier: String) async throws -> GlobalClusterRecord {
+    try await change { catalog in
+      let index = try catalog.index(ofGlobalCluster: identifier)
+      guard !catalog.globalClusters[index].hasDeletionProtection else {
+        throw LifecycleError(
+          .invalidCombination, .globalCluster,
+          "Global cluster \(identifier) is protected; disable deletion protection and try again.")
+      }
+      guard catalog.globalClusters[index].members.isEmpty else {
+        throw LifecycleError(
+          .invalidState, .globalCluster, "Global cluster \(identifier) is not empty; remove its members first.")
+      }
+      return catalog.globalClusters.remove(at: index)
+    }
+  }
+
+  /// Begins to make a member an independent cluster that accepts writes; the primary can only be removed last.
+  @discardableResult
+  public func removeCluster(_ cluster: String, in region: String, fromGlobalCluster identifier: String) async throws
+    -> GlobalClusterRecord
+  {
+    try await change { catalog in
+      let index = try catalog.index(ofGlobalCluster: identifier)
+      let global = catalog.globalClusters[index]
+      let member = try catalog.member(cluster, in: region, of: global)
+      try catalog.checkNoPromotion(in: global)
+      if global.members.count == 1 {
+        catalog.globalClusters[index].members = []
+      } else if global.members.first == member.id {
+        throw LifecycleError(
+          .invalidState, .cluster,
+          "Cluster \(cluster) is the primary of global cluster \(identifier); remove the secondary clusters first.")
+      } else if !member.commands.contains(.detach) {
+        catalog.update(cluster: member.id) { $0.commands.append(.detach) }
+      }
+      return catalog.globalClusters[index]
+    }
+  }
+
+  /// Begins to make a secondary cluster the primary.
+  ///
+  /// A switchover needs the current primary and loses no commit. With `allowsDataLoss`, the secondary takes over with
+  /// the commits that it has, even if the primary cannot be reached.
+  @discardableResult
+  public func promoteCluster(
+    _ cluster: String, in region: String, ofGlobalCluster identifier: String, allowsDataLoss: Bool = false
+  ) async throws -> GlobalClusterRecord {
+    try await change { [self] catalog in
+      let global = try catalog.globalCluster(identifier)
+      let target = try catalog.member(cluster, in: region, of: global)
+      try catalog.checkNoPromotion(in: global)
+      guard global.members.first != target.id, !target.commands.contains(.detach) else {
+        throw LifecycleError(
+          .invalidState, .cluster, "Cluster \(cluster) is not a secondary of \(identifier); choose a secondary cluster."
+        )
+      }
+      let primary = allowsDataLoss ? nil : global.members.first.flatMap(catalog.cluster(id:))
+      for needed in [target, primary].compactMap(\.self)
+      where !state(of: needed).instances.contains(where: { $0.status == .available }) {
+        throw LifecycleError(
+          .invalidState, .cluster,
+          "Cluster \(needed.identifier) of \(needed.region) has no available instance; add one or wait for it.")
+      }
+      catalog.update(cluster: target.id) { $0.commands.append(.promote(allowsDataLoss: allowsDataLoss)) }
+      return global
+    }
+  }
+}

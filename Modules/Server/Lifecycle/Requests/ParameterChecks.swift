@@ -1,0 +1,120 @@
+import Borealis
+import BorealisDatabaseServer
+import BorealisMount
+import BorealisMySQL
+import BorealisPostgreSQL
+import BorealisSystem
+
+// Callers of the service have no access to the machine, so they may set fewer parameters than the owner of a cluster's
+// directory may: nothing that runs a command, names a file, or loads a library from a path.
+extension InstalledEngine {
+  private static let libraryLists = ["shared", "session", "local"].map { $0 + "_preload_libraries" }
+  /// The text parameters of PostgreSQL that require a superuser and that groups may nevertheless set.
+  static let harmlessTexts =
+    libraryLists + ["log_timezone", "ssl_ciphers", "ssl_ecdh_curve", "ssl_groups", "ssl_tls13_ciphers"]
+  /// The PostgreSQL modules whose parameters groups may set.
+  private static let modules = ["auto_explain", "hnsw", "ivfflat", "pg_stat_statements", "pg_trgm", "pgaudit"]
+  private static let managedPostgreSQLPrefixes = [
+    "archive_", "bonjour", "db_user_namespace", "krb_", "log_file_mode", "log_rotation_", "log_truncate_",
+    "recovery_min",
+    "recovery_target", "ssl_passphrase_", "syslog_", "unix_socket_",
+  ]
+  private static let managedMySQLWords: Set<Substring> = [
+    "basename", "cmd", "ddl", "debug", "dir", "dirs", "feedback", "file", "gdb", "isam", "keyring", "language", "ndb",
+    "ndbinfo", "path", "proxy", "report", "socket", "tc", "tmpdir", "udfs",
+  ]
+  /// The checks use one folder, so only one runs at a time.
+  private static let trial = Guarded(())
+
+  /// Whether a parameter belongs to the cluster or the machine, whatever its value.
+  func isManaged(_ parameter: ParameterDefinition) -> Bool {
+    let name = parameter.name
+    do { try checkRules(name, parameter.defaultValue ?? "") } catch {
+      if !error.detail.hasPrefix("cannot be set to") { return true }
+    }
+    if engine == "postgresql" { return Self.managedPostgreSQLPrefixes.contains(where: name.hasPrefix) }
+    return name != "innodb_file_per_table" && !Self.managedMySQLWords.isDisjoint(with: name.split(separator: "_"))
+  }
+
+  /// Throws `.invalidValue` unless a group with the values `current` may take the values `changes`; blocks.
+  ///
+  /// Values that could prevent a start are tried on a server with an empty database in `folder`, which takes seconds.
+  func check(_ changes: [String: String], over current: [String: String], in folder: String) throws(LifecycleError) {
+    let known = try parameters()
+    let merged = current.merging(changes) { $1 }
+    do throws(ServerError) {
+      for (name, value) in changes.sorted(by: { $0.key < $1.key }) {
+        try checkRules(name, value)
+        try checkAccess(name, value, known[name])
+      }
+      if case .postgreSQL(let found) = installation { try Self.parse(merged, with: found) }
+      let needsTrial = changes.contains { name, value in
+        current[name] != value
+          && (engine != "postgresql" || known[name]?.isStatic == true || Self.harmlessTexts.contains(name))
+      }
+      if needsTrial { try Self.trial.withLock { _ throws(ServerError) in try start(merged, in: folder) } }
+    } catch {
+      guard error.code == .refusedParameter else {
+        throw LifecycleError(.unavailable, nil, "The parameters could not be checked: \(error)")
+      }
+      throw LifecycleError(.invalidValue, nil, "Invalid parameter: \(error).")
+    }
+  }
+
+  /// Applies the rules that the engine has for all clusters.
+  private func checkRules(_ name: String, _ value: String) throws(ServerError) {
+    switch installation {
+    case .postgreSQL: try PostgreSQLInstallation.check(parameter: name, value)
+    #if MySQL
+      case .mySQL: try MySQLEngine.check(parameter: name, value)
+    #endif
+    }
+  }
+
+  private func checkAccess(_ name: String, _ value: String, _ definition: ParameterDefinition?) throws(ServerError) {
+    func refusal(_ detail: String) -> ServerError { ServerError(.refusedParameter, name, detail) }
+    guard value.utf8.count <= 4096 else { throw refusal("the value is longer than 4096 bytes; shorten it") }
+    guard let definition else {
+      if engine == "postgresql", Self.modules.contains(where: { name.hasPrefix($0 + ".") }) { return }
+      throw refusal("the installed server has no parameter of this name, so it would have no effect; remove it")
+    }
+    guard definition.isModifiable else {
+      throw refusal("this parameter cannot be modified, because it concerns the machine or the cluster; remove it")
+    }
+    if Self.libraryLists.contains(name), value.wholeMatch(of: /[a-z0-9_, ]*/) == nil {
+      throw refusal("libraries cannot be loaded from a path; list the names of installed modules, separated by commas")
+    }
+    if engine != "postgresql", name != "init_connect", value.contains("/") {
+      throw refusal("the value looks like a path or a formula, which are not supported; use a plain value")
+    }
+  }
+
+  /// Lets PostgreSQL parse the values without starting a server.
+  private static func parse(_ values: [String: String], with found: PostgreSQLInstallation) throws(ServerError) {
+    let settings = values.flatMap { ["-c", "\($0.key)=\($0.value)"] }
+    let arguments = ["-C", "work_mem", "-D", "/", "-c", "config_file=/dev/null"] + settings
+    do {
+      _ = try ChildProcess.run(Program(path: found.directory + "/postgres", arguments: arguments), milliseconds: 20_000)
+    } catch {
+      guard let start = error.detail.firstRange(of: "FATAL:  ") else { throw error }
+      let lines = error.detail[start.upperBound...].split(whereSeparator: \.isNewline).map { line -> Substring in
+        line.firstRange(of: ":  ").map { line[$0.upperBound...] } ?? line
+      }
+      let causes = lines.map { $0.last == "." ? $0.dropLast() : $0 }.joined(separator: "; ")
+      throw ServerError(.refusedParameter, "PostgreSQL does not accept the value", causes)
+    }
+  }
+
+  private func start(_ values: [String: String], in folder: String) throws(ServerError) {
+    let checker: any DatabaseServerEngine
+    switch installation {
+    case .postgreSQL: checker = try PostgreSQLEngine(at: folder, mounter: FUSEMounter())
+    #if MySQL
+      case .mySQL(let found):
+        checker = try MySQLEngine(at: folder, mounter: FUSEMounter(), options: MySQLOptions(flavor: found.flavor))
+    #endif
+    }
+    for path in [folder, "\(folder)/\(engine)"] { try SystemFiles.makeDirectory(path, mode: 0o711) }
+    try checker.check(parameters: values, of: engine)
+  }
+}

@@ -1,0 +1,86 @@
+import Borealis
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// The account with which the users of a managed cluster administer their databases.
+struct MasterUser: Sendable {
+  let name: String
+  /// The new password, or nil to keep the current one.
+  let password: String?
+  /// The database that is created for the account if it is missing.
+  let database: String?
+}
+
+// As in RDS, the master user of PostgreSQL is no superuser, and has no access to the machine's files and programs.
+extension PostgreSQLAdapter {
+  private static let group = "rds_superuser"
+  /// Gives the group its privileges, and keeps the roles that reach the machine from the master user.
+  ///
+  /// Before PostgreSQL 16, a role with CREATEROLE can grant itself any role that is not a superuser.
+  private static let groupStatement = """
+    DO $$
+    DECLARE granted name;
+    BEGIN
+      IF current_setting('server_version_num')::int < 160000 THEN
+        UPDATE pg_authid SET rolsuper = true WHERE NOT rolsuper
+          AND rolname IN ('pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files');
+      END IF;
+      IF to_regrole('\(group)') IS NULL THEN CREATE ROLE \(group) NOLOGIN; END IF;
+      FOR granted IN SELECT rolname FROM pg_roles
+        WHERE rolname IN ('pg_monitor', 'pg_signal_backend', 'pg_read_all_data', 'pg_write_all_data')
+      LOOP
+        EXECUTE format('GRANT %I TO \(group) WITH ADMIN OPTION', granted);
+      END LOOP;
+      EXECUTE format('GRANT ALL ON DATABASE %I TO \(group) WITH GRANT OPTION', current_database());
+      IF to_regnamespace('public') IS NOT NULL THEN GRANT ALL ON SCHEMA public TO \(group) WITH GRANT OPTION; END IF;
+    END $$
+    """
+
+  func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws {
+    for name in [user.name] + [user.database].compactMap(\.self) {
+      guard (1...63).contains(name.utf8.count), !name.utf8.contains(0) else {
+        throw ManagementError(.invalidArgument, "the names of the master user and its database must have 1 to 63 bytes")
+      }
+    }
+    let connection = try await cluster.writer.connect()
+    defer { connection.close() }
+    func run(_ sql: String) async throws { _ = try await connection.execute(sql, parameters: [SQLValue]()) }
+    // The master user can create functions in `public`, which a superuser must not call.
+    try await run("SET search_path = pg_catalog, pg_temp")
+    try await run("SET default_transaction_read_only = off")
+    let role = try await connection.rows(
+      "SELECT rolsuper FROM pg_roles WHERE rolname = $1", parameters: [SQLValue.text(user.name)]
+    ).first
+    guard try role?.get(0, as: Bool.self) != true, user.name != Self.group, !user.name.hasPrefix("pg_") else {
+      throw ManagementError(.invalidArgument, "the role name '\(user.name)' is reserved; choose another name")
+    }
+    var options = "LOGIN CREATEDB CREATEROLE"
+    if let password = user.password, let engine = server.engine as? PostgreSQLEngine {
+      let verifier = try await onThread(throwing: { try engine.verifier(of: password, for: user.name) })
+      options += " VALID UNTIL 'infinity' PASSWORD '\(verifier)'"
+    }
+    let name = Self.quoted(user.name)
+    try await run(Self.groupStatement)
+    try await run("\(role == nil ? "CREATE" : "ALTER") ROLE \(name) \(options)")
+    try await run("GRANT \(Self.group) TO \(name) WITH ADMIN OPTION")
+    guard let database = user.database else { return }
+    let found = try await connection.rows(
+      "SELECT 1 FROM pg_database WHERE datname = $1", parameters: [SQLValue.text(database)])
+    if found.isEmpty { try await run("CREATE DATABASE \(Self.quoted(database)) OWNER \(name)") }
+  }
+  private static func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
+}
+
+#if MySQL
+  // The engine creates the master user and its database at the first start.
+  extension MySQLAdapter {
+    func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws {
+      let master = server.engine.options.superuser
+      guard user.name == master else {
+        throw ManagementError(.invalidArgument, "the master user is '\(master)' and cannot be renamed")
+      }
+      if let password = user.password { try await server.changePassword(to: password, in: cluster) }
+    }
+  }
+#endif

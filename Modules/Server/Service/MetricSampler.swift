@@ -1,0 +1,121 @@
+import Borealis
+import BorealisMachines
+import BorealisMetrics
+import BorealisSystem
+
+/// Samples the metrics of a cluster once a second, or every 30 s while it is paused, and adds them to its history.
+struct MetricSampler: Sendable {
+  private static let (writeInterval, pausedInterval) = (Duration.seconds(2.5), Duration.seconds(30))
+
+  private enum Counter: Hashable {
+    case commits, commitNanoseconds, readIOs, writeIOs, recordBytes, quorums, quorumNanoseconds
+  }
+  private struct InstanceState {
+    var rises = CounterRises<Counter>()
+    /// The generation in which the instance was last available, and when that was first seen.
+    var available: (generation: UInt64, since: ContinuousClock.Instant)?
+    var seenAt = ContinuousClock.now
+  }
+
+  private var samples = MetricHistory.Samples()
+  private var instances: [String: InstanceState] = [:]
+  private var volumeRises = CounterRises<Counter>()
+  private var totalIOs: (reads: UInt64, writes: UInt64) = (0, 0)
+  /// The time of the current sample in seconds since the Unix epoch, and the seconds that its increments cover.
+  private var (time, seconds) = (0, 1.0)
+
+  /// Samples until the task is canceled; nothing needs to wait for its end.
+  static func run(_ cluster: Cluster, _ launcher: ClusterLauncher, directory: String) async {
+    let history = MetricHistory(ofClusterIn: directory)
+    var (sampler, isFailing, wasPaused) = (MetricSampler(), false, false)
+    var (wokeAt, sampledAt, writtenAt) = (ContinuousClock.now, ContinuousClock.now, ContinuousClock.now - writeInterval)
+    while true {
+      let now = ContinuousClock.now
+      if !Task.isCancelled, !wasPaused || !cluster.isDormant || now >= sampledAt + pausedInterval {
+        let reading = await cluster.reading
+        (sampler.time, sampler.seconds) = (
+          Int(SystemClock.wallClock / 1_000_000_000), max(1, (now - wokeAt) / .seconds(1))
+        )
+        sampler.sample(reading, launcher.region?.status)
+        (sampledAt, wasPaused) = (now, reading.instances.contains(where: \.isPaused))
+      }
+      wokeAt = now
+      if Task.isCancelled || sampledAt == now && (wasPaused || now >= writtenAt + writeInterval) {
+        let isWritten = await onThread { [samples = sampler.samples] in history.append(samples) }
+        if !isWritten, !isFailing, !Task.isCancelled {
+          LineWriter.errors.add("warning: cannot write to \(directory)/metrics, so the history of metrics has a gap")
+        }
+        (sampler.samples, writtenAt, isFailing) = (MetricHistory.Samples(), now, !isWritten)
+        if Task.isCancelled { return }
+      }
+      try? await Task.sleep(for: .seconds(1))
+    }
+  }
+
+  private mutating func add(_ value: Double?, to metric: ClusterMetric, of source: MetricSource) {
+    samples.add(value, to: metric, of: source, at: time)
+  }
+  private mutating func sample(_ reading: ClusterReading, _ global: GlobalStatus?) {
+    for instance in reading.instances {
+      let source = instance.isWriter ? MetricSource.writer(instance.name) : .reader(instance.name)
+      sampleGauges(of: instance, source)
+      sampleCounters(of: instance, source)
+      if instance.isWriter, !instance.isPaused { sampleWriter(reading, source) }
+    }
+    instances = instances.filter { $0.value.seenAt > .now - .seconds(3600) }
+    add(reading.storageBytes > 0 ? Double(reading.storageBytes) : nil, to: .volumeBytes, of: .cluster)
+    add(reading.backupBytes.map { Double($0) }, to: .backupBytes, of: .cluster)
+    add(Double(reading.totalIOs.reads) - Double(totalIOs.reads), to: .volumeReads, of: .cluster)
+    add(Double(reading.totalIOs.writes) - Double(totalIOs.writes), to: .volumeWrites, of: .cluster)
+    totalIOs = reading.totalIOs
+    guard let global else { return }
+    let secondaries = global.regions.filter {
+      $0.name != global.primary && (global.region == global.primary || $0.name == global.region)
+    }
+    add(secondaries.compactMap(\.lagMilliseconds).max(), to: .globalLag, of: .cluster)
+  }
+  private mutating func sampleGauges(of instance: ClusterReading.Instance, _ source: MetricSource) {
+    let (limit, acu) = (instance.capacityMax, instance.isPaused ? 0 : instance.capacity.acu)
+    if !instance.isProvisioned {
+      add(acu, to: .capacity, of: source)
+      add(acu / limit.acu * 100, to: .capacityUtilization, of: source)
+    }
+    guard !instance.isPaused else { return add(0, to: .cpuUtilization, of: source) }
+    add(Double(instance.clients), to: .connections, of: source)
+    add(instance.lagMilliseconds, to: .replicaLag, of: source)
+    guard let usage = instance.usage else { return }
+    let processors = min(limit.processors, Double(SystemInfo.processors))
+    add(min(100, usage.processors / processors * 100), to: .cpuUtilization, of: source)
+    add(max(0, Double(limit.memory.value) - Double(usage.memoryBytes)), to: .freeableMemory, of: source)
+  }
+  private mutating func sampleCounters(of instance: ClusterReading.Instance, _ source: MetricSource) {
+    var state = instances[instance.name] ?? InstanceState()
+    state.seenAt = .now
+    defer { instances[instance.name] = state }
+    guard !instance.isPaused else { return }
+    if state.available?.generation != instance.generation { state.available = (instance.generation, state.seenAt) }
+    add(state.available.map { ((state.seenAt - $0.since) / .seconds(1)).rounded() }, to: .uptime, of: source)
+    let (statistics, run) = (instance.statistics, instance.run)
+    let commits = state.rises.rise(of: .commits, to: statistics.commits, life: run)
+    let nanoseconds = state.rises.rise(of: .commitNanoseconds, to: statistics.commitNanoseconds, life: run)
+    add(commits.map { $0 / seconds }, to: .commitThroughput, of: source)
+    if let commits, let nanoseconds, nanoseconds > 0 {
+      add(nanoseconds / commits / 1e6, to: .commitLatency, of: source)
+    }
+    let reads = instance.usage.flatMap { state.rises.rise(of: .readIOs, to: $0.readIOs, life: $0.order) }
+    add(reads.map { $0 / seconds }, to: .readIOPS, of: source)
+  }
+  private mutating func sampleWriter(_ reading: ClusterReading, _ source: MetricSource) {
+    let lags = reading.instances.compactMap(\.lagMilliseconds)
+    add(lags.max(), to: .replicaLagMaximum, of: source)
+    add(lags.min(), to: .replicaLagMinimum, of: source)
+    guard let (epoch, volume) = reading.volume else { return }
+    let writes = volumeRises.rise(of: .writeIOs, to: volume.writeIOs, life: epoch)
+    let bytes = volumeRises.rise(of: .recordBytes, to: volume.recordBytes, life: epoch)
+    let quorums = volumeRises.rise(of: .quorums, to: volume.quorums, life: epoch)
+    let nanoseconds = volumeRises.rise(of: .quorumNanoseconds, to: volume.quorumNanoseconds, life: epoch)
+    add(writes.map { $0 / seconds }, to: .writeIOPS, of: source)
+    add(bytes.map { $0 / seconds }, to: .writeThroughput, of: source)
+    if let quorums, let nanoseconds, quorums > 0 { add(nanoseconds / quorums / 1e9, to: .writeLatency, of: source) }
+  }
+}

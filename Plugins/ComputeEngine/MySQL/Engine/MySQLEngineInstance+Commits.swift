@@ -1,0 +1,28 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+  import BorealisVolumeHost
+
+  // Counting the commits of all clients by their GTIDs, which only transactions that write have.
+  extension MySQLEngineInstance {
+    /// Records the last two columns of the health query: the server's own source of GTIDs, and the GTID position.
+    func countCommits(_ row: SQLRow, on attachment: Attachment) {
+      guard case .writer(let volume) = attachment.database.storage, let source: String = try? row.get(3),
+        let position: String = try? row.get(4)
+      else { return }
+      let (new, statistics) = (Self.lastSequenceNumber(of: source, in: position), volume.statistics)
+      state.withLock { state in
+        guard state.attachment?.generation == attachment.generation else { return }
+        let old = state.own.commits.position
+        state.own.commits.add(new - min(new, old.flatMap { UInt64($0) } ?? new), from: old, to: "\(new)", statistics)
+      }
+    }
+    /// Finds the number in an entry such as MySQL's `UUID:1-42` or MariaDB's `DOMAIN-SERVER-42`; 0 if there is none.
+    private static func lastSequenceNumber(of source: String, in position: String) -> UInt64 {
+      let entry = position.utf8.split { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: "\n") }
+        .first { $0.starts(with: source.utf8) }
+      let number = entry?.split { $0 == UInt8(ascii: "-") || $0 == UInt8(ascii: ":") }.last
+      return number.flatMap { UInt64(String(decoding: $0, as: UTF8.self)) } ?? 0
+    }
+  }
+#endif

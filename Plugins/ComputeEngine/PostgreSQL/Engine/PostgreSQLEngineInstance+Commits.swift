@@ -1,0 +1,36 @@
+import BorealisComputeEngine
+import BorealisDatabaseServer
+import BorealisVolumeHost
+
+// Counting the commits of all clients by their transaction IDs, which only transactions that write have.
+extension PostgreSQLEngineInstance {
+  /// The most transaction IDs that one health check looks up; any beyond them are taken to have committed.
+  private static let lookupsMax = 50_000
+
+  /// Returns the health query with two more columns: the current snapshot, and the commits since the snapshot `old`.
+  ///
+  /// It reads no catalog table and takes no transaction ID itself.
+  static func healthQuery(countingSince old: String?) -> String {
+    let before = old.map { "'\($0)'::txid_snapshot" } ?? "new"
+    return """
+      select health.*, new::text, greatest(0, high - low - \(lookupsMax)) + (
+        select count(*) from (
+          select generate_series(greatest(low, high - \(lookupsMax)), high - 1)
+          union all select txid_snapshot_xip(\(before))) as ids (id)
+        where txid_visible_in_snapshot(id, new) and txid_status(id) = 'committed')
+      from (\(healthQuery)) as health, txid_current_snapshot() as new,
+        txid_snapshot_xmax(\(before)) as low, txid_snapshot_xmax(new) as high
+      """
+  }
+  /// Records the last two columns of the answer to `healthQuery(countingSince:)`.
+  func countCommits(_ row: SQLRow, since old: String?, on attachment: Attachment) {
+    guard case .writer(let volume) = attachment.database.storage, let new: String = try? row.get(6),
+      let count: Int = try? row.get(7), new.allSatisfy("0123456789:,".contains)
+    else { return }
+    let statistics = volume.statistics
+    state.withLock { state in
+      guard state.attachment?.generation == attachment.generation else { return }
+      state.own.commits.add(UInt64(clamping: count), from: old, to: new, statistics)
+    }
+  }
+}

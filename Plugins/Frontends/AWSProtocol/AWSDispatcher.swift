@@ -1,0 +1,162 @@
+#if API
+  import BorealisSystem
+  import NIOHTTP1
+
+  /// Authenticates requests, checks them against the model and calls the handlers of their operations.
+  package struct AWSDispatcher: Sendable {
+    private let operations: [AWSService: [String: AWSOperation]]
+    private let secret: @Sendable (String) async -> String?
+    private let translate: @Sendable (any Error) -> AWSError?
+    private let report: @Sendable (String) -> Void
+    /// How long the response to a waiter is delayed at most.
+    var waiterTimeout = Duration.seconds(25)
+
+    /// Creates a dispatcher.
+    ///
+    /// - Parameters:
+    ///   - operations: The operations that are implemented.
+    ///   - secret: Returns the secret key for an access key ID.
+    ///   - translate: Maps a handler's error of another type than `AWSError`, or returns nil if it is unexpected.
+    ///   - report: Receives a line about each bug in a handler.
+    package init(
+      operations: [AWSOperation], secret: @escaping @Sendable (String) async -> String?,
+      translate: @escaping @Sendable (any Error) -> AWSError?, report: @escaping @Sendable (String) -> Void
+    ) {
+      var table: [AWSService: [String: AWSOperation]] = [:]
+      for operation in operations {
+        if table[operation.service, default: [:]].updateValue(operation, forKey: operation.name) != nil {
+          report("internal error: \(operation.name) has two handlers")
+        }
+        let model = operation.service.model
+        guard let input = model.operations[operation.name]?.input, case .structure(let known) = model.aggregate(input)
+        else {
+          report("internal error: \(operation.name) is not in the model")
+          continue
+        }
+        for member in operation.members.sorted() where known.members[member] == nil {
+          report("internal error: the input member \(member) of \(operation.name) is not in the model")
+        }
+      }
+      (self.operations, self.secret, self.translate, self.report) = (table, secret, translate, report)
+    }
+
+    /// Returns the response to a request that arrives at `now`, in seconds since the Unix epoch.
+    func respond(to request: HTTPRequest, now: Double = Double(SystemClock.wallClock) / 1e9) async -> HTTPResponse {
+      let wire = WireProtocol(request.head.headers)
+      var service: AWSService?
+      do throws(AWSError) {
+        try Self.checkOrigin(request.head.headers)
+        let signature = try SignatureV4(request.head.headers, now: now)
+        service = AWSService(rawValue: signature.service)
+        guard let key = await secret(signature.accessKey) else {
+          throw AWSError(
+            "InvalidClientTokenId",
+            "The access key ID is unknown. Use a key from the service's credentials file, and note that "
+              + "AWS_ACCESS_KEY_ID overrides that file.", status: 403)
+        }
+        try signature.verify(request, secret: key)
+        guard let service else { throw Self.unknown("the service \(InputError.excerpt(signature.service))", wire) }
+        return try await call(request, wire, service, region: signature.region)
+      } catch { return wire.response(error, of: service) }
+    }
+
+    private func call(_ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String)
+      async throws(AWSError) -> HTTPResponse
+    {
+      let (name, document): (String?, AWSValue)
+      do { (name, document) = try wire.parse(request, for: service) } catch { throw service.refusal(error, wire) }
+      guard let name, let operation = operations[service]?[name], let shapes = service.model.operations[name] else {
+        let what = name.map { "the operation \(InputError.excerpt($0))" } ?? "this operation or protocol"
+        throw Self.unknown("\(what) of \(service.rawValue)", wire)
+      }
+      let input: AWSValue
+      do throws(InputError) {
+        input = try InputReader.read(document, as: shapes.input, of: service, isQuery: wire == .query)
+        try Self.checkSupport(of: input, by: operation)
+      } catch { throw service.refusal(error, wire) }
+      let output = try await run(operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter)
+      do {
+        let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
+        return wire.response(checked, of: name, as: shapes.output, in: service.model)
+      } catch {
+        throw bug("the output member \(error.path.joined(separator: ".")) of \(name) \(error.problem)")
+      }
+    }
+
+    private func run(_ operation: AWSOperation, _ request: AWSRequest, waits: Bool) async throws(AWSError) -> AWSValue {
+      let deadline = ContinuousClock.now + waiterTimeout
+      do {
+        while true {
+          let output = try await operation.handler(request)
+          guard waits, operation.isPending?(output) == true, ContinuousClock.now < deadline else { return output }
+          try await Task.sleep(for: .milliseconds(100))
+        }
+      } catch { throw error as? AWSError ?? translate(error) ?? bug("\(operation.name) failed: \(error)") }
+    }
+
+    private func bug(_ text: String) -> AWSError {
+      report("internal error: \(text)")
+      return AWSError("InternalFailure", "Internal error in Borealis: \(text). The request may have taken effect.")
+    }
+
+    private static func checkSupport(of input: AWSValue, by operation: AWSOperation) throws(InputError) {
+      let names = (input.object ?? [:]).filter { !operation.members.contains($0.key) && !$0.value.isBlank }.keys
+      guard !names.isEmpty else { return }
+      throw InputError(
+        .unsupported,
+        "Borealis does not support \(names.sorted().joined(separator: ", ")) in \(operation.name). "
+          + "Omit \(names.count == 1 ? "this parameter" : "these parameters").")
+    }
+
+    /// Refuses a request that a browser sends for a page of another site.
+    private static func checkOrigin(_ headers: HTTPHeaders) throws(AWSError) {
+      let host = headers.first(name: "host") ?? ""
+      guard headers["origin"].allSatisfy({ $0 == "http://" + host || $0 == "https://" + host }) else {
+        throw AWSError("AccessDenied", "Requests from web pages of another origin are not allowed.", status: 403)
+      }
+    }
+
+    private static func unknown(_ what: String, _ wire: WireProtocol) -> AWSError {
+      AWSError(
+        wire == .query ? "InvalidAction" : "UnknownOperationException",
+        "Borealis does not support \(what). The manual lists the supported operations.")
+    }
+  }
+
+  extension AWSService {
+    /// Returns the error with which this service refuses an input.
+    fileprivate func refusal(_ error: InputError, _ wire: WireProtocol) -> AWSError {
+      let code =
+        switch (self, error.kind) {
+        case (.dataAPI, _): "BadRequestException"
+        case (_, .malformed): wire == .query ? "MalformedQueryString" : "SerializationException"
+        case (.autoScaling, _): "ValidationException"
+        case (.secretsManager, _): "InvalidParameterException"
+        case (_, .invalidValue): "InvalidParameterValue"
+        case (_, .missing): "MissingParameter"
+        case (_, .unsupported): "InvalidParameterCombination"
+        }
+      return AWSError(code, error.message)
+    }
+  }
+
+  extension AWSValue {
+    /// Whether the value is false, zero or empty, which clients send for a setting that the user has not made.
+    fileprivate var isBlank: Bool {
+      switch self {
+      case .null, .bool(false), .integer(0), .double(0), .string(""), .blob([]), .list([]): true
+      case .object(let members): members.isEmpty
+      default: false
+      }
+    }
+  }
+
+  extension HTTPRequest {
+    /// Whether the SDK's list of features in `User-Agent` says that a waiter has sent the request.
+    fileprivate var isFromWaiter: Bool {
+      (head.headers.first(name: "user-agent") ?? "").split(separator: " ").contains { word in
+        word.hasPrefix("m/") && word.dropFirst(2).split(separator: ",").contains("B")
+      }
+    }
+  }
+#endif

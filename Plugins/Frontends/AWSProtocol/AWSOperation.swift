@@ -1,0 +1,57 @@
+#if API
+  /// The services that the API implements, by the name in a signature's scope.
+  package enum AWSService: String, CaseIterable, Sendable {
+    case rds, sts
+    case cloudWatch = "monitoring"
+    case autoScaling = "application-autoscaling"
+    case secretsManager = "secretsmanager"
+    case dataAPI = "rds-data"
+  }
+
+  /// An error that is sent to the client.
+  package struct AWSError: Error, Equatable, Sendable {
+    /// The code on the wire, such as `DBInstanceNotFound`.
+    package let code: String
+    package let message: String
+    /// The HTTP status, or nil for the one that the service's model gives the code, which is 400 by default.
+    package let status: Int?
+
+    package init(_ code: String, _ message: String, status: Int? = nil) {
+      (self.code, self.message, self.status) = (code, message, status)
+    }
+  }
+
+  /// A request whose signature is valid and whose input has the types and the required members of the model.
+  package struct AWSRequest: Sendable {
+    /// The Region in the signature's scope.
+    package let region: String
+    package let input: AWSValue
+
+    package init(region: String, input: AWSValue) { (self.region, self.input) = (region, input) }
+    /// A member of the input, or `.null`.
+    package subscript(member: String) -> AWSValue { input[member] }
+  }
+
+  /// The implementation of one operation.
+  package struct AWSOperation: Sendable {
+    package typealias Handler = @Sendable (AWSRequest) async throws -> AWSValue
+
+    package let service: AWSService
+    package let name: String
+    /// The members of the input that the handler implements.
+    ///
+    /// A request with any other member is refused, unless its value is false, zero or empty.
+    package let members: Set<String>
+    /// Returns whether an output shows a change in progress; the response to a waiter is then delayed until it ends.
+    package let isPending: (@Sendable (AWSValue) -> Bool)?
+    package let handler: Handler
+
+    package init(
+      _ service: AWSService, _ name: String, members: [String], isPending: (@Sendable (AWSValue) -> Bool)? = nil,
+      handler: @escaping Handler
+    ) {
+      (self.service, self.name, self.members) = (service, name, Set(members))
+      (self.isPending, self.handler) = (isPending, handler)
+    }
+  }
+#endif

@@ -1,0 +1,68 @@
+#if API
+  import Foundation
+
+  /// Writes the responses of the query protocol.
+  struct XMLWriter {
+    private(set) var text = ""
+
+    mutating func element(_ name: String, namespace: String = "", _ content: (inout XMLWriter) -> Void) {
+      text += namespace.isEmpty ? "<" + name + ">" : "<\(name) xmlns=\"\(namespace)\">"
+      content(&self)
+      text += "</" + name + ">"
+    }
+
+    /// Writes an element with text, in which characters that XML 1.0 forbids are replaced.
+    mutating func element(_ name: String, text content: String) {
+      element(name) { writer in
+        for scalar in content.unicodeScalars {
+          switch scalar.value {
+          case 0x26: writer.text += "&amp;"
+          case 0x3C: writer.text += "&lt;"
+          case 0x3E: writer.text += "&gt;"
+          // A parser would turn a literal carriage return into a line feed.
+          case 0x0D: writer.text += "&#13;"
+          case 0x09, 0x0A, 0x20...0xFFFD, 0x10000...: writer.text.unicodeScalars.append(scalar)
+          default: writer.text += "\u{FFFD}"
+          }
+        }
+      }
+    }
+
+    /// Writes a value that `ServiceModel.output(_:as:)` has returned.
+    mutating func element(_ name: String, _ value: AWSValue, as shape: Shape, in model: ServiceModel) {
+      switch (value, model.aggregate(shape)) {
+      case (.string(let string), _): element(name, text: string)
+      case (.bool(let flag), _): element(name, text: String(flag))
+      case (.integer(let number), _): element(name, text: String(number))
+      case (.double(let number), _): element(name, text: number.wireText)
+      case (.timestamp(let seconds), _): element(name, text: WireTime.iso8601(seconds))
+      case (.blob(let bytes), _): element(name, text: Data(bytes).base64EncodedString())
+      case (.list(let items), .list(let shape, let itemName)):
+        element(name) { writer in
+          for item in items { writer.element(itemName, item, as: shape, in: model) }
+        }
+      case (.object(let members), .structure(let structure)):
+        element(name) { writer in
+          for key in members.keys.sorted() {
+            writer.element(key, members[key] ?? .null, as: structure.members[key] ?? .string, in: model)
+          }
+        }
+      case (.object(let entries), .map(let shape)):
+        element(name) { writer in
+          for key in entries.keys.sorted() {
+            writer.element("entry") { writer in
+              writer.element("key", text: key)
+              writer.element("value", entries[key] ?? .null, as: shape, in: model)
+            }
+          }
+        }
+      default: break
+      }
+    }
+  }
+
+  extension Double {
+    /// The number as text, with AWS's words for the values that are not finite.
+    var wireText: String { isFinite ? description : isNaN ? "NaN" : self > 0 ? "Infinity" : "-Infinity" }
+  }
+#endif

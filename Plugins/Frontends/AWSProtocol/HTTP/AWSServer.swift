@@ -1,0 +1,89 @@
+#if API
+  import NIOCore
+  import NIOHTTP1
+  import NIOPosix
+  import Synchronization
+
+  /// The server's end of a TLS connection, on bytes in memory.
+  package protocol TLSFilter: AnyObject {
+    /// Returns the data in bytes from the client, or nil if TLS has failed.
+    func decrypt(_ bytes: [UInt8]) -> [UInt8]?
+    /// Encrypts data, and returns it after everything else that the client has yet to receive.
+    func encrypt(_ bytes: [UInt8]) -> [UInt8]
+  }
+
+  /// An HTTP/1.1 server that passes requests to a dispatcher, and limits what clients can make it hold.
+  package final class AWSServer: Sendable {
+    package struct Limits: Sendable {
+      var headBytes = 32 << 10
+      /// The Data API's 4 MiB, and room for Base64 and escape sequences.
+      var bodyBytes = 6 << 20
+      /// The bodies of all requests that are being received or handled.
+      var totalBodyBytes = 128 << 20
+      var connections = 512
+      var idleTime = TimeAmount.seconds(120)
+      /// The time for a new connection's first byte, for the rest of a request, and for sending a response.
+      var transferTime = TimeAmount.seconds(20)
+
+      package init() {}
+    }
+    /// What all connections of a server share.
+    final class Shared: Sendable {
+      let dispatcher: AWSDispatcher
+      let limits: Limits
+      let connections = Atomic(0)
+      let bodyBytes = Atomic(0)
+      let runningHandlers = Atomic(0)
+
+      init(_ dispatcher: AWSDispatcher, _ limits: Limits) { (self.dispatcher, self.limits) = (dispatcher, limits) }
+    }
+
+    private let listener: any Channel
+    private let shared: Shared
+    package var port: Int { listener.localAddress?.port ?? 0 }
+
+    /// Returns whether a numeric address is on the loopback interface, or nil if the text is not such an address.
+    package static func isLoopback(_ address: String) -> Bool? {
+      guard let text = (try? SocketAddress(ipAddress: address, port: 0))?.ipAddress else { return nil }
+      return text.hasPrefix("127.") || text == "::1"
+    }
+
+    /// Starts to listen at a numeric address; `tls` creates each connection's session, or returns nil if it cannot.
+    package init(
+      address: String, port: Int, dispatcher: AWSDispatcher, limits: Limits = Limits(),
+      tls: (@Sendable () -> (any TLSFilter)?)? = nil
+    ) async throws {
+      let shared = Shared(dispatcher, limits)
+      self.shared = shared
+      listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+        .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+        .serverChannelOption(.backlog, value: 512)
+        .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+        .childChannelInitializer { channel in
+          channel.eventLoop.makeCompletedFuture { try Self.configure(channel, shared, tls) }
+        }
+        .bind(to: SocketAddress(ipAddress: address, port: port)).get()
+    }
+
+    /// Stops accepting connections, and waits up to two seconds for the requests in progress.
+    package func close() async {
+      try? await listener.close()
+      for _ in 0..<100 where shared.runningHandlers.load(ordering: .relaxed) > 0 {
+        try? await Task.sleep(for: .milliseconds(20))
+      }
+    }
+
+    private static func configure(_ channel: any Channel, _ shared: Shared, _ tls: (() -> (any TLSFilter)?)?) throws {
+      let count = shared.connections.add(1, ordering: .relaxed).newValue
+      channel.closeFuture.whenComplete { _ in shared.connections.subtract(1, ordering: .relaxed) }
+      // A few connections beyond the limit get an error message. All others are closed at once.
+      guard count <= shared.limits.connections + 64 else { throw ChannelError.operationUnsupported }
+      let session = tls?()
+      guard tls == nil || session != nil else { throw ChannelError.operationUnsupported }
+      let connection = HTTPConnection(shared, isBeyondLimit: count > shared.limits.connections)
+      try channel.pipeline.syncOperations.addHandlers(
+        ByteStreamHandler(connection, tls: session), HTTPResponseEncoder(), ByteToMessageHandler(HTTPRequestDecoder()),
+        connection)
+    }
+  }
+#endif

@@ -1,0 +1,120 @@
+// Written by generate.py; do not edit. NOTICE names the source.
+#if API
+  extension ServiceModel {
+    static let sts = ServiceModel(
+      """
+      =2011-06-15,,https://sts.amazonaws.com/doc/2011-06-15/ @GetCallerIdentity,0,1 { { UserId Account Arn
+      """)
+    static let cloudWatch = ServiceModel(
+      """
+      =2010-08-01,GraniteServiceVersion20100801,http://monitoring.amazonaws.com/doc/2010-08-01/ @GetMetricData,0,1
+      @GetMetricStatistics,2,3 @ListMetrics,4,5 !InternalServiceError,500,InternalServiceFault
+      !InvalidParameterCombination,400,InvalidParameterCombinationException
+      !InvalidParameterValue,400,InvalidParameterValueException !MissingParameter,400,MissingRequiredParameterException
+      { *MetricDataQueries,6 *StartTime,t *EndTime,t NextToken ScanBy MaxDatapoints,i LabelOptions,7 {
+      MetricDataResults,8 NextToken Messages,9 { *Namespace *MetricName Dimensions,10 *StartTime,t *EndTime,t *Period,i
+      Statistics,11 ExtendedStatistics,12 Unit { Label Datapoints,13 { Namespace MetricName Dimensions,14 NextToken
+      RecentlyActive IncludeLinkedAccounts,b OwningAccount { Metrics,15 NextToken OwningAccounts,16 [17 { Timezone [18
+      [19 [20 [s [s [21 [22 [23 [s { *Id MetricStat,24 Expression Label ReturnData,b Period,i AccountId { Id Label
+      Timestamps,25 Values,26 StatusCode Messages,9 { Code Value { *Name *Value { Timestamp,t SampleCount,d Average,d
+      Sum,d Minimum,d Maximum,d Unit ExtendedStatistics,27 { *Name Value { Namespace MetricName Dimensions,10 {
+      *Metric,23 *Period,i *Stat Unit [t [d <d
+      """)
+    static let autoScaling = ServiceModel(
+      """
+      =2016-02-06,AnyScaleFrontendService, @DeleteScalingPolicy,0,1 @DeleteScheduledAction,2,3
+      @DeregisterScalableTarget,4,5 @DescribeScalableTargets,6,7 @DescribeScalingActivities,8,9
+      @DescribeScalingPolicies,10,11 @DescribeScheduledActions,12,13 @GetPredictiveScalingForecast,14,15
+      @ListTagsForResource,16,17 @PutScalingPolicy,18,19 @PutScheduledAction,20,21 @RegisterScalableTarget,22,23
+      @TagResource,24,25 @UntagResource,26,27 { *PolicyName *ServiceNamespace *ResourceId *ScalableDimension { {
+      *ServiceNamespace *ScheduledActionName *ResourceId *ScalableDimension { { *ServiceNamespace *ResourceId
+      *ScalableDimension { { *ServiceNamespace ResourceIds,28 ScalableDimension MaxResults,i NextToken {
+      ScalableTargets,29 NextToken { *ServiceNamespace ResourceId ScalableDimension MaxResults,i NextToken
+      IncludeNotScaledActivities,b { ScalingActivities,30 NextToken { PolicyNames,28 *ServiceNamespace ResourceId
+      ScalableDimension MaxResults,i NextToken { ScalingPolicies,31 NextToken { ScheduledActionNames,28
+      *ServiceNamespace ResourceId ScalableDimension MaxResults,i NextToken { ScheduledActions,32 NextToken {
+      *ServiceNamespace *ResourceId *ScalableDimension *PolicyName *StartTime,t *EndTime,t { LoadForecast,33
+      CapacityForecast,34 UpdateTime,t { *ResourceARN { Tags,35 { *PolicyName *ServiceNamespace *ResourceId
+      *ScalableDimension PolicyType StepScalingPolicyConfiguration,36 TargetTrackingScalingPolicyConfiguration,37
+      PredictiveScalingPolicyConfiguration,38 { *PolicyARN Alarms,39 { *ServiceNamespace Schedule Timezone
+      *ScheduledActionName *ResourceId *ScalableDimension StartTime,t EndTime,t ScalableTargetAction,40 { {
+      *ServiceNamespace *ResourceId *ScalableDimension MinCapacity,i MaxCapacity,i RoleARN SuspendedState,41 Tags,35 {
+      ScalableTargetARN { *ResourceARN *Tags,35 { { *ResourceARN *TagKeys,42 { [s [43 [44 [45 [46 [47 { *Timestamps,48
+      *Values,49 <s { AdjustmentType StepAdjustments,50 MinAdjustmentMagnitude,i Cooldown,i MetricAggregationType {
+      *TargetValue,d PredefinedMetricSpecification,51 CustomizedMetricSpecification,52 ScaleOutCooldown,i
+      ScaleInCooldown,i DisableScaleIn,b { *MetricSpecifications,53 Mode SchedulingBufferTime,i
+      MaxCapacityBreachBehavior MaxCapacityBuffer,i [54 { MinCapacity,i MaxCapacity,i { DynamicScalingInSuspended,b
+      DynamicScalingOutSuspended,b ScheduledScalingSuspended,b [s { *ServiceNamespace *ResourceId *ScalableDimension
+      *MinCapacity,i *MaxCapacity,i PredictedCapacity,i *RoleARN *CreationTime,t SuspendedState,41 ScalableTargetARN {
+      *ActivityId *ServiceNamespace *ResourceId *ScalableDimension *Description *Cause *StartTime,t EndTime,t
+      *StatusCode StatusMessage Details NotScaledReasons,55 { *PolicyARN *PolicyName *ServiceNamespace *ResourceId
+      *ScalableDimension *PolicyType StepScalingPolicyConfiguration,36 TargetTrackingScalingPolicyConfiguration,37
+      PredictiveScalingPolicyConfiguration,38 Alarms,39 *CreationTime,t { *ScheduledActionName *ScheduledActionARN
+      *ServiceNamespace *Schedule Timezone *ResourceId ScalableDimension StartTime,t EndTime,t ScalableTargetAction,40
+      *CreationTime,t { *Timestamps,48 *Values,49 *MetricSpecification,56 [t [d [57 { *PredefinedMetricType
+      ResourceLabel { MetricName Namespace Dimensions,58 Statistic Unit Metrics,59 [56 { *AlarmName *AlarmARN [60 {
+      *TargetValue,d PredefinedMetricPairSpecification,61 PredefinedScalingMetricSpecification,62
+      PredefinedLoadMetricSpecification,63 CustomizedScalingMetricSpecification,64 CustomizedLoadMetricSpecification,64
+      CustomizedCapacityMetricSpecification,64 { MetricIntervalLowerBound,d MetricIntervalUpperBound,d
+      *ScalingAdjustment,i [65 [66 { *Code MaxCapacity,i MinCapacity,i CurrentCapacity,i { *PredefinedMetricType
+      ResourceLabel { *PredefinedMetricType ResourceLabel { *PredefinedMetricType ResourceLabel { *MetricDataQueries,67
+      { *Name *Value { Expression *Id Label MetricStat,68 ReturnData,b [69 { *Metric,70 *Stat Unit { *Id Expression
+      MetricStat,71 Label ReturnData,b { Dimensions,72 MetricName Namespace { *Metric,73 *Stat Unit [74 { Dimensions,75
+      MetricName Namespace { *Name *Value [76 { *Name *Value
+      """)
+    static let secretsManager = ServiceModel(
+      """
+      =2017-10-17,secretsmanager, @BatchGetSecretValue,0,1 @CancelRotateSecret,2,3 @CreateSecret,4,5
+      @DeleteResourcePolicy,6,7 @DeleteSecret,8,9 @DescribeSecret,10,11 @GetRandomPassword,12,13
+      @GetResourcePolicy,14,15 @GetSecretValue,16,17 @ListSecretVersionIds,18,19 @ListSecrets,20,21
+      @PutResourcePolicy,22,23 @PutSecretValue,24,25 @RemoveRegionsFromReplication,26,27 @ReplicateSecretToRegions,28,29
+      @RestoreSecret,30,31 @RotateSecret,32,33 @StopReplicationToReplica,34,35 @TagResource,36,37 @UntagResource,38,37
+      @UpdateSecret,39,40 @UpdateSecretVersionStage,41,42 @ValidateResourcePolicy,43,44 { SecretIdList,45 Filters,46
+      MaxResults,i NextToken { SecretValues,47 NextToken Errors,48 { *SecretId { ARN Name VersionId { *Name
+      ClientRequestToken Description KmsKeyId SecretBinary,x SecretString Tags,49 AddReplicaRegions,50
+      ForceOverwriteReplicaSecret,b Type { ARN Name VersionId ReplicationStatus,51 { *SecretId { ARN Name { *SecretId
+      RecoveryWindowInDays,l ForceDeleteWithoutRecovery,b { ARN Name DeletionDate,t { *SecretId { ARN Name Type
+      Description KmsKeyId RotationEnabled,b RotationLambdaARN RotationRules,52 ExternalSecretRotationMetadata,53
+      ExternalSecretRotationRoleArn LastRotatedDate,t LastChangedDate,t LastAccessedDate,t DeletedDate,t
+      NextRotationDate,t Tags,49 VersionIdsToStages,54 OwningService CreatedDate,t PrimaryRegion ReplicationStatus,51 {
+      PasswordLength,l ExcludeCharacters ExcludeNumbers,b ExcludePunctuation,b ExcludeUppercase,b ExcludeLowercase,b
+      IncludeSpace,b RequireEachIncludedType,b { RandomPassword { *SecretId { ARN Name ResourcePolicy { *SecretId
+      VersionId VersionStage { ARN Name VersionId SecretBinary,x SecretString VersionStages,55 CreatedDate,t { *SecretId
+      MaxResults,i NextToken IncludeDeprecated,b { Versions,56 NextToken ARN Name { IncludePlannedDeletion,b
+      MaxResults,i NextToken Filters,46 SortOrder SortBy { SecretList,57 NextToken { *SecretId *ResourcePolicy
+      BlockPublicPolicy,b { ARN Name { *SecretId ClientRequestToken SecretBinary,x SecretString VersionStages,55
+      RotationToken { ARN Name VersionId VersionStages,55 { *SecretId *RemoveReplicaRegions,58 { ARN
+      ReplicationStatus,51 { *SecretId *AddReplicaRegions,50 ForceOverwriteReplicaSecret,b { ARN ReplicationStatus,51 {
+      *SecretId { ARN Name { *SecretId ClientRequestToken RotationLambdaARN RotationRules,52
+      ExternalSecretRotationMetadata,53 ExternalSecretRotationRoleArn RotateImmediately,b { ARN Name VersionId {
+      *SecretId { ARN { *SecretId *Tags,49 { { *SecretId *TagKeys,59 { *SecretId ClientRequestToken Description KmsKeyId
+      SecretBinary,x SecretString Type { ARN Name VersionId { *SecretId *VersionStage RemoveFromVersionId
+      MoveToVersionId { ARN Name { SecretId *ResourcePolicy { PolicyValidationPassed,b ValidationErrors,60 [s [61 [62
+      [63 [64 [65 [66 { AutomaticallyAfterDays,l Duration ScheduleExpression [67 <55 [s [68 [69 [s [s [70 { Key
+      Values,71 { ARN Name VersionId SecretBinary,x SecretString VersionStages,55 CreatedDate,t { SecretId ErrorCode
+      Message { Key Value { Region KmsKeyId { Region KmsKeyId Status StatusMessage LastAccessedDate,t { Key Value {
+      VersionId VersionStages,55 LastAccessedDate,t CreatedDate,t KmsKeyIds,72 { ARN Name Type Description KmsKeyId
+      RotationEnabled,b RotationLambdaARN RotationRules,52 ExternalSecretRotationMetadata,53
+      ExternalSecretRotationRoleArn LastRotatedDate,t LastChangedDate,t LastAccessedDate,t DeletedDate,t
+      NextRotationDate,t Tags,49 SecretVersionsToStages,54 OwningService CreatedDate,t PrimaryRegion { CheckName
+      ErrorMessage [s [s
+      """)
+    static let dataAPI = ServiceModel(
+      """
+      =2018-08-01,, @BatchExecuteStatement,0,1,/BatchExecute @BeginTransaction,2,3,/BeginTransaction
+      @CommitTransaction,4,5,/CommitTransaction @ExecuteStatement,6,7,/Execute
+      @RollbackTransaction,8,9,/RollbackTransaction !AccessDeniedException,403 !DatabaseNotFoundException,404
+      !DatabaseUnavailableException,504 !ForbiddenException,403 !InternalServerErrorException,500 !NotFoundException,404
+      !ServiceUnavailableError,503 !TransactionNotFoundException,404 { *resourceArn *secretArn *sql database schema
+      parameterSets,10 transactionId { updateResults,11 { *resourceArn *secretArn database schema { transactionId {
+      *resourceArn *secretArn *transactionId { transactionStatus { *resourceArn *secretArn *sql database schema
+      parameters,12 transactionId includeResultMetadata,b continueAfterTimeout,b resultSetOptions,13 formatRecordsAs {
+      records,14 columnMetadata,15 numberOfRecordsUpdated,l generatedFields,16 formattedRecords { *resourceArn
+      *secretArn *transactionId { transactionStatus [12 [17 [18 { decimalReturnType longReturnType [16 [19 [20 {
+      generatedFields,16 { name value,20 typeHint { name type,i typeName label schemaName tableName isAutoIncrement,b
+      isSigned,b isCurrency,b isCaseSensitive,b nullable,i precision,i scale,i arrayBaseColumnType,i ( isNull,b
+      booleanValue,b longValue,l doubleValue,d stringValue blobValue,x arrayValue,21 ( booleanValues,22 longValues,23
+      doubleValues,24 stringValues,25 arrayValues,26 [b [l [d [s [21
+      """)
+  }
+#endif

@@ -1,0 +1,316 @@
+"""A `borealis serve` in a temporary directory, with AWS clients that can only reach it, and SQL on its endpoints."""
+
+import configparser
+import contextlib
+import json
+import os
+import shlex
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, TypeVar
+
+import boto3
+from botocore.config import Config
+from botocore.exceptions import ClientError
+
+TIMEOUT = 300  # seconds
+REGION = "eu-west-1"
+POSTGRESQL, MYSQL = "aurora-postgresql", "aurora-mysql"
+USER, PASSWORD, DATABASE = "master", "first-Password-1", "shop"
+SMALL = ("--replication", "single")
+Description = dict[str, Any]
+T = TypeVar("T")
+
+
+class Failure(Exception):
+    """The product has not done what the test expects."""
+
+
+def expect(condition: object, message: object) -> None:
+    if not condition:
+        raise Failure(str(message))
+
+
+def equal(actual: object, expected: object) -> None:
+    expect(actual == expected, f"expected {expected!r}, but got {actual!r}")
+
+
+def wait_until(what: str, condition: Callable[[], T], interval: float = 0.2) -> T:
+    """Returns the first result of `condition` that is true."""
+    deadline = time.monotonic() + TIMEOUT
+    while not (result := condition()):
+        expect(time.monotonic() < deadline, f"timed out while waiting until {what}")
+        time.sleep(interval)
+    return result
+
+
+def refused(code: str, operation: Callable[..., object], **arguments: object) -> str:
+    """Expects an operation to fail with an AWS error code, and returns the message."""
+    try:
+        operation(**arguments)
+    except ClientError as error:
+        expect(error.response["Error"]["Code"] == code, f"expected {code} for {arguments}, but got: {error}")
+        expect(error.response["ResponseMetadata"]["HTTPStatusCode"] < 500, f"clients would retry: {error}")
+        return error.response["Error"]["Message"]
+    raise Failure(f"{operation.__name__} accepted {arguments}, but {code} was expected")
+
+
+def free_port() -> int:
+    """A port that is free on all addresses, below the range from which the kernel assigns ports to clients."""
+    while True:
+        port = 20000 + int.from_bytes(os.urandom(2), "big") % 7000
+        with socket.socket() as probe, contextlib.suppress(OSError):
+            probe.bind(("", port))
+            return port
+
+
+@dataclass(frozen=True)
+class Login:
+    """An endpoint and an account. `dataclasses.replace` derives the login of another endpoint or user."""
+
+    engine: str
+    host: str
+    port: int
+    user: str = USER
+    password: str = PASSWORD
+    database: str = DATABASE
+
+    def attempt(self, statement: str, options: str = "") -> subprocess.CompletedProcess[str]:
+        """Runs SQL with the engine's own client. `options` are further connection options of libpq."""
+        environment = {"PATH": os.environ["PATH"], "LC_ALL": "C.UTF-8", "HOME": "/nonexistent"}
+        if self.engine == POSTGRESQL:
+            environment |= {"PGPASSWORD": self.password, "PGCONNECT_TIMEOUT": str(TIMEOUT)}
+            target = f"host={self.host} port={self.port} user={self.user} dbname={self.database or 'postgres'}"
+            command = ["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", f"{target} {options}", "-c", statement]
+        else:
+            environment["MYSQL_PWD"] = self.password
+            command = [shutil.which("mariadb") or "mysql", "--no-defaults", "--protocol=tcp", "-BN", f"-h{self.host}"]
+            command += [f"-P{self.port}", f"-u{self.user}", "-e", statement, *filter(None, [self.database])]
+        return subprocess.run(command, env=environment, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+
+    def sql(self, statement: str, options: str = "") -> str:
+        """Returns the rows of a statement that must succeed at the first attempt."""
+        done = self.attempt(statement, options)
+        expect(done.returncode == 0, f"`{statement}` failed at {self.host}:{self.port}: {done.stderr}")
+        return done.stdout.strip()
+
+    def denied(self, statement: str, reason: str) -> None:
+        done = self.attempt(statement)
+        expect(done.returncode != 0 and reason in done.stderr, f"`{statement}` gave: {done.stdout}{done.stderr}")
+
+    def sees(self, statement: str, rows: str) -> None:
+        """Waits for a result, as on a reader that may lag."""
+        wait_until(f"`{statement}` gives {rows} at {self.host}", lambda: self.attempt(statement).stdout.strip() == rows)
+
+
+class Service:
+    """Starts the service when it is entered. When it is left, stops all clusters and checks that nothing remains.
+
+    The directory is kept if the test has failed.
+    """
+
+    def __init__(self, binary: str, *options: str) -> None:
+        self.binary = os.path.realpath(binary)
+        self.options = options or SMALL
+        self.work = Path(tempfile.mkdtemp(prefix="api.")).resolve()
+        self.work.chmod(0o711)  # Under root, the database servers run as other users.
+        self.directory = self.work / "s"
+        self.port = free_port()
+        self.database_port = free_port()
+        self.endpoint = f"http://127.0.0.1:{self.port}"
+        self.process: subprocess.Popen[bytes] | None = None
+        self.exports: dict[str, str] = {}
+        self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.work), "LC_ALL": "C.UTF-8"}
+        self.environment |= {name: value for name, value in os.environ.items() if name.startswith("PYENV_")}
+        # boto3 reads this process's environment, which must lead neither to an account nor to a proxy.
+        for name in [name for name in os.environ if name.startswith("AWS_") or name.lower().endswith("_proxy")]:
+            del os.environ[name]
+        os.environ.update(AWS_EC2_METADATA_DISABLED="true", AWS_CONFIG_FILE=os.devnull)
+        os.environ.update(AWS_SHARED_CREDENTIALS_FILE=os.devnull)
+
+    def __enter__(self) -> "Service":
+        self.start()
+        self.rds = self.client("rds")
+        return self
+
+    def __exit__(self, failure: object, *_: object) -> None:
+        self.stop()
+        for cluster in self.cluster_directories():
+            subprocess.run([self.binary, "down", cluster], capture_output=True, timeout=TIMEOUT, check=False)
+        if failure is not None:
+            print(f"The files are kept in {self.work}. The service printed:\n{self.log()[-3000:]}", file=sys.stderr)
+            return
+        self.expect_nothing_runs()
+        shutil.rmtree(self.work)
+
+    # The process.
+
+    def start(self) -> None:
+        command = [self.binary, "serve", str(self.directory), "--port", str(self.port), *self.options]
+        earlier = len(self.log())
+        with (self.work / "serve.log").open("a") as log:
+            process = subprocess.Popen(command, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        self.process = process
+
+        def has_started() -> bool:
+            expect(process.poll() is None, f"the service has exited:\n{self.log()[earlier:]}")
+            lines = [line for line in self.log()[earlier:].splitlines() if line.startswith("export ")]
+            self.exports = dict(shlex.split(line)[1].split("=", 1) for line in lines)
+            return len(self.exports) >= 5
+
+        wait_until("the service accepts requests", has_started, 0.05)
+        equal(self.exports["AWS_ENDPOINT_URL"], self.endpoint)
+        equal(self.exports["AWS_REGION"], REGION)
+        self.environment |= self.exports | {"AWS_DEFAULT_REGION": REGION, "AWS_EC2_METADATA_DISABLED": "true"}
+        profiles = configparser.ConfigParser()
+        profiles.read(self.exports["AWS_SHARED_CREDENTIALS_FILE"])
+        self.key, self.secret = (profiles["default"][name] for name in ("aws_access_key_id", "aws_secret_access_key"))
+
+    def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        if self.process:
+            self.process.send_signal(how)
+            self.process.wait(TIMEOUT)
+            self.process = None
+
+    def restart(self, how: signal.Signals = signal.SIGKILL) -> None:
+        self.stop(how)
+        self.start()
+
+    def log(self) -> str:
+        path = self.work / "serve.log"
+        return path.read_text(errors="replace") if path.exists() else ""
+
+    def cluster_directories(self) -> list[Path]:
+        return sorted(self.directory.glob("clusters/*/"))
+
+    def processes(self) -> dict[int, list[str]]:
+        """The arguments of each process, except the service, that names a cluster's directory or works in one."""
+        found, folder = {}, f"{self.directory}/clusters/"
+        for entry in Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                arguments = (entry / "cmdline").read_text(errors="replace")
+                if folder in arguments or os.readlink(entry / "cwd").startswith(folder):
+                    found[int(entry.name)] = arguments.rstrip("\0").split("\0")
+        return found
+
+    def expect_nothing_runs(self) -> None:
+        with contextlib.suppress(Failure):
+            wait_until("all processes have exited", lambda: not self.processes())
+        equal(self.processes(), {})
+        equal([line for line in Path("/proc/mounts").read_text().splitlines() if str(self.work) in line], [])
+
+    def expect_nothing_is_stored(self) -> None:
+        """Waits until the directories and backups of the deleted clusters are gone."""
+        self.expect_nothing_runs()
+        wait_until("no cluster has a directory", lambda: not self.cluster_directories())
+        wait_until("no backup is left", lambda: not list(self.directory.glob("backups/*")))
+
+    # Clients.
+
+    def client(self, name: str, region: str = REGION, key: str = "", secret: str = "", **settings: object) -> Any:
+        """A boto3 client that never retries. `settings` are those of botocore's `Config`."""
+        expect(region != "us-east-1", "some clients replace the endpoint in us-east-1")
+        config = Config(retries={"total_max_attempts": 1}, read_timeout=TIMEOUT, proxies={}, **settings)
+        session = boto3.Session(key or self.key, secret or self.secret, region_name=region)
+        return session.client(name, endpoint_url=self.endpoint, config=config)
+
+    def aws(self, *arguments: str) -> Any:
+        """Runs the AWS CLI, which must succeed, and returns its decoded output."""
+        command = ["aws", "--endpoint-url", self.endpoint, "--region", REGION, "--output", "json", *arguments]
+        done = subprocess.run(
+            command, env=self.environment, capture_output=True, text=True, timeout=TIMEOUT, check=False
+        )
+        expect(done.returncode == 0, f"{shlex.join(command)} failed:\n{done.stderr}")
+        return json.loads(done.stdout or "null")
+
+    # Resources. `rds` is the client of another Region.
+
+    def cluster(self, name: str, rds: Any = None) -> Description:
+        return (rds or self.rds).describe_db_clusters(DBClusterIdentifier=name)["DBClusters"][0]
+
+    def instance(self, name: str, rds: Any = None) -> Description:
+        return (rds or self.rds).describe_db_instances(DBInstanceIdentifier=name)["DBInstances"][0]
+
+    def members(self, name: str, rds: Any = None) -> list[str]:
+        """The instances of a cluster, the writer first."""
+        members = sorted(self.cluster(name, rds)["DBClusterMembers"], key=lambda member: not member["IsClusterWriter"])
+        return [member["DBInstanceIdentifier"] for member in members]
+
+    def events(self, rds: Any = None, **selection: object) -> list[str]:
+        pages = (rds or self.rds).get_paginator("describe_events").paginate(**selection)
+        return [event["Message"] for page in pages for event in page["Events"]]
+
+    def wait(self, name: str, status: str = "available", rds: Any = None) -> Description:
+        """Waits until a cluster and all its instances have a status, and returns the cluster."""
+
+        def reached() -> Description | None:
+            cluster = self.cluster(name, rds)
+            selection = [{"Name": "db-cluster-id", "Values": [name]}]
+            instances = (rds or self.rds).describe_db_instances(Filters=selection)["DBInstances"]
+            statuses = {cluster["Status"], *(instance["DBInstanceStatus"] for instance in instances)}
+            if "failed" in statuses:
+                raise Failure(f"{name} has failed: {self.events(rds)[-5:]}")
+            return cluster if statuses == {status} else None
+
+        return wait_until(f"{name} is {status}", reached)
+
+    def add_instance(self, cluster: str, name: str, rds: Any = None, **settings: object) -> None:
+        defaults = {"Engine": self.cluster(cluster, rds)["Engine"], "DBInstanceClass": "db.t4g.medium"}
+        (rds or self.rds).create_db_instance(
+            DBClusterIdentifier=cluster, DBInstanceIdentifier=name, **defaults | settings
+        )
+
+    def create(
+        self, name: str, engine: str = POSTGRESQL, instances: int = 1, rds: Any = None, **settings: object
+    ) -> Login:
+        """Creates a cluster with the instances NAME-1, NAME-2 and so on, and waits until it is available.
+
+        `settings` are further arguments of CreateDBCluster, and None removes a default.
+        """
+        defaults = {"MasterUsername": USER, "MasterUserPassword": PASSWORD, "DatabaseName": DATABASE}
+        arguments = defaults | {"Port": self.database_port} | settings
+        arguments = {key: value for key, value in arguments.items() if value is not None}
+        (rds or self.rds).create_db_cluster(DBClusterIdentifier=name, Engine=engine, **arguments)
+        size = {"DBInstanceClass": "db.serverless"} if "ServerlessV2ScalingConfiguration" in settings else {}
+        for number in range(1, instances + 1):
+            self.add_instance(name, f"{name}-{number}", rds, **size)
+        self.wait(name, rds=rds)
+        return self.login(name, rds=rds)
+
+    def login(self, name: str, endpoint: str = "Endpoint", rds: Any = None, password: str = PASSWORD) -> Login:
+        """The master user's login at a cluster's `Endpoint` or `ReaderEndpoint`."""
+        found = self.cluster(name, rds)
+        user, database = found["MasterUsername"], found.get("DatabaseName", "")
+        return Login(found["Engine"], found[endpoint], found["Port"], user, password, database)
+
+    def delete(self, name: str, rds: Any = None, **settings: object) -> None:
+        """Deletes a cluster with its instances and its backup, and waits until it is gone."""
+        rds = rds or self.rds
+        for member in reversed(self.members(name, rds)):
+            rds.delete_db_instance(DBInstanceIdentifier=member)
+        defaults = {"SkipFinalSnapshot": "FinalDBSnapshotIdentifier" not in settings, "DeleteAutomatedBackups": True}
+        rds.delete_db_cluster(DBClusterIdentifier=name, **defaults | settings)
+        selection = [{"Name": "db-cluster-id", "Values": [name]}]
+        wait_until(f"{name} is gone", lambda: not rds.describe_db_clusters(Filters=selection)["DBClusters"])
+
+
+def run_scenarios(*scenarios: Callable[[Service], None], options: tuple[str, ...] = SMALL) -> None:
+    """The main function of a script whose arguments are BINARY [SCENARIO...]. Each scenario gets a new service."""
+    known = {scenario.__name__: scenario for scenario in scenarios}
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
+        sys.exit(f"usage: {sys.argv[0]} BINARY [{' | '.join(known)}]...")
+    # The runner stops a part with SIGTERM. The clusters are outside its process group, so the cleanup must run.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
+    for name in sys.argv[2:] or known:
+        began = time.monotonic()
+        with Service(sys.argv[1], *options) as service:
+            known[name](service)
+        print(f"ok {name} ({time.monotonic() - began:.0f} s)", flush=True)
