@@ -204,7 +204,8 @@ let package = Package(
         "BorealisBackup", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisCore",
         "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
-    .target(name: "BorealisMetrics", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/ControlPlane/Metrics"),
+    .target(
+      name: "BorealisMetrics", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/ControlPlane/Metrics"),
 
     // MARK: Test support
 

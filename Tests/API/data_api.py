@@ -74,7 +74,9 @@ class Database:
         return {"transactionId": self.client.begin_transaction(**self.target, database=DATABASE)["transactionId"]}
 
     def commit(self, **transaction: str) -> None:
-        equal(self.client.commit_transaction(**self.target, **transaction)["transactionStatus"], "Transaction Committed")
+        equal(
+            self.client.commit_transaction(**self.target, **transaction)["transactionStatus"], "Transaction Committed"
+        )
 
     def rollback(self, **transaction: str) -> None:
         equal(self.client.rollback_transaction(**self.target, **transaction)["transactionStatus"], "Rollback Complete")
@@ -84,7 +86,9 @@ class Database:
         if self.login.engine == POSTGRESQL:
             rows = f"pg_stat_activity where usename = '{USER}' and pid <> pg_backend_pid() and query"
         else:
-            rows = f"information_schema.processlist where user = '{USER}' and id <> connection_id() and ifnull(info, '')"
+            rows = (
+                f"information_schema.processlist where user = '{USER}' and id <> connection_id() and ifnull(info, '')"
+            )
         return int(self.login.sql(f"select count(*) from {rows} like '%{text}%'"))
 
 
@@ -168,7 +172,8 @@ def check_transactions(db: Database) -> None:
 def check_limits(db: Database) -> None:
     db.returns("select repeat('x', 1000000)", "x" * 1000000)
     db.returns("select repeat(:x, 1000)", "é" * 1000, parameters=parameters(x="é"))
-    endless = "select repeat('x', 1000) from " + ", ".join(f"t t{n}" for n in range(16))
+    # With hash joins, MySQL would compute the product of all tables before it returned a row.
+    endless = "select /*+ NO_BNL() */ repeat('x', 1000) from " + ", ".join(f"t t{n}" for n in range(16))
     transaction = db.begin()
     refused("UnsupportedResultException", db.run, sql=endless)
     refused("UnsupportedResultException", db.run, sql=f"{endless} where 1 = :x", parameters=parameters(x=1))
@@ -185,7 +190,9 @@ def check_limits(db: Database) -> None:
         calls = [
             pool.submit(times_out, f"select {db.sleep}(1000)"),
             pool.submit(times_out, f"select {db.sleep}(1000)", **transaction),
-            pool.submit(times_out, f"insert into late select 1 from (select {db.sleep}(47)) s", continueAfterTimeout=True),
+            pool.submit(
+                times_out, f"insert into late select 1 from (select {db.sleep}(47)) s", continueAfterTimeout=True
+            ),
         ]
     for call in calls:
         call.result()
@@ -205,7 +212,9 @@ def check_common(db: Database, service: Service) -> None:
 def postgresql(service: Service) -> None:
     db = Database(service, POSTGRESQL)
     db.returns("select ssl from pg_stat_ssl where pid = pg_backend_pid()", True)
-    db.returns("select 1::int2, 1.5::float4, false, '\\x00ff'::bytea, 7::oid, null", 1, 1.5, False, b"\0\xff", "7", None)
+    db.returns(
+        "select 1::int2, 1.5::float4, false, '\\x00ff'::bytea, 7::oid, null", 1, 1.5, False, b"\0\xff", "7", None
+    )
     db.returns("select '2024-03-01 01:00:00.25+05:30'::timestamptz, $q$:x$q$", "2024-02-29 19:30:00.25", ":x")
     expect(math.isnan(db.run("select 'NaN'::float8")["records"][0][0]["doubleValue"]), "NaN has changed")
     values = {"a": -(2**63), "b": 0.1, "c": True, "d": b"\0'", "e": b"", "f": "", "g": None}

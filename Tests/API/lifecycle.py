@@ -386,7 +386,7 @@ def listing(service: Service) -> None:
     found = rds.describe_db_clusters(Filters=[{"Name": "db-cluster-id", "Values": ["c03", arn, "absent"]}])
     equal([one["DBClusterIdentifier"] for one in found["DBClusters"]], ["c03", "c07"])
     refused("InvalidParameterValue", rds.describe_db_clusters, Filters=[{"Name": "color", "Values": ["red"]}])
-    refused("InvalidParameterValue", rds.describe_db_clusters, MaxRecords=5)
+    refused("InvalidParameterValue", rds.describe_db_clusters, MaxRecords=5000)
 
     tags = [{"Key": "note", "Value": MARKUP}]
     rds.add_tags_to_resource(ResourceName=arn, Tags=tags)
@@ -496,7 +496,7 @@ def isolation(service: Service) -> None:
 def manual(_: Service) -> None:
     """The manual names every operation that has a handler."""
     sources = "".join(path.read_text() for path in (ROOT / "Modules/Server/API").rglob("*.swift"))
-    names = set(re.findall(r'AWSOperation\(\s*(?:\.\w+,\s*)?"(\w+)"', sources))
+    names = set(re.findall(r'(?:[oO]peration|targetChange)\(\s*(?:\.\w+,\s*)?"(\w+)"', sources))
     expect(len(names) > 50, f"only these operations were found: {names}")
     page = (ROOT / "Documentation/Reference/AWSAPI.md").read_text()
     equal(sorted(name for name in names if f"`{name}`" not in page), [])

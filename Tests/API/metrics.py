@@ -79,7 +79,8 @@ def read_everything(watch: Any) -> list[Any]:
         "MetricDataResults"
     ]
     found = points(watch, "CPUUtilization", DBClusterIdentifier="shop")
-    equal(list(zip(cpu["Timestamps"], cpu["Values"])), [(point["Timestamp"], point["Average"]) for point in found])
+    pairs = list(zip(cpu["Timestamps"], cpu["Values"], strict=True))
+    equal(pairs, [(point["Timestamp"], point["Average"]) for point in found])
     expect(found and all(0 <= point["Average"] <= 100 and point["Unit"] == "Percent" for point in found), found)
     expect(size["Values"][-1] > 1 << 20, size)
     pages = watch.get_paginator("get_metric_data").paginate(MetricDataQueries=queries, **TIMES, MaxDatapoints=1)

@@ -18,7 +18,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 from service import REGION, TIMEOUT, Service, equal, run_scenarios, wait_until
 
-PAUSE_SECONDS = 300  # The least that RDS allows.
+PAUSE_SECONDS = 5
 
 
 def first_query(service: Service) -> None:

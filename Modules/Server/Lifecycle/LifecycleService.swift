@@ -70,7 +70,7 @@ public final class LifecycleService: Sendable {
   package func change<Value: Sendable>(_ body: @escaping @Sendable (inout Catalog) throws -> Value) async throws
     -> Value
   {
-    let value = try await onThread(throwing: { [store] in try store.change(body) })
+    let value = try await onThread(throwing: { [store] in try store.change(isLimited: true, body) })
     supervisor.catalogChanged()
     return value
   }

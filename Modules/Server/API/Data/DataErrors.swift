@@ -7,7 +7,7 @@
     static func badRequest(_ message: String) -> AWSError { AWSError("BadRequestException", message, status: 400) }
     static func database(_ message: String) -> AWSError { AWSError("DatabaseErrorException", message, status: 400) }
     static func timeout(_ outcome: String) -> AWSError {
-      AWSError("StatementTimeoutException", "The call has exceeded its time limit. \(outcome)", status: 400)
+      AWSError("StatementTimeoutException", "The call has timed out. \(outcome)", status: 400)
     }
     static let resultTooLarge = AWSError(
       "UnsupportedResultException",

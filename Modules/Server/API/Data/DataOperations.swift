@@ -29,7 +29,7 @@
 
   /// Runs the calls of the Data API; every method blocks.
   private struct DataAPI: Sendable {
-    /// The time limit of a call, which lets it end before SDKs give up after 60 seconds and repeat it.
+    /// The timeout of a call, which lets it end before SDKs give up after 60 seconds and repeat it.
     private static let callMilliseconds: UInt64 = 45_000
     private static let start = "START TRANSACTION"
 

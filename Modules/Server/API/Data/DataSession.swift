@@ -4,7 +4,7 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
-  /// The use of a connection by one call of the Data API, which has a time limit.
+  /// The use of a connection by one call of the Data API, which has a timeout.
   final class DataSession: Sendable {
     private enum Phase { case running, expired, finished }
 

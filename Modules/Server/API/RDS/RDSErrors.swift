@@ -17,7 +17,7 @@
         case .insufficientCapacity: "InsufficientDBInstanceCapacity"
         case .unavailable: "ServiceUnavailable"
         }
-      self.init(code, error.description, status: error.code == .unavailable ? 503 : nil)
+      self.init(code, error.description)
     }
 
     /// Returns the codes of a kind of resource, which follow no rule.

@@ -79,6 +79,9 @@ struct SecretsCommand: ParsableCommand {
     @Argument(help: "The step to take.") var step: RotationStep
 
     func run() throws {
+      guard !ControlClient.isManaged(directory) else {
+        throw ControlError("the clusters of `borealis serve` share a certificate authority, which cannot be rotated")
+      }
       let path = try load(directory).serverFolder(in: directory) + "/secrets/ca.crt"
       try perform(SecretOperation.rotate(authority: step.rawValue), in: directory)
       switch step {

@@ -6,6 +6,9 @@ import Foundation
 ///
 /// One file holds all resources, so that a request that changes several of them is atomic.
 final class CatalogStore: Sendable {
+  /// The size beyond which the file cannot grow by a request, because each change rewrites all of it.
+  private static let bytesMax = 32 << 20
+
   private let path: String
   private let catalog: Guarded<Catalog>
   /// Held during a change; readers never wait for the disk.
@@ -21,28 +24,36 @@ final class CatalogStore: Sendable {
       } else if Files.exists(path) || !Files.names(in: layout.path + "/clusters").isEmpty {
         throw ControlError("cannot read \(path), although the directory has clusters; restore that file")
       } else {
-        try Self.write(found, to: path)
+        try Files.write(Self.text(of: found), to: path, mode: 0o600)
       }
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
     (self.path, catalog) = (path, Guarded(found))
   }
-  private static func write(_ catalog: Catalog, to path: String) throws {
+  private static func text(of catalog: Catalog) throws -> String {
     let encoder = JSONEncoder()
     encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-    try Files.write(String(decoding: try encoder.encode(catalog), as: UTF8.self) + "\n", to: path, mode: 0o600)
+    return String(decoding: try encoder.encode(catalog), as: UTF8.self) + "\n"
   }
 
   var current: Catalog { catalog.withLock { $0 } }
 
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
-  func change<Value>(_ body: (inout Catalog) throws -> Value) throws -> Value {
+  ///
+  /// With `isLimited`, a change that adds more than a deletion does is refused if the catalog is full.
+  func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
       guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }
       let before = current
       var after = before
       let value = try body(&after)
       guard after != before else { return value }
-      do { try Self.write(after, to: path) } catch {
+      let text = try Self.text(of: after)
+      if isLimited, text.utf8.count > Self.bytesMax, try text.utf8.count > Self.text(of: before).utf8.count + 64 {
+        throw LifecycleError(
+          .quotaExceeded, nil,
+          "The catalog has reached its limit of \(Self.bytesMax >> 20) MiB. Delete resources first.")
+      }
+      do { try Files.write(text, to: path, mode: 0o600) } catch {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       catalog.withLock { [after] in $0 = after }

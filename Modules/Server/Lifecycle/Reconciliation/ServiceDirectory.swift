@@ -47,6 +47,9 @@ final class ServiceDirectory: Sendable {
       let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
       throw ControlError("unknown replication policy '\(options.replication)'; valid values are \(known)")
     }
+    guard options.backupDestination != ClusterFile.noBackup else {
+      throw ControlError("the clusters of a service need a backup for snapshots and restores; specify a destination")
+    }
     guard Files.isExecutable(options.program) else {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }

@@ -48,7 +48,7 @@ public struct ClusterSettings: Sendable {
   /// Validates the settings and writes them to a cluster; blocks.
   func apply(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
     if let engineVersion, engineVersion != cluster.engineVersion {
-      try Self.check(version: engineVersion, of: cluster)
+      try InstalledEngine.checkChange(from: cluster.engineVersion, to: engineVersion, of: cluster.engine)
       cluster.engineVersion = engineVersion
     }
     if let port = try checkedPort(), port != cluster.port {
@@ -71,18 +71,6 @@ public struct ClusterSettings: Sendable {
       cluster.backtrackWindowSeconds, in: 0...min(3, cluster.backupRetentionDays) * 86_400,
       as: "The backtrack window in seconds, which is limited to 72 hours and to the backup retention period,")
     try cluster.checkReplication()
-  }
-
-  private static func check(version: String, of cluster: ClusterRecord) throws(LifecycleError) {
-    let name = InstalledEngine.rdsName(of: cluster.engine)
-    let requested = try InstalledEngine.find(rdsEngine: name, version: version)
-    let current = try InstalledEngine.find(rdsEngine: name, version: cluster.engineVersion)
-    guard requested.engine == cluster.engine, requested.family == current.family else {
-      throw LifecycleError(
-        .invalidCombination, .cluster,
-        "Version \(cluster.engineVersion) cannot be changed to \(version), because major version upgrades are not "
-          + "supported. Create a new cluster and copy the data into it.")
-    }
   }
 
   private static func check(port: UInt16, of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) {

@@ -66,6 +66,18 @@ public struct InstalledEngine: Equatable, Sendable {
     return found
   }
 
+  /// Throws unless two versions have the same major version and are both served by `engine`; may block.
+  static func checkChange(from old: String, to new: String, of engine: String) throws(LifecycleError) {
+    let requested = try find(rdsEngine: rdsName(of: engine), version: new)
+    let current = try find(rdsEngine: rdsName(of: engine), version: old)
+    guard requested.engine == engine, requested.family == current.family else {
+      throw LifecycleError(
+        .invalidCombination, .cluster,
+        "Version \(new) cannot be used with a database of version \(old), because major version upgrades are not "
+          + "supported. Keep the major version, or create a new cluster and copy the data into it.")
+    }
+  }
+
   private static func versions(of rdsEngine: String) throws(LifecycleError) -> [InstalledEngine] {
     guard ["aurora-postgresql", "aurora-mysql"].contains(rdsEngine) else {
       throw LifecycleError(

@@ -39,6 +39,7 @@ extension Catalog {
     guard cluster.engine == global.engine else {
       throw refusal("their engines differ; use \(InstalledEngine.rdsName(of: global.engine))")
     }
+    try InstalledEngine.checkChange(from: global.engineVersion, to: cluster.engineVersion, of: global.engine)
     guard cluster.serverless?.minimum != 0 else { throw refusal("members cannot pause; use at least 0.5 ACU") }
     guard cluster.backtrackWindowSeconds == 0 else { throw refusal("members cannot backtrack; use a window of 0") }
     guard !members.contains(where: { [region = cluster.region] in $0.region == region }) else {
@@ -51,6 +52,12 @@ extension Catalog {
         throw LifecycleError(
           .invalidState, .cluster,
           "The primary cluster \(primary.identifier) is not available, so no secondary can copy it; start it first.")
+      }
+      guard primary.serverless?.minimum != 0, primary.backtrackWindowSeconds == 0 else {
+        throw refusal("its primary can pause or backtrack; give that at least 0.5 ACU and a backtrack window of 0")
+      }
+      guard primary.origin?.isCopied != false else {
+        throw refusal("its primary is a clone, which cannot be replicated; restore a full copy and use that")
       }
       let databaseID = primary.replication?.databaseID ?? primary.id
       update(cluster: primary.id) { $0.replication = $0.replication ?? RegionReplication(databaseID: databaseID) }
@@ -160,7 +167,7 @@ extension LifecycleService {
         global.identifier = try catalog.freeGlobalIdentifier(newIdentifier)
       }
       if let engineVersion {
-        _ = try InstalledEngine.find(rdsEngine: InstalledEngine.rdsName(of: global.engine), version: engineVersion)
+        try InstalledEngine.checkChange(from: global.engineVersion, to: engineVersion, of: global.engine)
         global.engineVersion = engineVersion
         for member in global.members { catalog.update(cluster: member) { $0.engineVersion = engineVersion } }
       }

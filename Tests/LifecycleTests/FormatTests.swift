@@ -1,0 +1,33 @@
+import BorealisClusterDirectory
+import Foundation
+import Testing
+
+@testable import BorealisLifecycle
+
+/// The files in `Fixtures/format-1` were written by a real service, and must never be edited.
+struct FormatTests {
+  private func fixture() throws -> String { try #require(Bundle.module.resourcePath) + "/Fixtures/format-1" }
+
+  @Test func theCatalogKeepsEveryValue() throws {
+    let text = try String(contentsOfFile: fixture() + "/catalog.json", encoding: .utf8)
+    let catalog: Catalog = try StoredJSON.decode(text, at: "catalog.json")
+    #expect(StoredJSON.encode(catalog) + "\n" == text)
+    #expect(catalog.clusters.map(\.identifier) == ["shop", "clone", "home", "away"])
+    #expect(catalog.parameters(of: try catalog.cluster("shop", in: "eu-west-1")) == ["work_mem": "8192"])
+    #expect(catalog.snapshots.map(\.status) == [.available])
+    #expect(catalog.globalClusters.first?.members.count == 2)
+    #expect(catalog.retainedBackups.count == 1)
+  }
+
+  @Test func theNetworkHasItsAddresses() throws {
+    let network = try #require(try ManagedNetwork.load(from: fixture()))
+    #expect(network.hosts.values.sorted() == [3, 10])
+    #expect(network.port == 25_432)
+  }
+
+  @Test func everyEventIsRead() throws {
+    let lines = try String(contentsOfFile: fixture() + "/events.jsonl", encoding: .utf8).split(separator: "\n")
+    let events = try lines.map { try JSONDecoder().decode(LifecycleEvent.self, from: Data($0.utf8)) }
+    #expect(events.contains { $0.source == "shop-1" && $0.category == "creation" })
+  }
+}
