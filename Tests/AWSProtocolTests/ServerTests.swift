@@ -36,7 +36,7 @@
     }
 
     @Test func pipelinedRequestsAreAnsweredInOrder() async throws {
-      try await withServer { port in
+      try await withServer { port async throws in
         let first = "POST / HTTP/1.1\r\nAuthorization: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\nx"
         #expect(try await statuses(first + "GET / HTTP/1.1\r\n\r\nnonsense\r\n", port) == [100, 400, 403, 400])
         #expect(try await statuses(Self.last + Self.last, port) == [403])
@@ -46,7 +46,7 @@
     @Test func largeRequestsAreRefused() async throws {
       var limits = AWSServer.Limits()
       limits.bodyBytes = 1000
-      try await withServer(limits) { port in
+      try await withServer(limits) { port async throws in
         let headers = String(repeating: "A: b\r\n", count: 20_000)
         #expect(try await statuses("GET / HTTP/1.1\r\n" + headers, port) == [431])
         #expect(try await statuses("POST / HTTP/1.1\r\nContent-Length: 1001\r\n\r\n", port) == [413])
@@ -58,7 +58,7 @@
     @Test func slowAndIdleConnectionsAreClosed() async throws {
       var limits = AWSServer.Limits()
       (limits.idleTime, limits.transferTime) = (.milliseconds(100), .seconds(2))
-      try await withServer(limits) { port in
+      try await withServer(limits) { port async throws in
         #expect(try await statuses("POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", port) == [408])
         #expect(try await statuses("GET / HTTP/1.1\r\n\r\n", port) == [403])
       }
@@ -67,14 +67,14 @@
     @Test func aConnectionBeyondTheLimitIsRefused() async throws {
       var limits = AWSServer.Limits()
       limits.connections = 0
-      try await withServer(limits) { port in #expect(try await statuses(Self.last, port) == [429]) }
+      try await withServer(limits) { port async throws in #expect(try await statuses(Self.last, port) == [429]) }
     }
 
     @Test func changedRequestsDoNotStopTheServer() async throws {
       var limits = AWSServer.Limits()
       (limits.idleTime, limits.transferTime) = (.milliseconds(10), .milliseconds(10))
       let text = "POST /?a=b HTTP/1.1\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"
-      try await withServer(limits) { port in
+      try await withServer(limits) { port async throws in
         var mutator = Mutator(state: 4)
         for _ in 0..<200 {
           // The short timeouts can reset a connection before the client has read from it.
