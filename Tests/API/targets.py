@@ -73,7 +73,7 @@ def paused(service: Service) -> None:
 
     def is_paused(directory: Path) -> bool:
         status = subprocess.run([service.binary, "status", directory, "--json"], capture_output=True, check=True)
-        return json.loads(status.stdout)["state"] == "paused"
+        return json.loads(status.stdout).get("isPaused", False)
 
     wait_until("all clusters are paused", lambda: all(map(is_paused, service.cluster_directories())), 5)
     time.sleep(10)
