@@ -205,7 +205,9 @@ let package = Package(
         "BorealisCost", "BorealisEndpointResolver",
       ], path: "Modules/ControlPlane/Management"),
     .target(
-      name: "BorealisMetrics", dependencies: ["BorealisCore", "BorealisSystem"], path: "Modules/ControlPlane/Metrics"),
+      name: "BorealisMetrics",
+      dependencies: ["BorealisComputeEngine", "BorealisCore", "BorealisSystem", "BorealisVolume"],
+      path: "Modules/ControlPlane/Metrics"),
 
     // MARK: Test support
 
@@ -391,7 +393,7 @@ let package = Package(
       dependencies: [
         "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
         "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSystem",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem", "BorealisVolume",
       ], path: "Modules/Server/Service"),
     .target(
       name: "BorealisLifecycle",
@@ -400,10 +402,22 @@ let package = Package(
         "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
       ], path: "Modules/Server/Lifecycle"),
     .target(
+      name: "BorealisConsole",
+      dependencies: [
+        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMySQL", "BorealisParsing",
+        "BorealisPostgreSQL", "BorealisSQLShell", "BorealisService", "BorealisSystem",
+      ], path: "Modules/Server/Console",
+      resources: [
+        "index.html", "icon.svg", "console.css", "main.js", "dom.js", "server.js", "actions.js", "chart.js",
+        "clusters.js", "overview.js", "performance.js", "backups.js", "query.js", "reports.js",
+      ].map { .embedInCode("Web/" + $0) }),
+    .target(
       name: "BorealisAPI",
       dependencies: [
-        "Borealis", "BorealisAWSProtocol", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics",
-        "BorealisMySQL", "BorealisPostgreSQL", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer",
+        "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
+        "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
       ], path: "Modules/Server/API"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
@@ -421,7 +435,7 @@ let package = Package(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
-        "BorealisControl", "BorealisDatabaseServer", "BorealisLifecycle",
+        "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics",
         "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
         "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
@@ -531,7 +545,8 @@ let package = Package(
       ],
       path: "Tests/MachinesTests", resources: [.copy("Fixtures")]),
     .testTarget(
-      name: "MetricsTests", dependencies: ["BorealisMetrics"], path: "Tests/MetricsTests",
+      name: "MetricsTests", dependencies: ["BorealisComputeEngine", "BorealisMetrics", "BorealisVolume"],
+      path: "Tests/MetricsTests",
       resources: [.copy("Fixtures")]),
     .testTarget(
       name: "MountTests",

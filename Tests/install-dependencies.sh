@@ -5,13 +5,14 @@
 #   server    the headers for the command line tool, PostgreSQL, and the programs that the tests call
 #   rados     the librados header
 #   ceph      the Ceph daemons            etcd       the etcd server and client
-#   minio     an S3 server                linters    ruff and shellcheck
+#   minio     an S3 server                linters    ruff, shellcheck and Biome
 #   package   the Debian package tools    hosts      the tools that boot containers with systemd
 #   nftables  the packet filter           stress     fio and stress-ng
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
 #   aws       the AWS CLI and boto3       opentofu   OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
+#   chromium  a headless browser          prometheus  Prometheus and promtool
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
@@ -20,6 +21,7 @@ set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
+biome_version=2.4.10
 aws_clients=(awscli==1.45.11 boto3==1.43.11)
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 packages=()
@@ -53,10 +55,12 @@ install_packages() {
     echo "create_main_cluster = false" >>/etc/postgresql-common/createcluster.conf
   fi
   apt-get install -y -q --no-install-recommends "${packages[@]}"
-  if wants etcd-server; then
-    update-rc.d etcd disable
-    if [ -d /run/systemd/system ]; then systemctl disable --now etcd; fi
-  fi
+  local package
+  for package in etcd-server prometheus; do
+    wants $package || continue
+    update-rc.d "${package%-server}" disable
+    if [ -d /run/systemd/system ]; then systemctl disable --now "${package%-server}"; fi
+  done
   packages=()
 }
 
@@ -100,6 +104,17 @@ install_ruff() {
   install_packages
   python3 -m venv "$root/.build-tools"
   "$root/.build-tools/bin/pip" install -q --disable-pip-version-check "ruff==$ruff_version"
+}
+
+install_biome() {
+  local prefix=$root/.build-biome conda
+  if [ "$("$prefix/bin/biome" --version 2>/dev/null)" = "Version: $biome_version" ]; then return; fi
+  rm -rf "$prefix"
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+    ! "$conda" create -q -y -p "$prefix" --override-channels -c conda-forge "biome=$biome_version"; then
+    echo "Biome could not be installed from conda-forge. Install micromamba, and then try again." >&2
+    exit 3
+  fi
 }
 
 # The tests put this environment first on the PATH, so that it also provides their `python3`.
@@ -165,7 +180,9 @@ for group in "$@"; do
   mariadb) program mariadbd mariadb-server-core; program mariadb-dump mariadb-client ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
-  linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff ;;
+  linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff; install_biome ;;
+  chromium) program chromium chromium; [ -d /usr/share/fonts/truetype/dejavu ] || packages+=(fonts-dejavu-core) ;;
+  prometheus) program prometheus prometheus ;;
   package) program dpkg-shlibdeps dpkg-dev; program systemd-analyze systemd ;;
   hosts) program debootstrap debootstrap; program systemd-nspawn systemd-container ;;
   nftables) program nft nftables ;;

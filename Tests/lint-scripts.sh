@@ -1,5 +1,5 @@
 #!/bin/bash
-# lint-scripts.sh [--format]: checks the Python scripts with ruff and the shell scripts with shellcheck.
+# lint-scripts.sh [--format]: checks Python with ruff, shell scripts with shellcheck, and the console's files with Biome.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 Tests/install-dependencies.sh linters
@@ -23,11 +23,14 @@ scripts() {
 mapfile -t python < <(scripts '*.py')
 mapfile -t shell < <(scripts '*.sh')
 ruff() { .build-tools/bin/ruff "$@" --isolated --no-cache --line-length 120 --target-version py310 "${python[@]}"; }
+biome() { .build-biome/bin/biome "$@" --config-path Tests/biome.json Modules/Server/Console/Web/*.{js,css}; }
 
 if [ "${1:-}" = --format ]; then
   ruff format
+  biome format --write
   exit
 fi
 ruff check --select E,F,W,B,UP,ANN001,ANN2 --ignore E402
 ruff format --check
+biome check --error-on-warnings
 shellcheck .ci/run "${shell[@]}"

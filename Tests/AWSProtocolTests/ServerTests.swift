@@ -9,8 +9,9 @@
   @Suite struct ServerTests {
     private static let last = "GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
 
-    private func withServer(_ limits: AWSServer.Limits = .init(), _ body: (Int) async throws -> Void) async throws {
-      let server = try await AWSServer(address: "127.0.0.1", port: 0, dispatcher: Fixture.dispatcher(), limits: limits)
+    private func withServer(_ limits: HTTPServer.Limits = .init(), _ body: (Int) async throws -> Void) async throws {
+      let dispatcher = Fixture.dispatcher()
+      let server = try await HTTPServer(address: "127.0.0.1", port: 0, limits: limits, handler: { await dispatcher.respond(to: $0) })
       try await body(server.port)
       await server.close()
     }
@@ -44,7 +45,7 @@
     }
 
     @Test func largeRequestsAreRefused() async throws {
-      var limits = AWSServer.Limits()
+      var limits = HTTPServer.Limits()
       limits.bodyBytes = 1000
       try await withServer(limits) { port async throws in
         let headers = String(repeating: "A: b\r\n", count: 20_000)
@@ -56,7 +57,7 @@
     }
 
     @Test func slowAndIdleConnectionsAreClosed() async throws {
-      var limits = AWSServer.Limits()
+      var limits = HTTPServer.Limits()
       (limits.idleTime, limits.transferTime) = (.milliseconds(100), .seconds(2))
       try await withServer(limits) { port async throws in
         #expect(try await statuses("POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", port) == [408])
@@ -65,13 +66,13 @@
     }
 
     @Test func aConnectionBeyondTheLimitIsRefused() async throws {
-      var limits = AWSServer.Limits()
+      var limits = HTTPServer.Limits()
       limits.connections = 0
       try await withServer(limits) { port async throws in #expect(try await statuses(Self.last, port) == [429]) }
     }
 
     @Test func changedRequestsDoNotStopTheServer() async throws {
-      var limits = AWSServer.Limits()
+      var limits = HTTPServer.Limits()
       (limits.idleTime, limits.transferTime) = (.milliseconds(10), .milliseconds(10))
       let text = "POST /?a=b HTTP/1.1\r\nExpect: 100-continue\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n"
       try await withServer(limits) { port async throws in

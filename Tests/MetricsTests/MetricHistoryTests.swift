@@ -90,7 +90,8 @@ final class MetricHistoryTests {
     let page = URL(filePath: #filePath).appending(path: "../../../Documentation/Reference/Metrics.md").standardized
     let text = try String(contentsOf: page, encoding: .utf8)
     for metric in ClusterMetric.allCases {
-      #expect(text.contains("| `\(metric.name)` | \(metric.unit.rawValue) | \(metric.scope) | \(metric.summary) |"))
+      let names = "`\(metric.name)` | \(metric.unit.rawValue) | `\(metric.prometheus.name)`"
+      #expect(text.contains("| \(names) | \(metric.scope) | \(metric.summary) |"))
     }
   }
 }

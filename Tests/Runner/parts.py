@@ -78,9 +78,10 @@ def with_mysql(series: str) -> str:
     return f'env PATH="/opt/mysql-{series}/bin:$PWD/.build-mysql-{series}/bin:$PATH" BOREALIS_MYSQL_SERIES={series}'
 
 
-def aws(script: str, scenarios: str = "") -> str:
-    """The command that runs a script of Tests/API with the pinned AWS CLI and boto3."""
-    return f'env PATH="$PWD/.build-aws/bin:$PATH:$PWD/.build-mysql-8.4/bin" Tests/API/{script} "$BOREALIS" {scenarios}'
+def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
+    """The command that runs a script with the pinned AWS CLI and boto3."""
+    path = "$PWD/.build-aws/bin:$PATH:$PWD/.build-mysql-8.4/bin"
+    return f'env PATH="{path}" Tests/{folder}/{script} "$BOREALIS" {scenarios}'
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -223,8 +224,17 @@ PARTS = [
     Part("aws-crashes", CI, 110, 1800, aws("crashes.py"), needs=("aws",)),
     Part("aws-data", CI, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
     Part("aws-metrics", CI, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
-    Part("aws-terraform", LONG, 290, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
+    Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
+
+    # Monitoring, with a real browser and a real Prometheus.
+    Part("console-smoke", QUICK, 20, 900, aws("console.py", "access user_text", "Monitoring"),
+         needs=("aws", "chromium")),
+    Part("console", CI, 130, 1800,
+         aws("console.py", "topology sqlite_history postgresql_history mariadb_history service", "Monitoring"),
+         needs=("aws", "chromium", "mariadb")),
+    Part("prometheus", CI, 50, 1500, aws("prometheus.py", "", "Monitoring"), needs=("aws", "prometheus")),
+    Part("insights", CI, 110, 1800, aws("insights.py", "", "Monitoring"), needs=AWS_MYSQL),
 
     # The manual, and the tests themselves.
     Part("manual", QUICK, 30, 900,
@@ -261,6 +271,8 @@ PARTS = [
          'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("aws-targets", LONG, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
+    Part("monitoring-targets", LONG, 400, 3600, aws("targets.py", "", "Monitoring"), alone=True,
+         needs=("aws", "chromium")),
     Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
     Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,

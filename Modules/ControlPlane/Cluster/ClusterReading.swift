@@ -5,7 +5,12 @@ import BorealisComputeEngine
 import BorealisCore
 import BorealisCost
 import BorealisInstanceHost
+import BorealisReplicationPolicy
+import BorealisStorageFleet
+import BorealisStorageNode
 import BorealisVolume
+import BorealisVolumeHost
+import BorealisWire
 
 /// The gauges and counters of a cluster, which unlike a status are read without asking the storage nodes.
 package struct ClusterReading: Sendable {
@@ -26,6 +31,8 @@ package struct ClusterReading: Sendable {
     package let capacityMax: InstanceCapacity
     /// The use of resources; nil before the first measurement.
     package let usage: InstanceUsage?
+    /// The engine, if it runs and its sessions can be sampled.
+    package let engine: (any ActivityReportingEngineInstance)?
   }
   /// The last measurement of an instance.
   package struct InstanceUsage: Sendable {
@@ -68,6 +75,17 @@ extension Cluster {
       isProvisioned: member.scaler is ProvisionedScaler, generation: member.generation, run: member.run?.number ?? 0,
       statistics: report(of: member).statistics, clients: clients(of: member),
       lagMilliseconds: lagMilliseconds(member, vdl: vdl), capacity: member.capacity,
-      capacityMax: member.scaler.bounds.upperBound, usage: usage)
+      capacityMax: member.scaler.bounds.upperBound, usage: usage,
+      engine: member.run.flatMap(host.engine) as? any ActivityReportingEngineInstance)
+  }
+  /// For each storage node by name, the totals of its acknowledgements to the writer and of its disk flushes.
+  package var nodeTimings: [String: (acknowledgements: Timing, flushes: Timing)] {
+    var all: [String: (acknowledgements: Timing, flushes: Timing)] = [:]
+    for report in fleet.reports(on: []) {
+      guard let node = report.statistics else { continue }
+      all["\(report.place.node)"] = (Timing(), Timing(count: node.flushes, nanoseconds: node.flushNanoseconds))
+    }
+    for (node, timing) in host.openedVolume?.acknowledgementTimes ?? [] { all["\(node)"]?.acknowledgements += timing }
+    return all
   }
 }

@@ -69,6 +69,26 @@ package struct MetricHistory: Sendable {
     }
     return Dictionary(periods, uniquingKeysWith: +).sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
   }
+  /// Returns the statistics of all sources and metrics, as a list with an entry for each period of `times`.
+  ///
+  /// The start of `times` and `period` must be multiples of 60. The samples of a total are its increments.
+  package func table(during times: Range<Int>, period: Int) -> [MetricSource: [ClusterMetric: [MetricStatistics?]]] {
+    let (first, periods) = (times.lowerBound / 60, (times.count + period - 1) / period)
+    var cells: [MetricSource: [MetricStatistics?]] = [:]
+    for file in MetricFile.all(in: folder) {
+      var own = cells.removeValue(forKey: file.source) ?? []
+      file.read(first..<(times.upperBound + 59) / 60, in: folder) { minute, metric, new in
+        if own.isEmpty { own = Array(repeating: nil, count: ClusterMetric.allCases.count * periods) }
+        let index = (Int(metric.rawValue) - 1) * periods + (minute - first) * 60 / period
+        own[index] = own[index].map { $0 + new } ?? new
+      }
+      cells[file.source] = own.isEmpty ? nil : own
+    }
+    return cells.mapValues { all in
+      let lists = ClusterMetric.allCases.enumerated().map { ($1, Array(all[$0 * periods..<($0 + 1) * periods])) }
+      return Dictionary(uniqueKeysWithValues: lists.filter { $0.1.contains { $0 != nil } })
+    }
+  }
   /// Returns the metrics of each source that have samples during `times`.
   package func metrics(during times: Range<Int>) -> [MetricSource: Set<ClusterMetric>] {
     var found: [MetricSource: Set<ClusterMetric>] = [:]

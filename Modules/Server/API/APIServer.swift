@@ -1,11 +1,14 @@
 #if API
   import BorealisAWSProtocol
+  import BorealisClusterDirectory
+  import BorealisConsole
   import BorealisLifecycle
   import BorealisSystem
 
-  /// Serves the AWS APIs for the clusters of a lifecycle service.
+  /// Serves the AWS APIs, the console and the Prometheus metrics for the clusters of a lifecycle service.
   package struct APIServer: Sendable {
-    private let server: AWSServer
+    private let server: HTTPServer
+    private let monitoring: Task<Void, Never>
     /// The environment variables that direct the AWS tools to this server.
     package let environment: [(name: String, value: String)]
 
@@ -23,7 +26,12 @@
         translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
       var tls: (@Sendable () -> (any TLSFilter)?)?
       if let certificate { tls = { certificate.makeSession() } }
-      let server = try await AWSServer(address: address, port: port, dispatcher: dispatcher, tls: tls)
+      let console = ConsoleSite(service, dispatcher: dispatcher, isSecure: certificate != nil)
+      let metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
+      let server = try await HTTPServer(address: address, port: port, tls: tls) { request in
+        if request.path.hasPrefix(ConsoleSite.root) { return await console.respond(to: request) }
+        return request.path == MetricsEndpoint.path ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
+      }
       let configuration = service.directory + "/aws-config"
       let endpoint = try await onThread(throwing: {
         let endpoint = Self.endpoint(address: address, port: server.port, certificate: certificate)
@@ -32,6 +40,7 @@
         return endpoint
       })
       self.server = server
+      monitoring = Task { await EnhancedMonitoring(service: service).run() }
       environment = [
         ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", credentials.path),
         ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
@@ -41,7 +50,26 @@
     }
 
     /// Stops accepting connections, and waits briefly for the requests in progress.
-    package func close() async { await server.close() }
+    package func close() async {
+      monitoring.cancel()
+      await server.close()
+    }
+
+    /// Returns the URL of the service that runs in a directory; blocks.
+    package static func endpoint(ofServiceIn directory: String) throws(ControlError) -> String {
+      let lock = open(directory + "/serve.lock", O_RDONLY | O_CLOEXEC)
+      guard lock >= 0 else {
+        throw ControlError(
+          errno == ENOENT
+            ? "\(directory) contains neither a service nor a cluster; check the path"
+            : "cannot read \(directory): \(Files.reason()); run this command as the user that runs the service")
+      }
+      defer { _ = closeFile(lock) }
+      guard flock(lock, LOCK_SH | LOCK_NB) != 0, let endpoint = ClientConfiguration.endpoint(in: directory + "/aws-config") else {
+        throw ControlError("the service is not running; start it with: borealis serve \(ShellWord.quoted(directory))")
+      }
+      return endpoint
+    }
 
     /// Returns the server's URL, with a host that the certificate is valid for if one is known; blocks.
     private static func endpoint(address: String, port: Int, certificate: APICertificate?) -> String {
@@ -59,12 +87,15 @@
     }
   }
 
+  /// The C function, which the method `close` hides.
+  private func closeFile(_ descriptor: Int32) -> Int32 { close(descriptor) }
+
   extension APIContext {
     fileprivate var allOperations: [AWSOperation] {
       [
         stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
-        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations,
+        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations, logOperations,
       ].flatMap { $0 }
     }
 

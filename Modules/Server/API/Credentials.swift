@@ -50,6 +50,11 @@
   enum ClientConfiguration {
     static let region = "eu-west-1"
 
+    /// Returns the endpoint that the file names; blocks.
+    static func endpoint(in path: String) -> String? {
+      ProfileFile(Files.text(of: path) ?? "").profiles.lazy.compactMap { $0["endpoint_url"] }.first
+    }
+
     /// Creates the file, or updates the endpoint in it and keeps the user's other settings; blocks.
     static func write(to path: String, endpoint: String, bundle: String?) throws {
       let old = Files.text(of: path)

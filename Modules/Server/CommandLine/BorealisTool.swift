@@ -26,6 +26,7 @@ struct BorealisTool: AsyncParsableCommand {
     subcommands: [PSQLFeed.self, MySQLFeed.self, CheckMountCommand.self, NoCommand<BorealisTool>.self],
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
+      CommandGroup(name: "Monitoring", subcommands: [ConsoleCommand.self, TopCommand.self, LogsCommand.self]),
       CommandGroup(name: "Backup and restore", subcommands: backups),
       CommandGroup(name: "High availability", subcommands: machines),
       CommandGroup(name: "Volume", subcommands: volumes),

@@ -26,6 +26,7 @@ cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root/DEBIAN/$script"; done
 install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/borealis.conf"
 echo /etc/needrestart/conf.d/borealis.conf >"$root/DEBIAN/conffiles"
+cp -r "$here/../../../Examples/Monitoring" "$root/usr/share/doc/borealis/monitoring"
 cp "$here/../../../LICENSE" "$root/usr/share/doc/borealis/copyright"
 cp "$here/../../../Plugins/Frontends/AWSProtocol/Model/NOTICE" "$root/usr/share/doc/borealis/NOTICE"
 "$here/completions.py" "$binary" bash >"$root/usr/share/bash-completion/completions/borealis"

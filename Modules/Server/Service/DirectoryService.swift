@@ -17,6 +17,8 @@ package struct DirectoryService: Sendable {
   package var storage: StorageAddress?
   /// The settings of `cluster.json` that the command line specifies, with `class` and `readers` for the instances.
   package var givenSettings: Set<String> = []
+  /// The duration from which a statement of SQLite is logged.
+  package var slowQueryTime = Duration.seconds(1)
   #if Router
     /// What leads clients to the instances of a server engine.
     package var forwarding = Forwarding.automatic
@@ -147,7 +149,8 @@ package struct DirectoryService: Sendable {
     surroundings.onChange = { try await keeper.save(cluster) }
     let usage = UsageKeeper(cluster, directory: directory)
     let counting = Task { await usage.run() }
-    let sampling = Task { [directory] in await MetricSampler.run(cluster, launcher, directory: directory) }
+    let activity = ActivitySampler(file, in: directory, slowQueryTime: slowQueryTime)
+    let sampling = MetricSampler.start(cluster, launcher, activity, directory: directory, with: &surroundings)
     surroundings.onSaveUsage = { try await usage.save() }
     surroundings.onStop = { stopping.raise() }
     surroundings.operations[CloneDetachment.operation.name] = CloneDetachment.handler

@@ -104,6 +104,7 @@ public struct StorageNode: ~Copyable, Sendable {
 
   var jobNumber: UInt64 = 0
   var logJob: UInt64?
+  private var logJobStart = Instant.zero
   var backgroundJob: UInt64?
   /// Whether the segments' facts were recorded for the chunk that waits to be sealed.
   var hasFactsForSealing = false
@@ -272,6 +273,7 @@ public struct StorageNode: ~Copyable, Sendable {
     switch lane {
     case .log:
       guard logJob == nil else { return nil }
+      logJobStart = now
       // The VDL of a recovery must not become durable before its truncation list, or it would pass for a writer's.
       operations = store.nextFlush(knownVDL: isJournalDurable ? knownVDL : .zero)
     case .background:
@@ -313,6 +315,7 @@ public struct StorageNode: ~Copyable, Sendable {
       guard logJob == job.id else { return }
       logJob = nil
       if let error { diskTrouble = trouble(error, now: now) }
+      if error == nil { counters.flushNanoseconds &+= now.nanoseconds(since: logJobStart) }
       endFlush(succeeded: error == nil, now: now, into: &out)
       if error != nil || touched.contains(where: { segments[$0].chain.highest > segments[$0].scl }) {
         activity.hasNews = true

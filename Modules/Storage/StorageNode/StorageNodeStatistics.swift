@@ -20,6 +20,8 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var recordsFenced: UInt64 = 0
   /// Flushes of the log that succeeded.
   public var flushes: UInt64 = 0
+  /// The total time of these flushes.
+  package var flushNanoseconds: UInt64 = 0
   /// Bytes of records that these flushes made durable.
   public var bytesFlushed: UInt64 = 0
   /// Acks sent.

@@ -59,6 +59,7 @@ extension VolumeWriter {
       return
     }
     counters.acks += 1
+    groups[number].timeAcknowledgement(member: member, scl: scl, now: now)
     if scl > groups[number].scls[member] {
       if !troubles.isEmpty { noteProgress(of: node) }
       if groups[number].scls[member] < groups[number].lastSent { groups[number].noteProgress(member: member, now: now) }

@@ -25,6 +25,10 @@ struct WriterMember: Sendable {
   /// When its SCL last advanced, and the longest that it has recently needed for that.
   var lastProgress = Instant.zero
   var latency: UInt64 = 0
+  /// The batch whose acknowledgement is being timed; one at a time is, however far the member is behind.
+  var timed: (last: LSN, sentAt: Instant)?
+  /// The acknowledgements that were timed.
+  var timing = Timing()
   /// Whether it last said that it knows of damage.
   var isDamaged = false
   /// Since when it is damaged or far behind, as far as repair has noticed.
@@ -190,6 +194,13 @@ struct WriterGroup: ReadableGroup, Sendable {
     lastSent = batches[index].last
     lastSentAt = now
     queued -= 1
+    for member in members.indices where members[member].timed == nil { members[member].timed = (lastSent, now) }
+  }
+  /// Ends the timing of a member's batch if `scl` covers it.
+  mutating func timeAcknowledgement(member: Int, scl: LSN, now: Instant) {
+    guard let timed = members[member].timed, scl >= timed.last else { return }
+    members[member].timing += Timing(count: 1, nanoseconds: now.nanoseconds(since: timed.sentAt))
+    members[member].timed = nil
   }
   /// Forgets batches that VDL has passed; an archiver may want them.
   mutating func purge(vdl: LSN, into tap: inout LogTaps) {

@@ -437,6 +437,8 @@ public final class VolumeWriterHost: MessageReceiver {
 
   /// The writer's counters.
   public var statistics: VolumeWriterStatistics { writer.withLock { $0.statistics } }
+  /// The time that each member of each protection group has taken to acknowledge batches.
+  package var acknowledgementTimes: [(node: NodeID, timing: Timing)] { writer.withLock { $0.acknowledgementTimes } }
 
   /// Resizes the page cache without interrupting reads or commits.
   ///

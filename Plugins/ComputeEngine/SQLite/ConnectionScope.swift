@@ -36,6 +36,7 @@ final class ConnectionScope: @unchecked Sendable {
   /// Why the last call failed.
   var lastError: (any Error)?
   var progress = StatementProgress()
+  let activity = ConnectionActivity()
   private(set) var handles: [DatabaseHandle] = []
   private(set) var snapshot: Snapshot?
   private var sharers = 0

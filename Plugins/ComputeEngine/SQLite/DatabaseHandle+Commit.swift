@@ -25,7 +25,7 @@ extension DatabaseHandle {
     guard !parts.isEmpty else { return SQLITE_OK }
     let lsn: LSN
     do {
-      lsn = try vfs.commit(parts)
+      lsn = try scope.activity.waiting(for: .commit) { try vfs.commit(parts) }
     } catch {
       let code = fail(error, .commit)
       for part in parts where part !== self { part.isBroken = true }

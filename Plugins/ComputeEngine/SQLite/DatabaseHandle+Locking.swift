@@ -35,7 +35,7 @@ extension DatabaseHandle {
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
     if let file, scope.intent == .write {
-      guard file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) else { return SQLITE_BUSY }
+      guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
       // Another file of this transaction was read at an earlier moment: what was moved between the two would be seen
       // twice.
       if scope.handles.contains(where: { $0 !== self && $0.level > Level.none && $0.moment ?? .max < file.head.changed }
@@ -73,11 +73,14 @@ extension DatabaseHandle {
     level = Level.shared
     return SQLITE_OK
   }
+  private func waitForWriteLock(of file: DatabaseFile) -> Bool {
+    scope.activity.waiting(for: .writeLock) { file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) }
+  }
   /// Becomes the file's one writer, as long as nothing was committed since the snapshot.
   private func reserve() throws -> Int32 {
     guard let file else { return SQLITE_READONLY }
     if scope.intent == .write {
-      guard file.acquire(number, timeoutMilliseconds: scope.lockTimeoutMilliseconds) else { return SQLITE_BUSY }
+      guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
     } else {
       guard file.tryAcquire(number) else { return SQLITE_BUSY }
     }

@@ -213,7 +213,9 @@ final class DatabaseHandle: @unchecked Sendable {
   }
   private func read(_ id: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     guard let snapshot else { throw VolumeError(.invalidArgument, operation: "read", detail: "SQLite holds no lock") }
-    try snapshot.read(id, at: moment, into: buffer)
+    try scope.activity.waiting(for: .pageRead) { () throws(VolumeError) in
+      try snapshot.read(id, at: moment, into: buffer)
+    }
   }
 
   // MARK: Writing

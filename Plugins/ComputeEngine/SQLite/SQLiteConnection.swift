@@ -28,11 +28,12 @@ public final class SQLiteConnection: Sendable {
   /// The same, with somebody who counts its processor time, and who hears how far long statements are.
   init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
-    progress: (@Sendable (String) -> Void)?
+    log: StatementLog? = nil, progress: (@Sendable (String) -> Void)?
   ) async throws(SQLiteError) {
     try await queue.start { [running] () throws(SQLiteError) in
       let session = try SQLiteSession(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds)
       session.onProgress(progress)
+      session.log = log
       running.begin(on: session.handle)
       account?.enter()
       return session

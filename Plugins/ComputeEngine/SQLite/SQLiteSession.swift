@@ -38,6 +38,8 @@ public final class SQLiteSession {
   private var isRolledBack: Bool { isBegun && isAutocommit }
   /// The transaction under way has a statement that writes, so that all databases are seen at their heads.
   private var isWriting = false
+  /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
+  var log: StatementLog?
 
   /// Opens a database on a volume; the writer makes it where there is none.
   ///
@@ -120,7 +122,10 @@ public final class SQLiteSession {
       throw SQLiteError(
         code: SQLITE_MISUSE, message: "the rows of a statement that writes cannot be fetched incrementally", sql: sql)
     }
-    try run(sql, parameters, isStreaming: true) { body($0()) }
+    try run(sql, parameters, isStreaming: true) { next in
+      let row = next()
+      return scope?.activity.waiting(for: .client) { body(row) } ?? body(row)
+    }
   }
 
   /// The columns that a statement will give, and whether it only reads; runs nothing.
@@ -137,7 +142,11 @@ public final class SQLiteSession {
   private func prepare(_ sql: String) throws(SQLiteError) -> SQLiteStatement {
     if isAutocommit { scope?.intent = .read }
     let (code, prepared, _) = SQLiteStatement.prepare(handle, sql[...])
-    guard code == SQLITE_OK else { throw error(code, sql) }
+    guard code == SQLITE_OK else {
+      let failure = error(code, sql)
+      log?.add(sql, nanoseconds: 0, error: failure.message)
+      throw failure
+    }
     guard let prepared else {
       throw SQLiteError(code: SQLITE_MISUSE, message: "the SQL text contains no statement", sql: sql)
     }
@@ -146,6 +155,23 @@ public final class SQLiteSession {
   /// - Parameter isStreaming: `body` gives rows out as they come.
   private func run(
     _ sql: String, _ parameters: [SQLiteValue], isStreaming: Bool = false, isKept: Bool = true,
+    _ body: (() -> SQLiteRow) -> Bool
+  ) throws(SQLiteError) {
+    guard let log, let activity = scope?.activity else { return try runAll(sql, parameters, isStreaming, isKept, body) }
+    let start = SystemClock.now
+    var failure: String?
+    activity.publish(sql)
+    defer {
+      activity.publish(nil)
+      log.add(sql, nanoseconds: SystemClock.now.nanoseconds(since: start), error: failure)
+    }
+    do { try runAll(sql, parameters, isStreaming, isKept, body) } catch {
+      failure = error.message
+      throw error
+    }
+  }
+  private func runAll(
+    _ sql: String, _ parameters: [SQLiteValue], _ isStreaming: Bool, _ isKept: Bool,
     _ body: (() -> SQLiteRow) -> Bool
   ) throws(SQLiteError) {
     if isKept, let known = statements.removeValue(forKey: sql) {
@@ -251,7 +277,9 @@ public final class SQLiteSession {
     scope.owed = .zero
     let start = SystemClock.now
     defer { if scope.intent == .write { vfs.addCommitTime(since: start) } }
-    do throws(VolumeError) { try vfs.waitUntilDurable(owed) } catch {
+    do throws(VolumeError) {
+      try scope.activity.waiting(for: .commit) { () throws(VolumeError) in try vfs.waitUntilDurable(owed) }
+    } catch {
       throw SQLiteError(
         code: SQLITE_IOERR | 4 << 8,
         message: isCommitted

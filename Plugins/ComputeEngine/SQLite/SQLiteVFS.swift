@@ -1,3 +1,4 @@
+import BorealisComputeEngine
 public import BorealisCore
 public import BorealisFileSystem
 import BorealisSystem
@@ -129,6 +130,10 @@ public final class SQLiteVFS: Sendable {
   }
   /// The connections that have used a file here, and are still open.
   var connections: Int { scopes.withLock { $0.count } }
+  /// The connections that are running a statement and publish it.
+  var activeSessions: [ActiveSession] {
+    scopes.withLock { $0.values.map(\.scope.activity) }.compactMap(\.session)
+  }
   /// What belongs to a connection; nil where it has no file here.
   func scope(of connection: OpaquePointer) -> ConnectionScope? {
     scopes.withLock { $0[UInt(bitPattern: connection)]?.scope }

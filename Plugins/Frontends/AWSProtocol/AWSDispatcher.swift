@@ -41,11 +41,13 @@
     }
 
     /// Returns the response to a request that arrives at `now`, in seconds since the Unix epoch.
-    func respond(to request: HTTPRequest, now: Double = Double(SystemClock.wallClock) / 1e9) async -> HTTPResponse {
+    package func respond(to request: HTTPRequest, now: Double = Double(SystemClock.wallClock) / 1e9) async -> HTTPResponse {
       let wire = WireProtocol(request.head.headers)
       var service: AWSService?
       do throws(AWSError) {
-        try Self.checkOrigin(request.head.headers)
+        guard request.isSameOrigin else {
+          throw AWSError("AccessDenied", "Requests from web pages of another origin are not allowed.", status: 403)
+        }
         let signature = try SignatureV4(request.head.headers, now: now)
         service = AWSService(rawValue: signature.service)
         guard let key = await secret(signature.accessKey) else {
@@ -60,6 +62,25 @@
       } catch { return wire.response(error, of: service) }
     }
 
+    /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
+    package func perform(_ name: String, of service: AWSService, input: AWSValue, region: String) async throws(AWSError) {
+      guard let operation = operations[service]?[name], let shapes = service.model.operations[name] else {
+        throw Self.unknown("the operation \(name)", .query)
+      }
+      let checked = try Self.input(input, as: shapes.input, for: operation, .query)
+      _ = try await run(operation, AWSRequest(region: region, input: checked), waits: false)
+    }
+
+    private static func input(_ document: AWSValue, as shape: Shape, for operation: AWSOperation, _ wire: WireProtocol)
+      throws(AWSError) -> AWSValue
+    {
+      do throws(InputError) {
+        let input = try InputReader.read(document, as: shape, of: operation.service, isQuery: wire == .query)
+        try checkSupport(of: input, by: operation)
+        return input
+      } catch { throw operation.service.refusal(error, wire) }
+    }
+
     private func call(_ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String)
       async throws(AWSError) -> HTTPResponse
     {
@@ -69,11 +90,7 @@
         let what = name.map { "the operation \(InputError.excerpt($0))" } ?? "this operation or protocol"
         throw Self.unknown("\(what) of \(service.rawValue)", wire)
       }
-      let input: AWSValue
-      do throws(InputError) {
-        input = try InputReader.read(document, as: shapes.input, of: service, isQuery: wire == .query)
-        try Self.checkSupport(of: input, by: operation)
-      } catch { throw service.refusal(error, wire) }
+      let input = try Self.input(document, as: shapes.input, for: operation, wire)
       let output = try await run(operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter)
       do {
         let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
@@ -108,14 +125,6 @@
           + "Omit \(names.count == 1 ? "this parameter" : "these parameters").")
     }
 
-    /// Refuses a request that a browser sends for a page of another site.
-    private static func checkOrigin(_ headers: HTTPHeaders) throws(AWSError) {
-      let host = headers.first(name: "host") ?? ""
-      guard headers["origin"].allSatisfy({ $0 == "http://" + host || $0 == "https://" + host }) else {
-        throw AWSError("AccessDenied", "Requests from web pages of another origin are not allowed.", status: 403)
-      }
-    }
-
     private static func unknown(_ what: String, _ wire: WireProtocol) -> AWSError {
       AWSError(
         wire == .query ? "InvalidAction" : "UnknownOperationException",
@@ -131,7 +140,8 @@
         case (.dataAPI, _): "BadRequestException"
         case (_, .malformed): wire == .query ? "MalformedQueryString" : "SerializationException"
         case (.autoScaling, _): "ValidationException"
-        case (.secretsManager, _): "InvalidParameterException"
+        case (.secretsManager, _), (.logs, _): "InvalidParameterException"
+        case (.insights, _): "InvalidArgumentException"
         case (_, .invalidValue): "InvalidParameterValue"
         case (_, .missing): "MissingParameter"
         case (_, .unsupported): "InvalidParameterCombination"

@@ -1,7 +1,8 @@
 #if API
   /// The services that the API implements, by the name in a signature's scope.
   package enum AWSService: String, CaseIterable, Sendable {
-    case rds, sts
+    case rds, sts, logs
+    case insights = "pi"
     case cloudWatch = "monitoring"
     case autoScaling = "application-autoscaling"
     case secretsManager = "secretsmanager"

@@ -39,6 +39,12 @@
     package var list: [AWSValue]? { if case .list(let value) = self { value } else { nil } }
     package var strings: [String]? { list?.compactMap(\.string) }
     package var object: [String: AWSValue]? { if case .object(let value) = self { value } else { nil } }
+    /// The value as JSON text.
+    package var json: String {
+      var bytes: [UInt8] = []
+      JSONCodec.write(self, to: &bytes)
+      return String(decoding: bytes, as: UTF8.self)
+    }
     /// A timestamp in nanoseconds since the Unix epoch, limited to the range of the result.
     package var nanoseconds: UInt64? {
       guard case .timestamp(let seconds) = self, seconds.isFinite else { return nil }

@@ -60,6 +60,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
         (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
         statistics.copy = running.copy
+        (statistics.flushes, statistics.flushNanoseconds) = (running.flushes ?? 0, running.flushNanoseconds ?? 0)
         return statistics
       }
       let state = states.first { $0.nodes.contains { $0.number == place.node.value } }

@@ -39,6 +39,8 @@ struct MachineState: Sendable, Codable {
     var scrub: ScrubReport?
     var copy: CopyProgress?
     var log: NodeLogPosition?
+    var flushes: UInt64?
+    var flushNanoseconds: UInt64?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32

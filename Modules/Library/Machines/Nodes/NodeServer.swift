@@ -1,5 +1,6 @@
 public import Borealis
 public import BorealisTCP
+import BorealisStorageNode
 import BorealisSystem
 
 /// Runs one machine's storage nodes for a cluster whose instances run in other processes, as `borealis node` does.
@@ -110,6 +111,13 @@ public final class NodeServer: Sendable {
   }
   /// The name of the server's cluster, or nil while the server is empty.
   public var cluster: String? { membership?.roster.cluster }
+
+  /// The zone, the space on the disk and the counters of each node, which are nil if it is not running; blocks.
+  package var measurements: (zone: String, freeBytes: UInt64?, nodes: [(name: String, StorageNodeStatistics?)]) {
+    let fleet = state.withLock { $0.fleet }
+    let hosts = (fleet?.topology ?? []).map { (name: "\($0.node)", host: fleet?.host($0.node)) }
+    return (options.zone, hosts.compactMap { $0.host?.freeBytes }.min(), hosts.map { ($0.name, $0.host?.statistics) })
+  }
 
   private var membership: Membership? { state.withLock { $0.membership } }
   private func every(_ name: String, _ body: @escaping @Sendable () -> Void) {
@@ -298,6 +306,7 @@ public final class NodeServer: Sendable {
       pageBytes: statistics.pageBytes, damageFound: statistics.damageFound, damageRepaired: statistics.damageRepaired,
       messagesMalformed: statistics.messagesMalformed, segments: segments, scrub: statistics.scrub,
       copy: statistics.copy,
-      log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) })
+      log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) },
+      flushes: statistics.flushes, flushNanoseconds: statistics.flushNanoseconds)
   }
 }

@@ -100,15 +100,14 @@
       members["BackupRetentionPeriod"] = AWSValue(cluster.backupRetentionDays)
       members["VpcSecurityGroups"] = .list(groups.map { ["VpcSecurityGroupId": $0, "Status": "active"] })
       members["AllocatedStorage"] = 1
-      for name in ["StorageEncrypted", "IAMDatabaseAuthenticationEnabled", "PerformanceInsightsEnabled"] {
-        members[name] = false
-      }
+      for name in ["StorageEncrypted", "IAMDatabaseAuthenticationEnabled"] { members[name] = false }
       members["CopyTagsToSnapshot"] = false
       value = .object(members)
     }
 
     private func addStoredMembers(_ annotations: Annotations, to value: inout AWSValue) {
       value["TagList"] = annotations.tagList
+      value["PerformanceInsightsEnabled"] = .bool(annotations[attribute: "EnablePerformanceInsights"] == true)
       for member in StoredSettings.plainMembers where annotations.attributes[member] != nil {
         value[member] = annotations[attribute: member]
       }

@@ -8,9 +8,8 @@
     static let members = [
       "DBClusterIdentifier", "BackupRetentionPeriod", "DBClusterParameterGroupName", "VpcSecurityGroupIds", "Port",
       "PreferredBackupWindow", "EnableIAMDatabaseAuthentication", "BacktrackWindow", "DeletionProtection",
-      "CopyTagsToSnapshot", "StorageType", "NetworkType", "ServerlessV2ScalingConfiguration", "MonitoringInterval",
-      "EnablePerformanceInsights", "EngineMode",
-    ]
+      "CopyTagsToSnapshot", "StorageType", "NetworkType", "ServerlessV2ScalingConfiguration", "EngineMode",
+    ] + StoredSettings.monitoringMembers
     /// The members of the requests that create or restore a cluster.
     static let newClusterMembers =
       members + [

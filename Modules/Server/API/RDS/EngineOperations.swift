@@ -84,7 +84,7 @@
             "AvailabilityZones": zones, "Vpc": true, "MultiAZCapable": false, "ReadReplicaCapable": false,
             "SupportsClusters": true, "SupportsGlobalDatabases": true, "SupportedEngineModes": ["provisioned"],
             "SupportedNetworkTypes": ["IPV4"], "SupportsStorageEncryption": false, "SupportsIops": false,
-            "SupportsEnhancedMonitoring": false, "SupportsPerformanceInsights": false,
+            "SupportsEnhancedMonitoring": true, "SupportsPerformanceInsights": true,
             "SupportsIAMDatabaseAuthentication": false, "SupportsKerberosAuthentication": false,
           ]
         })

@@ -7,10 +7,10 @@
     var instanceOperations: [AWSOperation] {
       let name = ["DBInstanceIdentifier"]
       let settings =
-        name + [
+        name + StoredSettings.monitoringMembers + [
           "DBInstanceClass", "DBParameterGroupName", "PromotionTier", "PreferredMaintenanceWindow",
           "PreferredBackupWindow", "AutoMinorVersionUpgrade", "PubliclyAccessible", "CopyTagsToSnapshot", "NetworkType",
-          "MonitoringInterval", "EnablePerformanceInsights", "EnableIAMDatabaseAuthentication", "DatabaseInsightsMode",
+          "EnableIAMDatabaseAuthentication", "DatabaseInsightsMode",
           "Engine", "EngineVersion", "DBSubnetGroupName",
         ]
       let creation = [

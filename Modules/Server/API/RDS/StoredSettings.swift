@@ -8,12 +8,16 @@
     static let plainMembers = [
       "PreferredBackupWindow", "PreferredMaintenanceWindow", "AutoMinorVersionUpgrade", "CopyTagsToSnapshot",
       "NetworkType", "PubliclyAccessible", "EngineLifecycleSupport", "DatabaseInsightsMode", "AvailabilityZones",
+      "MonitoringInterval", "MonitoringRoleArn", "PerformanceInsightsRetentionPeriod",
+    ]
+    /// The members for Enhanced Monitoring and Performance Insights, which clusters and instances both have.
+    static let monitoringMembers = [
+      "MonitoringInterval", "MonitoringRoleArn", "EnablePerformanceInsights", "PerformanceInsightsRetentionPeriod",
     ]
     /// The members that would enable a feature that does not exist, with the name of the feature.
     private static let missingFeatures: KeyValuePairs = [
       "StorageEncrypted": "Storage encryption", "KmsKeyId": "Storage encryption",
       "EnableIAMDatabaseAuthentication": "IAM database authentication", "EnableCloudwatchLogsExports": "Log export",
-      "MonitoringInterval": "Enhanced Monitoring", "EnablePerformanceInsights": "Performance Insights",
     ]
     private static let choices: KeyValuePairs = [
       "NetworkType": ["IPV4", "DUAL"], "DatabaseInsightsMode": ["standard"], "EngineMode": ["provisioned"],
@@ -28,7 +32,7 @@
     init(_ request: AWSRequest, context: APIContext) throws {
       try Self.refuseMissingFeatures(request)
       try Self.checkValues(request)
-      for member in Self.plainMembers + ["VpcSecurityGroupIds"] where request[member] != .null {
+      for member in Self.plainMembers + ["VpcSecurityGroupIds", "EnablePerformanceInsights"] where request[member] != .null {
         values[member] = request[member] == "" ? AWSValue.null : request[member]
       }
       if let name = request.given("DBSubnetGroupName")?.lowercased() {
@@ -67,6 +71,12 @@
         throw AWSError.rdsValue(
           "\(member) \(value.prefix(64)) is not supported. Specify \(allowed.joined(separator: " or ")).")
       }
+      guard EnhancedMonitoring.intervals.contains(request["MonitoringInterval"].int ?? 0) else {
+        throw AWSError.rdsValue("MonitoringInterval is not valid. Specify 0, 1, 5, 10, 15, 30 or 60.")
+      }
+      guard [0, 7].contains(request["PerformanceInsightsRetentionPeriod"].int ?? 7),
+        request.requiredText("MonitoringRoleArn").utf8.count <= 2048
+      else { throw AWSError.rdsValue("PerformanceInsightsRetentionPeriod must be 7, and MonitoringRoleArn at most 2048 bytes.") }
       if let window = request.given("PreferredBackupWindow"),
         window.wholeMatch(of: /([01][0-9]|2[0-3]):[0-5][0-9]-([01][0-9]|2[0-3]):[0-5][0-9]/) == nil
       {

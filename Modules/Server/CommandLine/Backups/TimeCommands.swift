@@ -96,7 +96,7 @@ struct AtCommand: ParsableCommand {
         "--database applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
     }
     tell("at \(point.described)")
-    try TemporaryClone.with(opened, at: point, readers: 1, parameters) { past in
+    try TemporaryClone.with(opened, at: point, readers: 1, adjusting: parameters.applyToCopy) { past in
       let options = ["--cluster", past.directory, "--endpoint", "past-2", "--mode", mode.rawValue]
       try SQLCommand.parse(options + (database.map { ["--database=\($0)"] } ?? []) + ["--"] + sql).run()
     }
@@ -138,4 +138,9 @@ struct DetachCommand: ParsableCommand {
     progress.end()
     print("the cluster in \(directory) has copied all pages and no longer needs its source")
   }
+}
+
+extension ParameterOptions {
+  /// Applies the options to a temporary clone.
+  func applyToCopy(_ file: inout ClusterFile) throws { try apply(to: &file, isLive: false) }
 }

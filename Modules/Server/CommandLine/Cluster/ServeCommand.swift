@@ -112,7 +112,7 @@ struct ServeCommand: AsyncParsableCommand {
 
     /// Checks the address and the TLS options, and returns the certificate if there is one.
     private func certificate() async throws -> APICertificate? {
-      guard let isLoopback = AWSServer.isLoopback(listen) else {
+      guard let isLoopback = HTTPServer.isLoopback(listen) else {
         throw ValidationError("--listen must be an IP address without a port, such as 127.0.0.1 or 0.0.0.0")
       }
       guard let tlsCertificate, let tlsKey else {
@@ -138,7 +138,8 @@ struct ServeCommand: AsyncParsableCommand {
       let exports = server.environment.map { "export \($0.name)=\(ShellWord.quoted($0.value))" }
       let lines =
         ["The API accepts requests. To direct the AWS tools to it, run:"] + exports
-        + ["The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))"]
+        + ["The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))",
+        "To open the console, run: borealis console \(ShellWord.quoted(service.directory))"]
       LineWriter.output.add(lines.joined(separator: "\n"))
       LineWriter.errors.add(
         "warning: do not use the Region us-east-1 with awscli 1, which then sends RDS requests to Amazon unless you "

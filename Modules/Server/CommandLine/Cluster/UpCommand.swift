@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisParsing
 import BorealisRouter
 import BorealisService
 import BorealisSystem
@@ -79,6 +80,11 @@ struct ServiceOptions: ParsableArguments {
     help: ArgumentHelp(
       "Append the load to a trace file every second, for use with `borealis capacity`.", valueName: "file"))
   var recordLoad: String?
+  @OptionGroup var metrics: MetricsOption
+  @Option(
+    help: ArgumentHelp(
+      "The duration from which SQLite logs a statement as slow. This setting is not saved.", valueName: "duration"))
+  var slowQueryTime = "1s"
   @Flag(help: "Print the complete database server logs instead of only the failures.") var verbose = false
 
   /// The names of the settings that these options specify, which a new directory does not take from the cluster.
@@ -101,6 +107,11 @@ struct ServiceOptions: ParsableArguments {
     service.tracePath = recordLoad
     service.storage = try first.address()
     service.givenSettings = givenSettings
+    guard let slow = DurationParser.duration(slowQueryTime), slow <= .days(1) else {
+      throw ValidationError("invalid value '\(slowQueryTime)' for --slow-query-time: specify a duration such as 100ms")
+    }
+    service.slowQueryTime = slow
+    try await metrics.serve(.cluster(directory: directory))
     var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
     #if Router
       service.forwarding = forwarding ?? .automatic

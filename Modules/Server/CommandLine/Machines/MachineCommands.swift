@@ -27,6 +27,7 @@ struct NodeCommand: AsyncParsableCommand {
       "If the directory is empty, add this machine to the running cluster of these machines, comma-separated.",
       valueName: "addresses"))
   var addTo: String?
+  @OptionGroup var metrics: MetricsOption
 
   func validate() throws {
     if replace, addTo != nil { throw ValidationError("--replace and --add-to cannot be used together") }
@@ -45,6 +46,7 @@ struct NodeCommand: AsyncParsableCommand {
     (options.replacesLostDisk, options.onEvent) = (replace, tellEvent)
     let server = try await onThread(throwing: { [options] () throws(MachinesError) in try NodeServer(options) })
     let stopping = StopSignal()
+    try await metrics.serve(.nodes(server))
     let role = server.cluster == nil ? " and is waiting for a cluster" : ""
     var bound = ""
     if let loopback = await onThread({ server.address.ownLoopback }) {

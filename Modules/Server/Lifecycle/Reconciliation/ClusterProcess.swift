@@ -15,10 +15,12 @@ func waitUntil(seconds: Int, _ isDone: () -> Bool) -> Bool {
 }
 
 /// The `borealis up` process of a cluster's directory, whoever has started it; all calls block.
-struct ClusterProcess: Sendable {
+package struct ClusterProcess: Sendable {
   /// The time after which a process that does not reply counts as unresponsive.
   private static let replySeconds = 15
   let directory: String
+
+  package init(directory: String) { self.directory = directory }
 
   private var logPath: String { directory + "/up.log" }
   private var pid: Int32? { if case .held(let pid) = ClusterLease.state(of: directory) { pid } else { nil } }
@@ -57,9 +59,9 @@ struct ClusterProcess: Sendable {
   }
 
   /// Starts the process in a session of its own, and waits until it takes requests or `isWanted` returns false.
-  func start(program: String, while isWanted: () -> Bool) throws {
+  package func start(program: String, options: [String] = ["--existing"], while isWanted: () -> Bool) throws {
     rename(logPath, logPath + ".1")
-    let child = try spawn([program, "up", directory, "--existing"])
+    let child = try spawn([program, "up", directory] + options)
     let hasExited = Guarded(false)
     _ = WorkerThread {
       while waitpid(child, nil, 0) < 0, errno == EINTR {}

@@ -18,12 +18,22 @@ public struct LogFile: Equatable, Sendable {
   public let size: Int
   /// The time of the last write in seconds since the Unix epoch.
   public let lastWrittenSeconds: Int
+  let inode: UInt64
   private let path: String
 
-  fileprivate init?(name: String, path: String) {
+  /// Returns the logs in the folder of an instance, each in front of its previous file; blocks.
+  static func all(in folder: String, engine: String) -> [LogFile] {
+    let logs =
+      engine == "mysql" || engine == "mariadb"
+      ? [("error/mysql-error.log", "/log"), ("slowquery/mysql-slowquery.log", "/slow-log/slow.log")]
+      : [("error/\(engine).log", "/log")]
+    return logs.flatMap { name, file in ["", ".1"].compactMap { LogFile(name: name + $0, path: folder + file + $0) } }
+  }
+
+  private init?(name: String, path: String) {
     var status = stat()
     guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
-    (self.name, self.path, size) = (name, path, Int(status.st_size))
+    (self.name, self.path, size, inode) = (name, path, Int(status.st_size), UInt64(status.st_ino))
     #if canImport(Darwin)
       lastWrittenSeconds = status.st_mtimespec.tv_sec
     #else
@@ -75,12 +85,10 @@ extension LifecycleService {
   /// Returns the logs that an instance has written; blocks.
   public func logFiles(ofInstance identifier: String, in region: String) throws(LifecycleError) -> [LogFile] {
     let (cluster, instance) = try instance(identifier, in: region)
-    let name = cluster.replication?.databaseID ?? cluster.id
-    let folder = "\(directory(of: cluster))/\(cluster.engine)/\(name)/\(instance.record.id)/"
-    let logs =
-      cluster.engine == "postgresql"
-      ? [("error/postgresql.log", "log")]
-      : [("error/mysql-error.log", "log"), ("slowquery/mysql-slowquery.log", "slow-log/slow.log")]
-    return logs.flatMap { name, file in ["", ".1"].compactMap { LogFile(name: name + $0, path: folder + file + $0) } }
+    return LogFile.all(in: folder(of: instance.record, in: cluster), engine: cluster.engine)
+  }
+  /// Returns the folder with the logs of an instance.
+  package func folder(of instance: InstanceRecord, in cluster: ClusterRecord) -> String {
+    "\(directory(of: cluster))/\(cluster.engine)/\(cluster.replication?.databaseID ?? cluster.id)/\(instance.id)"
   }
 }

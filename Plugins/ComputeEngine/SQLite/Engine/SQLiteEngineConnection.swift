@@ -25,7 +25,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     do throws(SQLiteError) {
       thread = try await SQLiteConnection(
         attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds,
-        account: owner.threads
+        account: owner.threads, log: owner.log
       ) { [weak self] text in self?.progress.withLock { $0 = text } }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
     // The session is opened again whenever the instance gets other storage.

@@ -22,6 +22,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   let state: InstanceState<Attachment, Void>
   /// The threads of its connections.
   let threads = ThreadAccount()
+  let log = StatementLog()
   private let onEnd = Guarded<(@Sendable () -> Void)?>(nil)
 
   init(engine: SQLiteEngine, _ start: InstanceStart) {
@@ -202,4 +203,13 @@ public final class SQLiteEngineInstance: EngineInstance {
 
 extension SQLiteEngineInstance: EndReportingEngineInstance {
   package func whenEnded(_ body: @escaping @Sendable () -> Void) { onEnd.withLock { $0 = body } }
+}
+
+extension SQLiteEngineInstance: ActivityReportingEngineInstance {
+  package func activity(slowQueryTime: Duration) async -> EngineActivity? {
+    guard let vfs else { return nil }
+    var activity = log.take(slowQueryTime: slowQueryTime)
+    activity.sessions = vfs.activeSessions
+    return activity
+  }
 }

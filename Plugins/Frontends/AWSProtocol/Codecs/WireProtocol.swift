@@ -38,7 +38,7 @@
         input["Action"] = .null
         input["Version"] = .null
         return (action, input)
-      case (.json, .cloudWatch), (.json, .autoScaling), (.json, .secretsManager):
+      case (.json, .cloudWatch), (.json, .autoScaling), (.json, .secretsManager), (.json, .insights), (.json, .logs):
         let operation = name(in: request.head.headers.first(name: "x-amz-target"), after: model.targetPrefix + ".")
         return (operation, body.isEmpty ? [:] : try JSONCodec.parse(body))
       case (.cbor, .cloudWatch):

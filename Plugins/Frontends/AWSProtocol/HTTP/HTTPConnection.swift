@@ -16,7 +16,7 @@
       case closing
     }
 
-    private let shared: AWSServer.Shared
+    private let shared: HTTPServer.Shared
     private let isBeyondLimit: Bool
     private var context: ChannelHandlerContext?
     private var state = State.idle
@@ -29,7 +29,7 @@
     /// This connection's part of `Shared.bodyBytes`.
     private var reservedBytes = 0
 
-    init(_ shared: AWSServer.Shared, isBeyondLimit: Bool) {
+    init(_ shared: HTTPServer.Shared, isBeyondLimit: Bool) {
       (self.shared, self.isBeyondLimit) = (shared, isBeyondLimit)
     }
 
@@ -115,7 +115,7 @@
       reservedBytes = 0
       shared.runningHandlers.add(1, ordering: .relaxed)
       Task {
-        let response = await shared.dispatcher.respond(to: request)
+        let response = await shared.handler(request)
         shared.bodyBytes.subtract(bytes, ordering: .relaxed)
         loop.execute {
           this.value.send(response, keepsAlive: request.head.isKeepAlive)

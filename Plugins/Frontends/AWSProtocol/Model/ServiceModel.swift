@@ -94,6 +94,8 @@
       case .autoScaling: .autoScaling
       case .secretsManager: .secretsManager
       case .dataAPI: .dataAPI
+      case .insights: .insights
+      case .logs: .logs
       }
     }
   }

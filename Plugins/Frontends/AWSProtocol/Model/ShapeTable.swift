@@ -99,6 +99,35 @@
       NextRotationDate,t Tags,49 SecretVersionsToStages,54 OwningService CreatedDate,t PrimaryRegion { CheckName
       ErrorMessage [s [s
       """)
+    static let insights = ServiceModel(
+      """
+      =2018-02-27,PerformanceInsightsv20180227, @DescribeDimensionKeys,0,1 @GetDimensionKeyDetails,2,3
+      @GetResourceMetadata,4,5 @GetResourceMetrics,6,7 @ListAvailableResourceDimensions,8,9
+      @ListAvailableResourceMetrics,10,11 { *ServiceType *Identifier *StartTime,t *EndTime,t *Metric PeriodInSeconds,i
+      *GroupBy,12 AdditionalMetrics,13 PartitionBy,12 Filter,14 MaxResults,i NextToken { AlignedStartTime,t
+      AlignedEndTime,t PartitionKeys,15 Keys,16 NextToken { *ServiceType *Identifier *Group *GroupIdentifier
+      RequestedDimensions,17 { Dimensions,18 { *ServiceType *Identifier { Identifier Features,19 { *ServiceType
+      *Identifier *MetricQueries,20 *StartTime,t *EndTime,t PeriodInSeconds,i MaxResults,i NextToken PeriodAlignment {
+      AlignedStartTime,t AlignedEndTime,t Identifier MetricList,21 NextToken { *ServiceType *Identifier *Metrics,22
+      MaxResults,i NextToken AuthorizedActions,23 { MetricDimensions,24 NextToken { *ServiceType *Identifier
+      *MetricTypes,25 NextToken MaxResults,i { Metrics,26 NextToken { *Group Dimensions,27 Limit,i [s <s [28 [29 [s [30
+      <31 [32 [33 [s [s [34 [s [35 [s { *Dimensions,36 { Dimensions,36 Total,d AdditionalMetrics,37 Partitions,38 {
+      Value Dimension Status { Status { *Metric GroupBy,12 Filter,14 { Key,39 DataPoints,40 { Metric Groups,41 { Metric
+      Description Unit <s <d [d { *Metric Dimensions,36 [42 [43 { *Timestamp,t *Value,d { Group Dimensions,44 [45 {
+      Identifier
+      """)
+    static let logs = ServiceModel(
+      """
+      =2014-03-28,Logs_20140328, @DescribeLogGroups,0,1 @DescribeLogStreams,2,3 @GetLogEvents,4,5 { accountIdentifiers,6
+      logGroupNamePrefix logGroupNamePattern nextToken limit,i includeLinkedAccounts,b logGroupClass
+      logGroupIdentifiers,7 { logGroups,8 nextToken { logGroupName logGroupIdentifier logStreamNamePrefix orderBy
+      descending,b nextToken limit,i { logStreams,9 nextToken { logGroupName logGroupIdentifier *logStreamName
+      startTime,l endTime,l nextToken limit,i startFromHead,b unmask,b { events,10 nextForwardToken nextBackwardToken [s
+      [s [11 [12 [13 { logGroupName creationTime,l retentionInDays,i metricFilterCount,i arn storedBytes,l kmsKeyId
+      dataProtectionStatus inheritedProperties,14 logGroupClass logGroupArn deletionProtectionEnabled,b
+      bearerTokenAuthenticationEnabled,b { logStreamName creationTime,l firstEventTimestamp,l lastEventTimestamp,l
+      lastIngestionTime,l uploadSequenceToken arn storedBytes,l { timestamp,l message ingestionTime,l [s
+      """)
     static let dataAPI = ServiceModel(
       """
       =2018-08-01,, @BatchExecuteStatement,0,1,/BatchExecute @BeginTransaction,2,3,/BeginTransaction

@@ -29,6 +29,8 @@ OPERATIONS = {
     "cloudWatch": ("cloudwatch", "GetMetricStatistics|GetMetricData|ListMetrics"),
     "autoScaling": ("application-autoscaling", ".*"),
     "secretsManager": ("secretsmanager", ".*"),
+    "insights": ("pi", "GetResource.*|DescribeDimensionKeys|GetDimensionKeyDetails|ListAvailable.*"),
+    "logs": ("logs", "DescribeLogGroups|DescribeLogStreams|GetLogEvents"),
     "dataAPI": ("rds-data", "(?!ExecuteSql).*"),
 }
 FILES = {"ShapeTable+RDS.swift": ["rds"], "ShapeTable.swift": [name for name in OPERATIONS if name != "rds"]}

@@ -3,18 +3,17 @@ import BorealisArchive
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisSQLShell
-import BorealisService
 import BorealisSystem
 import Foundation
 
 /// A clone in a temporary directory that runs for one command: to look at the past, or to rehearse a restore.
-struct TemporaryClone {
-  let directory: String
+package struct TemporaryClone {
+  package let directory: String
 
   /// Calls `body` while the clone runs, and removes it afterwards.
-  static func with<T>(
-    _ source: BackupSource, at point: ArchivedPoint, readers: Int, _ parameters: ParameterOptions,
-    _ body: (TemporaryClone) throws -> T
+  package static func with<T>(
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int,
+    adjusting adjust: (inout ClusterFile) throws -> Void = { _ in }, _ body: (TemporaryClone) throws -> T
   ) throws -> T {
     let directory = FileManager.default.temporaryDirectory.appending(
       path: "borealis-past-\(UUID().uuidString.prefix(8))"
@@ -23,7 +22,7 @@ struct TemporaryClone {
     (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
     file.engine = try source.card().engine
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
-    try parameters.apply(to: &file, isLive: false)
+    try adjust(&file)
     // If this process is killed, its hold expires.
     let expires = SystemClock.wallClock + Duration.days(1).nanoseconds
     defer { Files.removeAll(directory) }
@@ -54,7 +53,7 @@ struct TemporaryClone {
   }
 
   /// What the engine's own check finds wrong.
-  func check() throws -> [String] {
+  package func check() throws -> [String] {
     guard let file = try ClusterFile.load(from: directory), let server = try ServerEngine(file, in: directory) else {
       var found: [String] = []
       _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("PRAGMA integrity_check") { part in

@@ -2,9 +2,12 @@ import Borealis
 import BorealisMachines
 import BorealisMetrics
 import BorealisSystem
+import Foundation
 
 /// Samples the metrics of a cluster once a second, or every 30 s while it is paused, and adds them to its history.
-struct MetricSampler: Sendable {
+package struct MetricSampler: Sendable {
+  /// The operation whose result `samples` is the JSON array of the current `MetricSample` values.
+  package static let operation = ManagementOperation("current-metrics")
   private static let (writeInterval, pausedInterval) = (Duration.seconds(2.5), Duration.seconds(30))
 
   private enum Counter: Hashable {
@@ -18,14 +21,28 @@ struct MetricSampler: Sendable {
   }
 
   private var samples = MetricHistory.Samples()
+  private var current = CurrentMetrics()
   private var instances: [String: InstanceState] = [:]
   private var volumeRises = CounterRises<Counter>()
   private var totalIOs: (reads: UInt64, writes: UInt64) = (0, 0)
   /// The time of the current sample in seconds since the Unix epoch, and the seconds that its increments cover.
   private var (time, seconds) = (0, 1.0)
 
-  /// Samples until the task is canceled; nothing needs to wait for its end.
-  static func run(_ cluster: Cluster, _ launcher: ClusterLauncher, directory: String) async {
+  /// Registers `operation`, and samples until the task is canceled; nothing needs to wait for its end.
+  static func start(
+    _ cluster: Cluster, _ launcher: ClusterLauncher, _ activity: ActivitySampler, directory: String,
+    with hooks: inout ManagementService.Hooks
+  ) -> Task<Void, Never> {
+    let published = Guarded(CurrentMetrics())
+    hooks.operations[operation.name] = { _, _ in
+      ["samples": String(decoding: try JSONEncoder().encode(published.withLock { $0 }.samples), as: UTF8.self)]
+    }
+    return Task { await run(cluster, launcher, activity, directory: directory, publishingTo: published) }
+  }
+  private static func run(
+    _ cluster: Cluster, _ launcher: ClusterLauncher, _ activity: ActivitySampler, directory: String,
+    publishingTo published: Guarded<CurrentMetrics>
+  ) async {
     let history = MetricHistory(ofClusterIn: directory)
     var (sampler, isFailing, wasPaused) = (MetricSampler(), false, false)
     var (wokeAt, sampledAt, writtenAt) = (ContinuousClock.now, ContinuousClock.now, ContinuousClock.now - writeInterval)
@@ -34,9 +51,11 @@ struct MetricSampler: Sendable {
       if !Task.isCancelled, !wasPaused || !cluster.isDormant || now >= sampledAt + pausedInterval {
         let reading = await cluster.reading
         (sampler.time, sampler.seconds) = (
-          Int(SystemClock.wallClock / 1_000_000_000), max(1, (now - wokeAt) / .seconds(1))
+          Int(SystemClock.wallClock / 1_000_000_000), max(0.5, (now - wokeAt) / .seconds(1))
         )
-        sampler.sample(reading, launcher.region?.status)
+        let loads = Task.isCancelled ? [:] : activity.sample(reading, of: cluster, at: sampler.time)
+        sampler.sample(reading, loads, launcher.region?.status)
+        published.withLock { [current = sampler.current] in $0 = current }
         (sampledAt, wasPaused) = (now, reading.instances.contains(where: \.isPaused))
       }
       wokeAt = now
@@ -46,21 +65,31 @@ struct MetricSampler: Sendable {
           LineWriter.errors.add("warning: cannot write to \(directory)/metrics, so the history of metrics has a gap")
         }
         (sampler.samples, writtenAt, isFailing) = (MetricHistory.Samples(), now, !isWritten)
-        if Task.isCancelled { return }
+        if Task.isCancelled { return await activity.finish() }
       }
-      try? await Task.sleep(for: .seconds(1))
+      // Waking at the middle of each second of the wall clock gives every second exactly one sample.
+      try? await Task.sleep(for: .nanoseconds(1_500_000_000 - SystemClock.wallClock % 1_000_000_000))
     }
   }
 
-  private mutating func add(_ value: Double?, to metric: ClusterMetric, of source: MetricSource) {
+  private mutating func add(_ value: Double?, to metric: ClusterMetric, of source: MetricSource, weight: Double = 1) {
     samples.add(value, to: metric, of: source, at: time)
+    if let value { current.add(value, weight: weight, to: metric, of: source) }
   }
-  private mutating func sample(_ reading: ClusterReading, _ global: GlobalStatus?) {
+  private mutating func addRate(_ rise: Double?, to metric: ClusterMetric, of source: MetricSource) {
+    add(rise.map { $0 / seconds }, to: metric, of: source, weight: seconds)
+  }
+  private mutating func sample(_ reading: ClusterReading, _ loads: [String: ActivitySampler.Load], _ global: GlobalStatus?) {
+    current.beginSample { [instances] in instances[$0] != nil }
     for instance in reading.instances {
       let source = instance.isWriter ? MetricSource.writer(instance.name) : .reader(instance.name)
       sampleGauges(of: instance, source)
       sampleCounters(of: instance, source)
       if instance.isWriter, !instance.isPaused { sampleWriter(reading, source) }
+      guard let load = loads[instance.name] else { continue }
+      add(Double(load.all), to: .load, of: source)
+      add(Double(load.cpu), to: .loadCPU, of: source)
+      add(Double(load.all - load.cpu), to: .loadNonCPU, of: source)
     }
     instances = instances.filter { $0.value.seenAt > .now - .seconds(3600) }
     add(reading.storageBytes > 0 ? Double(reading.storageBytes) : nil, to: .volumeBytes, of: .cluster)
@@ -98,12 +127,12 @@ struct MetricSampler: Sendable {
     let (statistics, run) = (instance.statistics, instance.run)
     let commits = state.rises.rise(of: .commits, to: statistics.commits, life: run)
     let nanoseconds = state.rises.rise(of: .commitNanoseconds, to: statistics.commitNanoseconds, life: run)
-    add(commits.map { $0 / seconds }, to: .commitThroughput, of: source)
+    addRate(commits, to: .commitThroughput, of: source)
     if let commits, let nanoseconds, nanoseconds > 0 {
-      add(nanoseconds / commits / 1e6, to: .commitLatency, of: source)
+      add(nanoseconds / commits / 1e6, to: .commitLatency, of: source, weight: commits)
     }
     let reads = instance.usage.flatMap { state.rises.rise(of: .readIOs, to: $0.readIOs, life: $0.order) }
-    add(reads.map { $0 / seconds }, to: .readIOPS, of: source)
+    addRate(reads, to: .readIOPS, of: source)
   }
   private mutating func sampleWriter(_ reading: ClusterReading, _ source: MetricSource) {
     let lags = reading.instances.compactMap(\.lagMilliseconds)
@@ -114,8 +143,10 @@ struct MetricSampler: Sendable {
     let bytes = volumeRises.rise(of: .recordBytes, to: volume.recordBytes, life: epoch)
     let quorums = volumeRises.rise(of: .quorums, to: volume.quorums, life: epoch)
     let nanoseconds = volumeRises.rise(of: .quorumNanoseconds, to: volume.quorumNanoseconds, life: epoch)
-    add(writes.map { $0 / seconds }, to: .writeIOPS, of: source)
-    add(bytes.map { $0 / seconds }, to: .writeThroughput, of: source)
-    if let quorums, let nanoseconds, quorums > 0 { add(nanoseconds / quorums / 1e9, to: .writeLatency, of: source) }
+    addRate(writes, to: .writeIOPS, of: source)
+    addRate(bytes, to: .writeThroughput, of: source)
+    if let quorums, let nanoseconds, quorums > 0 {
+      add(nanoseconds / quorums / 1e9, to: .writeLatency, of: source, weight: quorums)
+    }
   }
 }

@@ -12,8 +12,9 @@
     func encrypt(_ bytes: [UInt8]) -> [UInt8]
   }
 
-  /// An HTTP/1.1 server that passes requests to a dispatcher, and limits what clients can make it hold.
-  package final class AWSServer: Sendable {
+  /// An HTTP/1.1 server that passes requests to a handler, and limits what clients can make it hold.
+  package final class HTTPServer: Sendable {
+    package typealias Handler = @Sendable (HTTPRequest) async -> HTTPResponse
     package struct Limits: Sendable {
       var headBytes = 32 << 10
       /// The Data API's 4 MiB, and room for Base64 and escape sequences.
@@ -29,13 +30,13 @@
     }
     /// What all connections of a server share.
     final class Shared: Sendable {
-      let dispatcher: AWSDispatcher
+      let handler: Handler
       let limits: Limits
       let connections = Atomic(0)
       let bodyBytes = Atomic(0)
       let runningHandlers = Atomic(0)
 
-      init(_ dispatcher: AWSDispatcher, _ limits: Limits) { (self.dispatcher, self.limits) = (dispatcher, limits) }
+      init(_ handler: @escaping Handler, _ limits: Limits) { (self.handler, self.limits) = (handler, limits) }
     }
 
     private let listener: any Channel
@@ -50,10 +51,10 @@
 
     /// Starts to listen at a numeric address; `tls` creates each connection's session, or returns nil if it cannot.
     package init(
-      address: String, port: Int, dispatcher: AWSDispatcher, limits: Limits = Limits(),
-      tls: (@Sendable () -> (any TLSFilter)?)? = nil
+      address: String, port: Int, limits: Limits = Limits(), tls: (@Sendable () -> (any TLSFilter)?)? = nil,
+      handler: @escaping Handler
     ) async throws {
-      let shared = Shared(dispatcher, limits)
+      let shared = Shared(handler, limits)
       self.shared = shared
       listener = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
         .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)

@@ -1,0 +1,75 @@
+# The first three rules cover every reason that `borealis check` reports, with one alert for each reason.
+# To ignore a reason, add a matcher such as reason!="backup-disabled".
+groups:
+  - name: borealis
+    rules:
+      - alert: BorealisCritical
+        expr: max by (cluster, region, reason) (borealis_check_findings{severity="critical"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.reason }}"
+          description: Data are unavailable or at risk. Run `borealis check` for the details.
+
+      - alert: BorealisDegraded
+        expr: max by (cluster, region, reason) (borealis_check_findings{severity="warning"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.reason }}"
+          description: The redundancy or the backup is degraded. Run `borealis check` for the details.
+
+      - alert: BorealisUnchecked
+        expr: max by (cluster, region, reason) (borealis_check_findings{severity="unknown"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }}: {{ $labels.reason }}"
+          description: A part of the cluster could not be checked. Run `borealis check` for the details.
+
+      - alert: BorealisScrapeFailed
+        expr: up{job=~"borealis.*"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} does not serve its metrics"
+          description: The process is not running or cannot be reached, so its other alerts cannot fire.
+
+      - alert: BorealisClusterFailed
+        expr: borealis_cluster_status{status=~"failed|incompatible-parameters"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has the status {{ $labels.status }}"
+          description: Run `aws rds describe-events` for the cause.
+
+      - alert: BorealisZoneLost
+        expr: max by (cluster, region, zone) (borealis_node_running) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has lost zone {{ $labels.zone }}"
+          description: No storage node of the zone is running. One more failure can stop all writes.
+
+      - alert: BorealisFailover
+        expr: increase(borealis_failovers_total[10m]) > 0
+        labels: { severity: info }
+        annotations:
+          summary: "Cluster {{ $labels.cluster }} has failed over"
+          description: Run `borealis events` for the cause.
+
+      - alert: BorealisReplicaLag
+        expr: borealis_replica_lag_seconds > 30
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Reader {{ $labels.db_instance }} is {{ $value | humanizeDuration }} behind"
+          description: Clients of the reader endpoint see old data. Run `borealis top` to see what the reader is doing.
+
+      - alert: BorealisConnectionsNearLimit
+        expr: borealis_connections / borealis_connections_max > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Instance {{ $labels.db_instance }} uses {{ $value | humanizePercentage }} of its connections"
+          description: Close idle connections, or choose a larger instance class.

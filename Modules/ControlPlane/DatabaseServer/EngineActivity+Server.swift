@@ -1,0 +1,29 @@
+import BorealisComputeEngine
+import BorealisFileSystem
+
+extension EngineActivity {
+  /// Creates the sample of a server.
+  ///
+  /// The columns of `rows` are the wait type, the wait event, the statement, the user, the database, the application
+  /// and the client. A session is committing if its statement is `COMMIT` or `isCommitWait` accepts it.
+  package init(rows: [SQLRow], mount: any MountedFileSystem, isCommitWait: (ActiveSession) -> Bool) {
+    self.init()
+    sessions = rows.map { row in
+      func text(_ column: Int) -> String {
+        switch row[column] {
+        case .text(let text): text
+        case .blob(let bytes): String(decoding: bytes, as: UTF8.self)
+        default: ""
+        }
+      }
+      var session = ActiveSession(waitType: text(0), waitEvent: text(1), statement: text(2))
+      (session.user, session.database, session.application, session.client) = (text(3), text(4), text(5), text(6))
+      return session
+    }
+    committingSessions = sessions.count { session in
+      isCommitWait(session) || ["commit", "end"].contains(session.statement.prefix(7).prefix(while: \.isLetter).lowercased())
+    }
+    let statistics = mount.statistics
+    flushes = (statistics.syncs, statistics.syncNanoseconds)
+  }
+}

@@ -1,0 +1,125 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisClusterDirectory
+  import BorealisLifecycle
+  import BorealisSystem
+  import Foundation
+
+  /// Serves the files of the web console, and the calls that its pages make.
+  package final class ConsoleSite: Sendable {
+    package static let root = "/console/"
+    private static let requestBytesMax = 1 << 20
+    private static let policy =
+      "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
+      + "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+    private static let types = ["css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"]
+    private static let files = [
+      "": PackageResources.index_html, "icon.svg": PackageResources.icon_svg, "console.css": PackageResources.console_css,
+      "main.js": PackageResources.main_js, "dom.js": PackageResources.dom_js, "server.js": PackageResources.server_js,
+      "actions.js": PackageResources.actions_js, "chart.js": PackageResources.chart_js,
+      "clusters.js": PackageResources.clusters_js, "overview.js": PackageResources.overview_js,
+      "performance.js": PackageResources.performance_js, "backups.js": PackageResources.backups_js,
+      "query.js": PackageResources.query_js, "reports.js": PackageResources.reports_js,
+    ]
+
+    private let backend: any ConsoleBackend
+    /// The directory with the login links.
+    private let directory: String
+    /// Whether the server uses TLS, whose certificate already ties it to its names.
+    private let isSecure: Bool
+    private let sessions = Guarded(ConsoleSessions())
+
+    /// Creates the console of a service; `dispatcher` carries out its actions.
+    package init(_ service: LifecycleService, dispatcher: AWSDispatcher, isSecure: Bool) {
+      (backend, directory) = (ServiceBackend(service: service, dispatcher: dispatcher), service.directory)
+      self.isSecure = isSecure
+    }
+    /// Creates the console of the cluster in a directory, which must be served on the loopback interface.
+    package init(clusterIn directory: String) {
+      (backend, self.directory, isSecure) = (DirectoryBackend(directory), directory, false)
+    }
+
+    package func respond(to request: HTTPRequest) async -> HTTPResponse {
+      var response = await route(request)
+      response.add(headers: [
+        "Content-Security-Policy": Self.policy, "Referrer-Policy": "no-referrer", "X-Frame-Options": "DENY",
+        "Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin",
+      ])
+      return response
+    }
+
+    private func route(_ request: HTTPRequest) async -> HTTPResponse {
+      guard isSecure || request.isForLoopback else { return .foreignHost }
+      guard request.isSameOrigin else { return .text(403, "Requests from web pages of another origin are not allowed.") }
+      guard request.path.hasPrefix(Self.root) else { return .text(404, "The console is at \(Self.root).") }
+      let name = String(request.path.dropFirst(Self.root.count))
+      if request.isRead {
+        guard let file = Self.files[name] else { return .text(404, "The console has no such file.") }
+        let type = name.split(separator: ".").last.flatMap { Self.types[String($0)] } ?? "text/html"
+        return HTTPResponse(200, type: type + "; charset=utf-8", body: file)
+      }
+      guard name == "api/login" || sessions.withLock({ $0.use(request.bearerToken) }) else {
+        return .text(401, "This tab is not logged in.")
+      }
+      guard request.body.count <= Self.requestBytesMax,
+        let input = try? JSONDecoder().decode(ConsoleRequest.self, from: Data(request.body))
+      else { return .text(400, "The request must be a JSON object of at most 1 MiB with valid members.") }
+      do {
+        guard let output = try await call(name, input, token: request.bearerToken) else {
+          return .text(404, "The console has no such call.")
+        }
+        return HTTPResponse(200, type: "application/json", body: Array(try JSONEncoder().encode(output)))
+      } catch { return .text(400, (error as? AWSError)?.message ?? "\(error)") }
+    }
+
+    private func call(_ name: String, _ input: ConsoleRequest, token: String?) async throws -> JSON? {
+      switch name {
+      case "api/login":
+        guard await onThread({ [directory] in LoginLink.redeem(input.code ?? "", in: directory) }) else {
+          throw ControlError("This link has been used or has expired.")
+        }
+        return ["token": sessions.withLock { $0.begin() }]
+      case "api/logout":
+        sessions.withLock { $0.end(token) }
+        return [:]
+      case "api/clusters":
+        let rows = await onThread { [backend] in backend.clusters }.concurrentMap { await $0.summary() }
+        return ["clusters": rows, "isService": backend is ServiceBackend]
+      case "api/engines": return ["engines": await onThread { [backend] in backend.engines }]
+      case "api/action" where input.action == .create: return try await perform(input, on: nil)
+      default: break
+      }
+      guard let cluster = await onThread({ [backend] in backend.clusters }).first(where: { $0.id == input.cluster }) else {
+        throw ControlError("This cluster does not exist, or has been deleted.")
+      }
+      switch name {
+      case "api/cluster": return await cluster.overview()
+      case "api/system": return await cluster.system()
+      case "api/action": return try await perform(input, on: cluster)
+      case "api/query": return try await ConsoleQuery(input, on: cluster).run()
+      default: return try await onThread(throwing: { [backend] in try cluster.report(name, input, backend) })
+      }
+    }
+
+    /// Returns the commands of an action, and runs them unless the request is only a preview.
+    private func perform(_ input: ConsoleRequest, on cluster: MonitoredCluster?) async throws -> JSON {
+      guard let action = input.action else { throw ControlError("The request names no action.") }
+      let steps = try await onThread(throwing: { [backend] in
+        try cluster.map { try backend.steps(of: action, input, on: $0) } ?? backend.creation(input)
+      })
+      var output: [String] = []
+      if input.isPreview != true {
+        guard !action.isDestructive || input.confirmation == cluster?.name else {
+          throw ControlError("Nothing was changed, because the name of the cluster was not confirmed.")
+        }
+        for (index, step) in steps.enumerated() {
+          do { output.append(try await step.run()) } catch  where index > 0 {
+            let reason = (error as? AWSError)?.message ?? "\(error)"
+            throw ControlError("Command \(index + 1) of \(steps.count) has failed, after the ones before it succeeded: \(reason)")
+          }
+        }
+      }
+      return ["commands": steps.map(\.command), "isDestructive": action.isDestructive, "output": output]
+    }
+  }
+#endif

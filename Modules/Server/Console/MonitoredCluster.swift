@@ -1,0 +1,74 @@
+#if API
+  import Borealis
+  import BorealisClusterDirectory
+  import BorealisControl
+  import BorealisLifecycle
+  import BorealisMetrics
+  import BorealisService
+  import BorealisSystem
+  import Foundation
+
+  /// A cluster that the console or Prometheus looks at, with the names by which its users know it.
+  struct MonitoredCluster: Sendable {
+    private static let timeout = Duration.seconds(3)
+
+    /// The resource ID in a service, and otherwise the name of the directory.
+    let id: String
+    let name: String
+    let engine: String
+    let directory: String
+    /// These two are nil unless a service manages the cluster.
+    var record: ClusterRecord?
+    var state: ClusterState?
+
+    /// Describes the cluster in a directory; blocks.
+    init(in directory: String) {
+      let file = try? ClusterFile.load(from: directory)
+      id = URL(filePath: directory).lastPathComponent
+      (name, engine, self.directory) = (file?.identifier ?? id, file?.engine ?? "", directory)
+    }
+    init(_ record: ClusterRecord, of service: LifecycleService) {
+      (id, name, engine, directory) = (record.id, record.identifier, record.engine, service.directory(of: record))
+      (self.record, state) = (record, service.state(of: record))
+    }
+
+    /// Whether it is a problem if the cluster does not respond.
+    var isMeantToRun: Bool {
+      state.map { !$0.instances.isEmpty && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status) } ?? true
+    }
+    /// The identifiers of a service's instances and custom endpoints, by the names that they have inside the cluster.
+    var names: [String: String] {
+      let pairs = (state?.instances ?? []).map { ($0.record.id, $0.record.identifier) }
+      return Dictionary(pairs + (record?.endpoints ?? []).map { ($0.id, $0.identifier) }) { first, _ in first }
+    }
+    func name(ofInstance id: String) -> String { names[id] ?? id }
+
+    /// Returns the current status, if the cluster responds, and the findings of `borealis check`.
+    func check() async -> (seen: HealthCheck.Observation?, findings: [HealthCheck.Finding]) {
+      switch await onThread({ HealthProbe(directory: directory, timeout: Self.timeout, awaitsTransitions: false).observe() }) {
+      case .observed(let seen): (seen, HealthCheck().findings(in: seen))
+      case .failed(let finding): (nil, [finding])
+      }
+    }
+    /// Returns the last samples, which a process of an earlier release does not have.
+    func currentMetrics() async -> [MetricSample] {
+      let text = await withTimeLimit(milliseconds: 2000) {
+        await onThread { (try? ControlClient(directory: directory).perform(MetricSampler.operation))?["samples"] ?? "" }
+      }
+      return (try? JSONDecoder().decode([MetricSample].self, from: Data((text ?? "").utf8))) ?? []
+    }
+  }
+
+  extension LifecycleService {
+    var monitoredClusters: [MonitoredCluster] { catalog.clusters.map { MonitoredCluster($0, of: self) } }
+  }
+
+  extension Array where Element: Sendable {
+    /// Transforms all elements at the same time, so that a cluster that does not respond delays no other.
+    func concurrentMap<Value: Sendable>(_ transform: @escaping @Sendable (Element) async -> Value) async -> [Value] {
+      var values: [Value] = []
+      for task in map({ element in Task { await transform(element) } }) { values.append(await task.value) }
+      return values
+    }
+  }
+#endif

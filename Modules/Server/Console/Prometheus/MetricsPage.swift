@@ -1,0 +1,147 @@
+#if API
+  import Borealis
+  import BorealisLifecycle
+  import BorealisMachines
+  import BorealisMetrics
+  import BorealisService
+  import BorealisSystem
+  import Foundation
+
+  /// Metrics in the text format of Prometheus.
+  struct MetricsPage: Sendable {
+    /// The name, the type and the description of a metric.
+    struct Family: Hashable, Sendable {
+      let name: String
+      var kind = ClusterMetric.Kind.gauge
+      let help: String
+    }
+    typealias Labels = [String: String]
+
+    private var lines: [Family: [String]] = [:]
+
+    var text: String {
+      lines.sorted { $0.key.name < $1.key.name }.flatMap { family, lines in
+        ["# HELP \(family.name) \(family.help)", "# TYPE \(family.name) \(family.kind.rawValue)"] + lines.sorted()
+      }.map { $0 + "\n" }.joined()
+    }
+
+    mutating func append(_ other: MetricsPage) { lines.merge(other.lines, uniquingKeysWith: +) }
+
+    /// Adds a sample, unless its value is unknown.
+    mutating func add(_ family: Family, _ value: Double?, _ labels: Labels, suffix: String = "") {
+      guard let value else { return }
+      let pairs = labels.sorted { $0.key < $1.key }.map { name, text in
+        let escaped = text.unicodeScalars.map { ["\\": "\\\\", "\"": "\\\"", "\n": "\\n"][$0] ?? String($0) }
+        return "\(name)=\"\(escaped.joined())\""
+      }
+      lines[family, default: []].append("\(family.name)\(suffix){\(pairs.joined(separator: ","))} \(value)")
+    }
+    mutating func add(_ family: Family, _ value: (some BinaryInteger)?, _ labels: Labels) {
+      add(family, value.map { Double($0) }, labels)
+    }
+    mutating func add(_ family: Family, _ value: Bool, _ labels: Labels) { add(family, value ? 1.0 : 0, labels) }
+  }
+
+  extension MetricsPage.Family {
+    init(_ metric: ClusterMetric) { self.init(name: metric.prometheus.name, kind: metric.prometheus.kind, help: metric.summary) }
+
+    // The metrics that come from the status, which have no history and are not in CloudWatch.
+    static let up = Self(name: "borealis_cluster_up", help: "Whether the cluster has answered the scrape.")
+    static let status = Self(name: "borealis_cluster_status", help: "Is 1 for the status that the RDS API reports.")
+    static let paused = Self(name: "borealis_cluster_paused", help: "Whether the cluster is paused.")
+    static let findings = Self(name: "borealis_check_findings", help: "The findings of `borealis check` with a reason.")
+    static let failovers = Self(
+      name: "borealis_failovers_total", kind: .counter, help: "The failovers since the process started.")
+    static let copies = Self(name: "borealis_copies_available", help: "The copies of the data that accept writes.")
+    static let requiredCopies = Self(name: "borealis_copies_required", help: "The copies that the policy requires.")
+    static let restorable = Self(
+      name: "borealis_backup_latest_timestamp_seconds", help: "The latest time that can be restored.")
+    static let backlog = Self(name: "borealis_backup_backlog_bytes", help: "The log that is not in the backup yet.")
+    static let available = Self(name: "borealis_instance_available", help: "Whether the instance accepts connections.")
+    static let writer = Self(name: "borealis_instance_is_writer", help: "Whether the instance is the writer.")
+    static let connectionsMax = Self(name: "borealis_connections_max", help: "The connection limit of the instance.")
+    static let nodeRunning = Self(name: "borealis_node_running", help: "Whether the storage node is running.")
+    static let nodeUsed = Self(name: "borealis_node_used_bytes", help: "The size of the storage node's pages and log.")
+    static let nodeFree = Self(name: "borealis_node_disk_free_bytes", help: "The free space on the storage node's disk.")
+    static let nodeLag = Self(name: "borealis_node_lag_seconds", help: "How long the storage node has lacked records.")
+    static let damageFound = Self(
+      name: "borealis_node_damage_found_total", kind: .counter, help: "The corruptions found on the node's disk.")
+    static let damageRepaired = Self(
+      name: "borealis_node_damage_repaired_total", kind: .counter, help: "The corruptions repaired from other nodes.")
+    static let nodeFlushes = Self(
+      name: "borealis_node_flush_latency_seconds", kind: .summary, help: "The time of a flush of the node's log.")
+    static let pagesServed = Self(
+      name: "borealis_node_pages_served_total", kind: .counter, help: "The pages that the storage node has served.")
+  }
+
+  extension MetricsPage {
+    /// Collects the metrics of a cluster within about five seconds, without resuming it.
+    init(of cluster: MonitoredCluster) async {
+      var labels = ["cluster": cluster.name]
+      labels["region"] = cluster.record?.region
+      if let status = cluster.state?.status { add(.status, true, labels + ["status": status.rawValue]) }
+      guard cluster.isMeantToRun else { return }
+      let (seen, findings) = await cluster.check()
+      add(.up, seen != nil, labels)
+      // Without a status, the other rules have not been checked.
+      for rule in HealthCheck.rules where seen != nil || findings.contains(where: { $0.reason == rule.reason }) {
+        let count = findings.count { $0.reason == rule.reason }
+        add(.findings, count, labels + ["reason": rule.reason, "severity": rule.severity.rawValue])
+      }
+      guard let status = seen?.status else { return }
+      add(status, of: cluster, labels)
+      for sample in await cluster.currentMetrics() {
+        guard let metric = ClusterMetric(rawValue: sample.metric) else { continue }
+        // The totals of an instance are kept for a while after its removal.
+        if let name = sample.instance, !status.instances.contains(where: { $0.identifier == name }) { continue }
+        let own = labels + (sample.instance.map { ["db_instance": cluster.name(ofInstance: $0)] } ?? [:])
+        let isSummary = metric.prometheus.kind == .summary
+        add(Family(metric), sample.value, own, suffix: isSummary ? "_sum" : "")
+        if isSummary { add(Family(metric), sample.count, own, suffix: "_count") }
+      }
+    }
+    private mutating func add(_ status: ClusterStatus, of cluster: MonitoredCluster, _ labels: Labels) {
+      add(.paused, status.isPaused == true, labels)
+      add(.failovers, status.failovers.count, labels)
+      add(.copies, status.redundancy?.availableCopies, labels)
+      add(.requiredCopies, status.redundancy?.requiredCopies, labels)
+      add(.restorable, status.backup?.latest.map { Double($0) / 1e9 }, labels)
+      add(.backlog, status.backup?.backlogBytes, labels)
+      for instance in status.instances {
+        let own = labels + ["db_instance": cluster.name(ofInstance: instance.identifier)]
+        add(.available, instance.state == "available", own)
+        add(.writer, instance.role == "writer", own)
+        add(.connectionsMax, instance.connectionsMax, own)
+      }
+      for node in status.nodes {
+        let own = labels + ["node": node.identifier, "zone": node.zone]
+        add(.nodeRunning, node.isRunning, own)
+        guard node.isRunning else { continue }
+        add(.nodeUsed, node.usedBytes, own)
+        add(.nodeFree, node.diskFreeBytes, own)
+        add(.nodeLag, Double(node.lagMilliseconds ?? 0) / 1000, own)
+        add(.damageFound, node.damageFound, own)
+        add(.damageRepaired, node.damageRepaired, own)
+      }
+    }
+
+    /// Collects the metrics of a machine's storage nodes; blocks.
+    init(of server: NodeServer) {
+      let (zone, freeBytes, nodes) = server.measurements
+      for (name, statistics) in nodes {
+        let labels = ["cluster": server.cluster ?? "", "node": name, "zone": zone]
+        add(.nodeRunning, statistics != nil, labels)
+        guard let statistics else { continue }
+        add(.nodeUsed, statistics.pageBytes + statistics.logBytes, labels)
+        add(.nodeFree, freeBytes, labels)
+        add(.damageFound, statistics.damageFound, labels)
+        add(.damageRepaired, statistics.damageRepaired, labels)
+        add(.pagesServed, statistics.pagesServed, labels)
+        add(.nodeFlushes, Double(statistics.flushNanoseconds) / 1e9, labels, suffix: "_sum")
+        add(.nodeFlushes, Double(statistics.flushes), labels, suffix: "_count")
+      }
+    }
+  }
+
+  private func + (labels: MetricsPage.Labels, more: MetricsPage.Labels) -> MetricsPage.Labels { labels.merging(more) { $1 } }
+#endif

@@ -1,0 +1,132 @@
+#if API
+  import Borealis
+  import BorealisAWSProtocol
+  import BorealisClusterDirectory
+  import BorealisLifecycle
+  import BorealisSystem
+
+  /// The console of a service, whose actions are operations of the RDS API.
+  struct ServiceBackend: ConsoleBackend {
+    private typealias Members = [(String, AWSValue)]
+    private static let (defaultRegion, defaultClass) = ("eu-west-1", "db.t4g.medium")
+
+    let service: LifecycleService
+    let dispatcher: AWSDispatcher
+
+    var clusters: [MonitoredCluster] { service.monitoredClusters.sorted { $0.name < $1.name } }
+    var engines: [String] { Set(InstalledEngine.all.map { InstalledEngine.rdsName(of: $0.engine) }).sorted(by: >) }
+
+    func events(of cluster: MonitoredCluster) throws -> [ConsoleEvent] {
+      let instances = Set(cluster.names.values)
+      return service.events(since: cluster.record?.created ?? 0).filter { event in
+        event.region == cluster.record?.region
+          && (event.sourceType == "db-cluster" ? event.source == cluster.name : instances.contains(event.source))
+      }.map { ConsoleEvent(time: $0.time, kind: $0.category, text: "\($0.source): \($0.message)") }
+    }
+
+    func creation(_ request: ConsoleRequest) throws -> [ConsoleStep] {
+      let (name, engine) = (try request.word(\.name, "a name"), try request.word(\.engine, "an engine"))
+      let region = try request.target == nil ? Self.defaultRegion : request.word(\.target, "a Region")
+      var members: Members = [
+        ("DBClusterIdentifier", .string(name)), ("Engine", .string(engine)), ("MasterUsername", "master"),
+        ("MasterUserPassword", .string(request.password ?? "")), ("DatabaseName", "app"),
+      ]
+      members.append(("BacktrackWindow", 86_400))
+      let instances = (0...min(15, request.readers ?? 1)).map {
+        instance("\(name)-\($0 + 1)", in: name, engine: engine, class: Self.defaultClass, region: region)
+      }
+      return [rds("CreateDBCluster", members, region: region)] + instances
+    }
+
+    func steps(of action: ConsoleRequest.Action, _ request: ConsoleRequest, on cluster: MonitoredCluster) throws
+      -> [ConsoleStep]
+    {
+      guard let record = cluster.record else { return [] }
+      func step(_ operation: String, _ more: Members = []) -> ConsoleStep {
+        rds(operation, [("DBClusterIdentifier", .string(cluster.name))] + more, region: record.region)
+      }
+      func removal(_ name: String) -> ConsoleStep {
+        rds("DeleteDBInstance", [("DBInstanceIdentifier", .string(name))], region: record.region)
+      }
+      let target = request.instance.map(cluster.name(ofInstance:))
+      switch action {
+      case .create: return []
+      case .start: return [step("StartDBCluster")]
+      case .stop: return [step("StopDBCluster")]
+      case .delete:
+        guard !record.hasDeletionProtection, service.catalog.globalCluster(of: record) == nil else {
+          throw ControlError("This cluster has deletion protection or belongs to a global cluster. Change that first.")
+        }
+        let readersFirst = (cluster.state?.instances ?? []).sorted { !$0.isWriter && $1.isWriter }
+        return readersFirst.map { removal($0.record.identifier) }
+          + [step("DeleteDBCluster", [("FinalDBSnapshotIdentifier", .string(record.id + "-final"))])]
+      case .failover: return [step("FailoverDBCluster", target.map { [("TargetDBInstanceIdentifier", .string($0))] } ?? [])]
+      case .addReader: return [instance(try request.word(\.name, "a name"), in: cluster.name, like: record)]
+      case .removeInstance:
+        guard let target, cluster.names.values.contains(target) else { throw ControlError("The cluster has no such instance.") }
+        return [removal(target)]
+      case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: cluster.directory)]
+      case .snapshot:
+        return [step("CreateDBClusterSnapshot", [("DBClusterSnapshotIdentifier", .string(try request.word(\.name, "a name")))])]
+      case .backtrack: return [step("BacktrackDBCluster", [("BacktrackTo", .string(try request.timestamp()))])]
+      case .switchover: return [try switchover(of: record, to: request.word(\.target, "a Region"))]
+      case .restore, .clone: return try copy(of: record, request, isClone: action == .clone)
+      }
+    }
+
+    private func copy(of source: ClusterRecord, _ request: ConsoleRequest, isClone: Bool) throws -> [ConsoleStep] {
+      let name = try request.word(\.name, "a name")
+      var members: Members = [("DBClusterIdentifier", .string(name))]
+      if let id = request.snapshot {
+        let snapshot = service.catalog.snapshots.first { $0.id == id }?.identifier ?? id
+        members += [("SnapshotIdentifier", .string(snapshot)), ("Engine", .string(InstalledEngine.rdsName(of: source.engine)))]
+      } else {
+        members += [
+          ("SourceDBClusterIdentifier", .string(source.identifier)), ("RestoreToTime", .string(try request.timestamp())),
+          ("RestoreType", isClone ? "copy-on-write" : "full-copy"),
+        ]
+      }
+      if let group = source.parameterGroup { members.append(("DBClusterParameterGroupName", .string(group))) }
+      if let range = source.serverless {
+        let limits: AWSValue = ["MinCapacity": .double(range.minimum), "MaxCapacity": .double(range.maximum)]
+        members.append(("ServerlessV2ScalingConfiguration", limits))
+      }
+      let operation = request.snapshot == nil ? "RestoreDBClusterToPointInTime" : "RestoreDBClusterFromSnapshot"
+      return [rds(operation, members, region: source.region), instance(name + "-1", in: name, like: source)]
+    }
+    private func switchover(of cluster: ClusterRecord, to region: String) throws -> ConsoleStep {
+      let catalog = service.catalog
+      guard let global = catalog.globalCluster(of: cluster),
+        let target = global.members.compactMap(catalog.cluster(id:)).first(where: { $0.region == region })
+      else { throw ControlError("The global cluster has no member in \(region).") }
+      let arn = "arn:aws:rds:\(region):000000000000:cluster:\(target.identifier)"
+      let members: Members = [("GlobalClusterIdentifier", .string(global.identifier)), ("TargetDbClusterIdentifier", .string(arn))]
+      return rds("SwitchoverGlobalCluster", members, region: cluster.region)
+    }
+
+    private func instance(_ name: String, in cluster: String, like model: ClusterRecord) -> ConsoleStep {
+      let size = model.instances.first?.instanceClass ?? Self.defaultClass
+      return instance(name, in: cluster, engine: InstalledEngine.rdsName(of: model.engine), class: size, region: model.region)
+    }
+    private func instance(_ name: String, in cluster: String, engine: String, class size: String, region: String) -> ConsoleStep {
+      let members = [("DBInstanceIdentifier", name), ("DBClusterIdentifier", cluster), ("Engine", engine), ("DBInstanceClass", size)]
+      return rds("CreateDBInstance", members.map { ($0, .string($1)) }, region: region)
+    }
+
+    /// Returns a step that calls an operation, with the command of the AWS CLI that does the same.
+    private func rds(_ operation: String, _ members: Members, region: String) -> ConsoleStep {
+      let options = members.map { name, value in
+        "--\(Self.option(name)) " + (name == "MasterUserPassword" ? "\"$PASSWORD\"" : ShellWord.quoted(value.string ?? value.json))
+      }
+      let command = ConsoleStep.line(["aws", "rds", Self.option(operation), "--region", region])
+      return ConsoleStep(command: ([command] + options).joined(separator: " ")) {
+        try await dispatcher.perform(operation, of: .rds, input: .object(Dictionary(members) { $1 }), region: region)
+        return ""
+      }
+    }
+    /// Returns the name in the AWS CLI, such as `db-cluster-identifier` for `DBClusterIdentifier`.
+    private static func option(_ name: String) -> String {
+      name.matches(of: /[A-Z][a-z]+|[A-Z]+[0-9]*(?![a-z])/).map { $0.output.lowercased() }.joined(separator: "-")
+    }
+  }
+#endif

@@ -1,0 +1,28 @@
+import BorealisComputeEngine
+import BorealisDatabaseServer
+import BorealisFileSystem
+
+extension PostgreSQLEngineInstance: ActivityReportingEngineInstance {
+  /// Lists the clients and the workers that are running a statement.
+  ///
+  /// A lock on `pg_database` makes it fail after the `lock_timeout` of the connection, which costs only the sample.
+  private static let activityQuery = """
+    select coalesce(wait_event_type, '\(ActiveSession.cpu)'), coalesce(wait_event, '\(ActiveSession.cpu)'), query,
+      coalesce(pg_get_userbyid(usesysid)::text, ''),
+      coalesce((select datname::text from pg_database where oid = datid), ''), application_name,
+      coalesce(host(client_addr), '')
+    from pg_stat_get_activity(null)
+    where state in ('active', 'fastpath function call') and (\(OwnConnection.isOther)
+      or application_name = '\(OwnConnection.session.rawValue)' or backend_type not in ('client backend', 'walsender'))
+    """
+  /// The wait events of a commit, in lower case because their spelling depends on the version.
+  private static let commitWaits: Set = ["walsync", "walwrite", "syncrep"]
+
+  /// Uses only the connection of the health checks, so that sampling never takes a connection from the clients.
+  package func activity(slowQueryTime: Duration) async -> EngineActivity? {
+    guard let database = attachment()?.database, let probe = state.withLock({ $0.own.probe }),
+      let rows = try? await probe.perform({ try $0.query(Self.activityQuery, parameters: []) })
+    else { return nil }
+    return EngineActivity(rows: rows, mount: database.mount) { Self.commitWaits.contains($0.waitEvent.lowercased()) }
+  }
+}

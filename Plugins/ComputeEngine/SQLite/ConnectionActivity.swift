@@ -1,0 +1,61 @@
+import BorealisComputeEngine
+import BorealisCore
+import BorealisSystem
+import Synchronization
+
+/// What a connection is doing, which its own thread publishes and a sampler reads.
+final class ConnectionActivity: Sendable {
+  enum Wait: UInt8 {
+    case none, pageRead, commit, writeLock, client
+  }
+  private let wait = Atomic(Wait.none.rawValue)
+  private let statement = Mutex<String?>(nil)
+
+  /// Sets the statement that is running, or nil if there is none.
+  func publish(_ sql: String?) { statement.withLock { $0 = sql } }
+  /// Reports a wait event while `body` runs.
+  func waiting<Value, Failure>(for event: Wait, _ body: () throws(Failure) -> Value) throws(Failure) -> Value {
+    let outer = wait.load(ordering: .relaxed)
+    wait.store(event.rawValue, ordering: .relaxed)
+    defer { wait.store(outer, ordering: .relaxed) }
+    return try body()
+  }
+
+  /// The connection as a session, or nil if it is not running a statement.
+  var session: ActiveSession? {
+    guard let sql = statement.withLock({ $0 }) else { return nil }
+    let (type, event) =
+      switch Wait(rawValue: wait.load(ordering: .relaxed)) ?? .none {
+      case .none: (ActiveSession.cpu, ActiveSession.cpu)
+      case .pageRead: ("IO", "PageRead")
+      case .commit: ("IO", "Commit")
+      case .writeLock: ("Lock", "WriteLock")
+      case .client: ("Client", "ClientWrite")
+      }
+    return ActiveSession(waitType: type, waitEvent: event, statement: sql)
+  }
+}
+
+/// Collects the slow and the failed statements of an instance between two samples.
+final class StatementLog: Sendable {
+  private static let (entriesMax, statementBytesMax) = (100, 4096)
+
+  /// It is `.max`, and nothing is collected, until the first sample.
+  private let slowNanoseconds = Atomic(UInt64.max)
+  private let pending = Mutex(EngineActivity())
+
+  func add(_ sql: String, nanoseconds: UInt64, error: String?) {
+    let limit = slowNanoseconds.load(ordering: .relaxed)
+    guard limit != .max, error != nil || nanoseconds >= limit else { return }
+    pending.withLock { pending in
+      guard pending.log.count < Self.entriesMax else { return pending.omittedStatements += 1 }
+      let text = String(decoding: sql.utf8.prefix(Self.statementBytesMax), as: UTF8.self)
+      pending.log.append(.init(time: SystemClock.wallClock, nanoseconds: nanoseconds, statement: text, error: error))
+    }
+  }
+  /// Returns a sample that has only the statements, and forgets them.
+  func take(slowQueryTime: Duration) -> EngineActivity {
+    slowNanoseconds.store(UInt64(slowQueryTime / .nanoseconds(1)), ordering: .relaxed)
+    return pending.withLock { exchange(&$0, with: EngineActivity()) }
+  }
+}

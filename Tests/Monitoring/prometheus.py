@@ -1,0 +1,137 @@
+#!/usr/bin/env python3
+"""prometheus.py BINARY [SCENARIO...]: checks the metrics, the alert rules and the dashboard with Prometheus."""
+
+import json
+import re
+import subprocess
+import time
+import urllib.parse
+from typing import Any
+
+from running import (
+    ROOT,
+    TIMEOUT,
+    Cluster,
+    Service,
+    background,
+    equal,
+    expect,
+    fetch,
+    free_port,
+    run_scenarios,
+    wait_until,
+)
+
+EXAMPLE = ROOT / "Examples/Monitoring"
+# These need a service, a second Region, or the process of a machine's storage nodes.
+ELSEWHERE = {"borealis_cluster_status", "borealis_global_replication_lag_seconds"}
+OF_NODES = {"borealis_node_flush_latency_seconds", "borealis_node_pages_served_total"}
+
+
+def promtool(*arguments: object, text: str = "") -> None:
+    command = ["promtool", *map(str, arguments)]
+    done = subprocess.run(command, input=text, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+    expect(done.returncode == 0, f"promtool {arguments}: {done.stdout}{done.stderr}")
+
+
+def scrape(port: int, **headers: str) -> str:
+    status, text = fetch(f"http://127.0.0.1:{port}/metrics", **headers)
+    if status != 200:
+        return ""
+    promtool("check", "metrics", text=text)
+    return text
+
+
+def names(text: str) -> set[str]:
+    return {re.sub(r"_(sum|count)$", "", name) for name in re.findall(r"\bborealis_[a-z_]+", text)}
+
+
+def total(text: str, name: str) -> float:
+    return sum(float(value) for value in re.findall(rf"^{name}\{{.*\}} (\S+)$", text, re.MULTILINE))
+
+
+def alerts(binary: str) -> None:
+    port, own = free_port(), free_port()
+    with Cluster(binary, "--metrics", port, "--class", "serverless 0.5-2") as cluster:
+        wait_until("there are samples", lambda: "borealis_commits_total" in scrape(port))
+        before = total(scrape(port), "borealis_commits_total")
+        cluster.sql("CREATE TABLE t (n)", *["INSERT INTO t VALUES (1)"] * 99)
+        wait_until("the commits are counted", lambda: total(scrape(port), "borealis_commits_total") == before + 100)
+        documented = names((ROOT / "Documentation/Reference/Metrics.md").read_text())
+        wait_until(
+            "every documented metric is served", lambda: names(scrape(port)) == documented - ELSEWHERE - OF_NODES
+        )
+        equal(fetch(f"http://127.0.0.1:{port}/metrics", Host="other.invalid")[0], 403)
+
+        rules, dashboard = ((EXAMPLE / name).read_text() for name in ("alerts.yml", "grafana-dashboard.json"))
+        equal(names(rules + dashboard) - documented, set())
+        promtool("check", "rules", EXAMPLE / "alerts.yml")
+        promtool("check", "config", "--syntax-only", EXAMPLE / "prometheus.yml")
+        # Every reason of `borealis check` is served, with a severity that a rule selects.
+        reasons = cluster.attempt("check", cluster.directory, "--ignore", "?").stdout.split("one of ")[1]
+        served = dict(re.findall(r'reason="(.*?)",severity="(.*?)"', scrape(port)))
+        equal(set(served), set(reasons.strip().split(", ")))
+        equal(set(served.values()), set(re.findall(r'borealis_check_findings\{severity="(.*?)"\}', rules)))
+
+        # The rules are unchanged, except that the test does not wait for minutes.
+        (cluster.work / "alerts.yml").write_text(re.sub(r"for: \w+", "for: 2s", rules))
+        job = {"job_name": "borealis", "static_configs": [{"targets": [f"127.0.0.1:{port}"]}]}
+        settings = {"global": {"scrape_interval": "2s", "evaluation_interval": "1s"}, "rule_files": ["alerts.yml"]}
+        (cluster.work / "prometheus.yml").write_text(json.dumps(settings | {"scrape_configs": [job]}))
+        options = [f"--config.file={cluster.work}/prometheus.yml", f"--storage.tsdb.path={cluster.work}/tsdb"]
+
+        def ask(expression: str) -> list[Any] | None:
+            status, text = fetch(f"http://127.0.0.1:{own}/api/v1/query?query={urllib.parse.quote(expression)}")
+            return json.loads(text)["data"]["result"] if status == 200 else None
+
+        def firing() -> set[tuple[str, str]]:
+            found = [alert["metric"] for alert in ask('ALERTS{alertstate="firing"}')]
+            return {(alert["alertname"], alert.get("reason") or alert.get("zone", "")) for alert in found}
+
+        with background("prometheus", *options, f"--web.listen-address=127.0.0.1:{own}"):
+            wait_until("Prometheus has scraped", lambda: ask("borealis_copies_available == 6"))
+            for target in [target for panel in json.loads(dashboard)["panels"] for target in panel["targets"]]:
+                expression = target["expr"].replace("$cluster", "shop").replace("$__rate_interval", "1m")
+                expect(ask(expression) is not None, f"Prometheus refuses {expression}")
+            cluster.run("chaos", "zone-down", "c")
+            lost = {("BorealisZoneLost", "c"), ("BorealisDegraded", "copies-missing")}
+            wait_until("the alerts fire", lambda: lost <= firing())
+            cluster.run("chaos", "zone-up", "c")
+            wait_until("the alerts end", lambda: not lost & firing())
+            cluster.run("down")
+            wait_until("the stop is noticed", lambda: ("BorealisScrapeFailed", "") in firing())
+
+
+def nodes(binary: str) -> None:
+    own, port = free_port(), free_port()
+    cluster = Cluster(binary, "--nodes", f"127.0.0.1:{own}", "--replication", "single")
+    node = [binary, "node", cluster.work / "node", "--listen", f"127.0.0.1:{own}", "--zone", "a", "--metrics", port]
+    with background(*node), cluster:
+        cluster.sql("CREATE TABLE t (n)")
+        text = scrape(port)
+        expect(names(text) >= OF_NODES and total(text, "borealis_node_flush_latency_seconds_sum") > 0, text)
+
+        def has_disk_time() -> bool:
+            cluster.sql("INSERT INTO t VALUES (1)")
+            return "for a disk flush" in cluster.run("top")
+
+        wait_until("the time of the other process's disk is known", has_disk_time)
+
+
+def service(binary: str) -> None:
+    with Service(binary) as running:
+        running.create("shop", ServerlessV2ScalingConfiguration={"MinCapacity": 0.5, "MaxCapacity": 1})
+        for headers in ({}, {"Authorization": "Bearer "}, {"Authorization": "Bearer " + "0" * 40}):
+            equal(fetch(f"{running.endpoint}/metrics", **headers)[0], 401)
+        token = {"Authorization": "Bearer " + (running.directory / "metrics-token").read_text().strip()}
+        line = 'borealis_capacity_acu{cluster="shop",db_instance="shop-1",region="eu-west-1"}'
+        wait_until("the instance has metrics", lambda: line in scrape(running.port, **token))
+        running.rds.stop_db_cluster(DBClusterIdentifier="shop")
+        running.wait("shop", "stopped")
+        running.restart()
+        time.sleep(1)
+        equal(names(scrape(running.port, **token)), {"borealis_cluster_status"})
+
+
+if __name__ == "__main__":
+    run_scenarios(alerts, nodes, service)
