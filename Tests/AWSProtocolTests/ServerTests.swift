@@ -11,7 +11,8 @@
 
     private func withServer(_ limits: HTTPServer.Limits = .init(), _ body: (Int) async throws -> Void) async throws {
       let dispatcher = Fixture.dispatcher()
-      let server = try await HTTPServer(address: "127.0.0.1", port: 0, limits: limits, handler: { await dispatcher.respond(to: $0) })
+      let server = try await HTTPServer(
+        address: "127.0.0.1", port: 0, limits: limits, handler: { await dispatcher.respond(to: $0) })
       try await body(server.port)
       await server.close()
     }

@@ -11,7 +11,8 @@ final class ActivityHistoryTests {
   private let directory = NSTemporaryDirectory() + "/activity-\(UUID().uuidString)"
   private var history: ActivityHistory
   private var files: [URL] {
-    (try? FileManager.default.contentsOfDirectory(at: URL(filePath: directory + "/activity"), includingPropertiesForKeys: nil)) ?? []
+    (try? FileManager.default.contentsOfDirectory(
+      at: URL(filePath: directory + "/activity"), includingPropertiesForKeys: nil)) ?? []
   }
 
   init() throws {
@@ -26,7 +27,8 @@ final class ActivityHistoryTests {
     #expect(isWritten)
   }
   private func profile(_ seconds: Range<Int>, period: Int, now: Int) -> LoadProfile {
-    history.profile(of: "a", during: start + seconds.lowerBound..<start + seconds.upperBound, period: period, now: start + now)
+    history.profile(
+      of: "a", during: start + seconds.lowerBound..<start + seconds.upperBound, period: period, now: start + now)
   }
 
   @Test func theLoadIsTheMeanOfTheSamplesAndAGapHasNone() {
@@ -69,7 +71,9 @@ final class ActivityHistoryTests {
     #expect(files.count == 1)
   }
   @Test func aSlowNodeIsNamedButDoesNotExplainTheCommit() throws {
-    var timings = ["quorum": Timing(count: 1, nanoseconds: 2_000_000), "commit": Timing(count: 2, nanoseconds: 6_000_000)]
+    var timings = [
+      "quorum": Timing(count: 1, nanoseconds: 2_000_000), "commit": Timing(count: 2, nanoseconds: 6_000_000),
+    ]
     for (node, time) in [1, 1, 1, 2, 2, 40 as UInt64].enumerated() {
       timings["ack/n\(node)"] = Timing(count: 1, nanoseconds: time * 1_000_000)
       timings["disk/n\(node)"] = Timing(count: 1, nanoseconds: time * 750_000)
@@ -85,7 +89,10 @@ final class ActivityHistoryTests {
     let old = ActivityHistory(ofClusterIn: folder.path + "/format-1")
     let found = old.profile(of: "shop-1", during: start..<start + 120, period: 60, now: start + 86_400)
     #expect(found.series.map(\.load) == [0.5, 2.5])
-    #expect(found.groups { "\($0.wait) \($0.client) \($0.statement)" }.map(\.key) == ["CPU  SELECT \"a\nb\"", "IO:WALSync 10.0.0.9 COMMIT"])
+    #expect(
+      found.groups { "\($0.wait) \($0.client) \($0.statement)" }.map(\.key) == [
+        "CPU  SELECT \"a\nb\"", "IO:WALSync 10.0.0.9 COMMIT",
+      ])
     #expect(found.commits.map { [$0.engine, $0.mount, $0.network, $0.disk] } == [1.5, 0.5, 0.5, 1.5])
   }
 }

@@ -15,9 +15,11 @@ import Testing
 
   @Test(arguments: [
     (StatementDigest.Syntax.postgreSQL, #"DO $a$ x $$ y $a$; SELECT "it's", a$b$"#, #"DO ?; SELECT "it's", a$b$"#),
-    (.postgreSQL, "SELECT /* a /* b */ c */ 1 # 2", "SELECT ? # ?"), (.postgreSQL, #"SET a = E'\\', b"#, "SET a = ?, b"),
+    (.postgreSQL, "SELECT /* a /* b */ c */ 1 # 2", "SELECT ? # ?"),
+    (.postgreSQL, #"SET a = E'\\', b"#, "SET a = ?, b"),
     (.postgreSQL, #"SELECT 'a\' OR 'b'"#, "SELECT ? …"), (.mySQL, #"SELECT "a", `b'` # c"#, "SELECT ?, `b'`"),
-    (.mySQL, "SELECT a--'b\nc'", "SELECT a-?"), (.sqlite, #"SELECT 'a\', [b'] FROM "t" WHERE c = "d""#, #"SELECT ?, [b'] FROM "t" WHERE c = ?"#),
+    (.mySQL, "SELECT a--'b\nc'", "SELECT a-?"),
+    (.sqlite, #"SELECT 'a\', [b'] FROM "t" WHERE c = "d""#, #"SELECT ?, [b'] FROM "t" WHERE c = ?"#),
   ])
   func eachSyntaxHasItsOwnRules(syntax: StatementDigest.Syntax, statement: String, digest: String) {
     #expect(StatementDigest.text(of: statement, syntax) == digest)

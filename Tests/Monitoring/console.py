@@ -217,7 +217,7 @@ def service(binary: str) -> None:
         for page in PAGES:
             browser.visit(page)
         browser.visit("Query")
-        query(browser, "SELECT 100 + sum(n) FROM t", "106")
+        query(browser, "SELECT current_user || sum(n) FROM t", "master6")
         wait_until("it is restorable", lambda: running.wait("shop")["LatestRestorableTime"].timestamp() > written + 2)
         browser.visit("Backups")
         query(browser, "SELECT 200 + sum(n) FROM t", "206")

@@ -1,13 +1,16 @@
 #!/usr/bin/env python3
 """insights.py BINARY [SCENARIO...]: checks Performance Insights, the logs and Enhanced Monitoring."""
 
+import contextlib
 import json
+import re
 import shutil
+import signal
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from running import Cluster, Service, background, equal, expect, refused, run_scenarios, wait_until
+from running import Cluster, Service, background, equal, expect, free_port, refused, run_scenarios, wait_until
 
 SECRET = "s3cret-literal"
 SLOW = {
@@ -16,17 +19,14 @@ SLOW = {
     "mariadb": "SELECT SLEEP(0.3)",
     "mysql": "SELECT SLEEP(0.3)",
 }
-THRESHOLD = {
-    "sqlite": ("--slow-query-time", "50ms"),
-    "postgresql": ("--parameter", "log_min_duration_statement=200"),
-    "mariadb": ("--parameter", "long_query_time=0.2"),
-    "mysql": ("--parameter", "long_query_time=0.2"),
-}
 
 
 def observe(binary: str, engine: str, lock: str, wait: str) -> None:
     """Blocks a statement behind a transaction that has run `lock`, and looks for it with `top` and `logs`."""
-    with Cluster(binary, "--engine", engine, "--readers", 0, *THRESHOLD[engine]) as cluster:
+    with Cluster(binary, "--engine", engine, "--readers", 0, "--slow-query-time", "50ms") as cluster:
+        if engine != "sqlite":
+            setting = "log_min_duration_statement=200" if engine == "postgresql" else "long_query_time=0.2"
+            cluster.run("parameters", "set", setting)
         cluster.sql("CREATE TABLE t (name text)")
         blocked = f"INSERT INTO t VALUES ('{SECRET}')"
         with subprocess.Popen(cluster.sql_command(), stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as holder:
@@ -84,9 +84,32 @@ def mysql(binary: str) -> None:
     observe(binary, "mysql", "LOCK TABLES t WRITE;", "Lock:Waiting for table metadata lock")
 
 
+def slow_node(binary: str) -> None:
+    """The machine of zone c hangs for a second at a time, which the commits do not notice."""
+    addresses = {zone: f"127.0.0.1:{free_port()}" for zone in "abc"}
+    cluster = Cluster(binary, "--nodes", ",".join(addresses.values()))
+    with contextlib.ExitStack() as stack:
+        for zone, address in addresses.items():
+            command = [binary, "node", cluster.work / zone, "--listen", address, "--zone", zone]
+            last = stack.enter_context(background(*command))
+        stack.enter_context(cluster)
+        cluster.sql("CREATE TABLE t (n)")
+        expected = {node["identifier"] for node in cluster.status()["nodes"] if node["zone"] == "c"}
+
+        def are_named() -> bool:
+            last.send_signal(signal.SIGSTOP)
+            cluster.sql("INSERT INTO t VALUES (1)")
+            time.sleep(1)
+            last.send_signal(signal.SIGCONT)
+            time.sleep(1)
+            return set(re.findall(r"storage node (\w+) is slow:", cluster.run("top", "--last", "10s"))) == expected
+
+        wait_until("the nodes of zone c are named", are_named)
+
+
 def api(binary: str) -> None:
     with Service(binary) as service:
-        login, began = service.create("shop"), time.time()
+        login, began = service.create("shop"), time.time() - 2
         role = "arn:aws:iam::000000000000:role/monitoring"
         settings = {"MonitoringInterval": 1, "MonitoringRoleArn": role, "EnablePerformanceInsights": True}
         found = service.rds.modify_db_instance(DBInstanceIdentifier="shop-1", **settings)["DBInstance"]
@@ -159,4 +182,4 @@ def api(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(sqlite, postgresql, mariadb, mysql, api)
+    run_scenarios(sqlite, postgresql, mariadb, mysql, slow_node, api)

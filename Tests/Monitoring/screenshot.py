@@ -18,7 +18,9 @@ from running import ROOT, Cluster, background, wait_until
 
 def main(binary: str, folder: str = "") -> None:
     with Cluster(binary, "--engine", "postgresql", "--readers", 2) as cluster:
-        os.environ["PGPASSWORD"] = next(cluster.directory.glob("postgresql/shop/*password*")).read_text().strip()
+        os.environ["PGPASSWORD"] = (
+            (cluster.directory / "postgresql/shop/secrets/superuser-password").read_text().strip()
+        )
         writer, reader = (endpoint["connectionString"] for endpoint in cluster.status()["endpoints"])
         pgbench = max(glob.glob("/usr/lib/postgresql/*/bin/pgbench"))
         subprocess.run([pgbench, "-iq", "-s2", writer], check=True, capture_output=True)
@@ -31,7 +33,8 @@ def main(binary: str, folder: str = "") -> None:
             Browser() as browser,
         ):
             time.sleep(150 if folder else 15)
-            browser.resize(1200, 690, "dark")
+            browser.resize(1200, 684, "dark")
+            browser.send("Emulation.setScrollbarsHidden", hidden=True)
             browser.open(link)
             browser.click("shop")
             browser.sees("Healthy")

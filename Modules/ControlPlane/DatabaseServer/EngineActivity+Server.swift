@@ -21,7 +21,8 @@ extension EngineActivity {
       return session
     }
     committingSessions = sessions.count { session in
-      isCommitWait(session) || ["commit", "end"].contains(session.statement.prefix(7).prefix(while: \.isLetter).lowercased())
+      isCommitWait(session)
+        || ["commit", "end"].contains(session.statement.prefix(7).prefix(while: \.isLetter).lowercased())
     }
     let statistics = mount.statistics
     flushes = (statistics.syncs, statistics.syncNanoseconds)

@@ -72,11 +72,15 @@ struct ActivityFile {
     for (definition, counts) in zip(definitions, counts) where !counts.isEmpty {
       guard let fields = try? decoder.decode([String].self, from: definition), fields.count == 7 else { continue }
       var session = ActiveSession(waitType: fields[0], waitEvent: fields[1], statement: fields[2])
-      (session.user, session.database, session.application, session.client) = (fields[3], fields[4], fields[5], fields[6])
+      (session.user, session.database, session.application, session.client) = (
+        fields[3], fields[4], fields[5], fields[6]
+      )
       profile.sessions[session, default: [:]].merge(counts, uniquingKeysWith: +)
     }
   }
-  private static func add(_ line: inout FieldReader, at time: Int, _ counts: inout [[Int: Int]], _ profile: inout LoadProfile) {
+  private static func add(
+    _ line: inout FieldReader, at time: Int, _ counts: inout [[Int: Int]], _ profile: inout LoadProfile
+  ) {
     guard let samples = line.number(), samples > 0, samples <= 3600 else { return }
     profile.samples[time, default: 0] += samples
     while line.at < line.end {

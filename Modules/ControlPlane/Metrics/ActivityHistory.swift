@@ -22,7 +22,9 @@ package struct ActivityHistory: Sendable {
   // MARK: Writing
 
   /// Stores one sample, whose statements must not contain literals; returns whether it was written.
-  package mutating func append(_ sessions: [ActiveSession], timings: [String: Timing], of instance: String, at time: Int)
+  package mutating func append(
+    _ sessions: [ActiveSession], timings: [String: Timing], of instance: String, at time: Int
+  )
     -> Bool
   {
     guard time >= 0, !instance.contains("/") else { return false }
@@ -79,7 +81,8 @@ package struct ActivityHistory: Sendable {
     let recent = isInMinutes ? min(now / 60 - 2, times.upperBound / 60) * 60 : .min
     let boundary = min(times.upperBound, max(times.lowerBound, recent, (now - Self.secondsRetention) / 60 * 60))
     for file in ActivityFile.all(in: folder) where file.instance == instance {
-      file.read(file.period == 1 ? boundary..<times.upperBound : times.lowerBound..<boundary, in: folder, into: &profile)
+      file.read(
+        file.period == 1 ? boundary..<times.upperBound : times.lowerBound..<boundary, in: folder, into: &profile)
     }
     return profile
   }

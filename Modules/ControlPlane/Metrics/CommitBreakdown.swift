@@ -17,13 +17,15 @@ package struct CommitBreakdown: Equatable, Sendable, Encodable {
   /// The names of the timings in the history.
   package enum Name {
     package static let (commit, mount, quorum) = ("commit", "mount", "quorum")
+    /// The commits, and the time in which their log was being written to the mount before the flush.
+    package static let logWrite = "log-write"
     package static func acknowledgement(of node: String) -> String { "ack/" + node }
     package static func disk(of node: String) -> String { "disk/" + node }
   }
 
   /// The engine's own work, and its wait for the flush of an earlier commit.
   package let engine: Double
-  /// The file system, and its wait for an earlier write; nil for an engine without a mount.
+  /// The writes and the flush in the file system, beyond the quorum; nil for an engine without a mount.
   package let mount: Double?
   /// The transport to the node that completes the quorum, and the queue in front of that node's disk.
   package let network: Double
@@ -49,7 +51,7 @@ package struct CommitBreakdown: Equatable, Sendable, Encodable {
     let deciding = nodes.min { abs($0.acknowledgement - quorum) < abs($1.acknowledgement - quorum) }
     disk = min(quorum, deciding?.disk ?? 0)
     network = quorum - disk
-    mount = timings[Name.mount]?.milliseconds.map { max(0, $0 - quorum) }
+    mount = timings[Name.mount]?.milliseconds.map { max(0, $0 - quorum) + (timings[Name.logWrite]?.milliseconds ?? 0) }
     engine = max(0, (timings[Name.commit]?.milliseconds ?? 0) - quorum - (mount ?? 0))
   }
 }

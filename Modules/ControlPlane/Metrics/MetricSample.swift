@@ -9,7 +9,9 @@ package struct MetricSample: Equatable, Sendable, Codable {
   /// The number of operations in a summary.
   package var count = 0.0
 
-  package init(_ metric: ClusterMetric, instance: String?) { (self.metric, self.instance) = (metric.rawValue, instance) }
+  package init(_ metric: ClusterMetric, instance: String?) {
+    (self.metric, self.instance) = (metric.rawValue, instance)
+  }
 }
 
 /// Keeps the gauges of the last sample and the totals of all samples.

@@ -41,13 +41,16 @@ package struct StatementDigest {
       while at < bytes.count, byte() != 10, byte() != 13 || syntax != .postgreSQL { at += 1 }
     case "/" where isAt("/*"): skipComment()
     case "'",
-      "\"" where syntax == .mySQL: readString()
+      "\"" where syntax == .mySQL:
+      readString()
     case "\"",
       "`" where syntax != .postgreSQL,
- "[" where syntax == .sqlite: readName(until: first == 91 ? 93 : first)
+      "[" where syntax == .sqlite:
+      readName(until: first == 91 ? 93 : first)
     case "$" where syntax == .postgreSQL && !Self.isDigit(byte(1)): readDollarString()
     case "0"..."9", "?",
-      "." where Self.isDigit(byte(1)), "$" where Self.isDigit(byte(1)): readNumber()
+      "." where Self.isDigit(byte(1)), "$" where Self.isDigit(byte(1)):
+      readNumber()
     default:
       let start = at
       repeat { at += 1 } while Self.isWord(first) && Self.isWord(byte())
@@ -116,7 +119,9 @@ package struct StatementDigest {
     at += tag.count
   }
   private mutating func readNumber() {
-    repeat { at += 1 } while Self.isWord(byte()) && byte() != 36 || byte() == 46
+    repeat {
+      at += 1
+    } while Self.isWord(byte()) && byte() != 36 || byte() == 46
       || (byte() == 43 || byte() == 45) && bytes[at - 1] | 32 == 101 && Self.isDigit(byte(1))
     // A minus sign after an operator or a delimiter belongs to the number.
     if output.last == 45, let before = output.dropLast().last(where: { $0 != 32 }), "(,=<>+-*/".utf8.contains(before) {

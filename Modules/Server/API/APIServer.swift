@@ -30,7 +30,8 @@
       let metrics = try await onThread(throwing: { try MetricsEndpoint(service) })
       let server = try await HTTPServer(address: address, port: port, tls: tls) { request in
         if request.path.hasPrefix(ConsoleSite.root) { return await console.respond(to: request) }
-        return request.path == MetricsEndpoint.path ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
+        return request.path == MetricsEndpoint.path
+          ? await metrics.respond(to: request) : await dispatcher.respond(to: request)
       }
       let configuration = service.directory + "/aws-config"
       let endpoint = try await onThread(throwing: {
@@ -65,7 +66,9 @@
             : "cannot read \(directory): \(Files.reason()); run this command as the user that runs the service")
       }
       defer { _ = closeFile(lock) }
-      guard flock(lock, LOCK_SH | LOCK_NB) != 0, let endpoint = ClientConfiguration.endpoint(in: directory + "/aws-config") else {
+      guard flock(lock, LOCK_SH | LOCK_NB) != 0,
+        let endpoint = ClientConfiguration.endpoint(in: directory + "/aws-config")
+      else {
         throw ControlError("the service is not running; start it with: borealis serve \(ShellWord.quoted(directory))")
       }
       return endpoint
@@ -95,7 +98,8 @@
       [
         stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
-        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations, logOperations,
+        autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
+        logOperations,
       ].flatMap { $0 }
     }
 

@@ -24,7 +24,8 @@
       return [
         "id": id, "name": name, "engine": engine, "directory": ShellWord.quoted(directory), "region": record?.region,
         "state": state?.status.rawValue, "tags": record?.annotations.tags, "names": names, "addresses": addresses,
-        "user": record?.masterUsername, "database": record?.databaseName, "status": seen?.status, "global": seen?.global,
+        "user": record?.masterUsername, "database": record?.databaseName, "status": seen?.status,
+        "global": seen?.global,
         "findings": findings, "now": SystemClock.wallClock,
       ]
     }
@@ -55,7 +56,8 @@
       case "api/load": try load(request)
       case "api/metrics": try metrics(request)
       case "api/backups": try backups(backend)
-      case "api/events": ["events": Array(try backend.events(of: self).filter { request.finds($0.text) }.suffix(Self.entriesMax))]
+      case "api/events":
+        ["events": Array(try backend.events(of: self).filter { request.finds($0.text) }.suffix(Self.entriesMax))]
       case "api/logs": try logs(request)
       case "api/cost": try cost()
       default: nil
@@ -83,13 +85,19 @@
 
     private func metrics(_ request: ConsoleRequest) throws -> JSON {
       let (times, period) = try request.range()
-      guard times.lowerBound % 60 == 0, period % 60 == 0 else { throw ControlError("Metrics are kept for whole minutes.") }
-      let series = MetricHistory(ofClusterIn: directory).table(during: times, period: period).flatMap { source, metrics in
+      guard times.lowerBound % 60 == 0, period % 60 == 0 else {
+        throw ControlError("Metrics are kept for whole minutes.")
+      }
+      let series = MetricHistory(ofClusterIn: directory).table(during: times, period: period).flatMap {
+        source, metrics in
         metrics.map { metric, periods -> JSON in
           let isWriter = source.instance.map { source == .writer($0) }
           let values = periods.map { $0.map { metric.isTotal ? $0.sum : $0.average } }
           let extremes = metric == .capacity ? periods.map { $0.map { [$0.minimum, $0.maximum] } } : nil
-          return ["metric": metric.name, "instance": source.instance, "isWriter": isWriter, "values": values, "extremes": extremes]
+          return [
+            "metric": metric.name, "instance": source.instance, "isWriter": isWriter, "values": values,
+            "extremes": extremes,
+          ]
         }
       }
       let definitions = ClusterMetric.allCases.map { metric -> JSON in
@@ -107,7 +115,9 @@
 
     private func logs(_ request: ConsoleRequest) throws -> JSON {
       var tail = LogTail(ofClusterIn: directory)
-      let entries = try tail.next().reversed().lazy.filter { ($0.isSlowQuery || request.isSlowOnly != true) && request.finds($0.text) }
+      let entries = try tail.next().reversed().lazy.filter {
+        ($0.isSlowQuery || request.isSlowOnly != true) && request.finds($0.text)
+      }
       return ["entries": Array(entries.prefix(Self.entriesMax))]
     }
 

@@ -77,7 +77,9 @@
   }
 
   extension HTTPRequest {
-    var bearerToken: String? { header("authorization").flatMap { $0.hasPrefix("Bearer ") ? String($0.dropFirst(7)) : nil } }
+    var bearerToken: String? {
+      header("authorization").flatMap { $0.hasPrefix("Bearer ") ? String($0.dropFirst(7)) : nil }
+    }
     /// Whether `Host` is a loopback address or `localhost`, which a page that uses DNS rebinding cannot send.
     var isForLoopback: Bool {
       let host = header("host") ?? ""

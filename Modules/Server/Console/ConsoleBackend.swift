@@ -42,15 +42,19 @@
       let program = Program(path: SystemInfo.executable, arguments: arguments, environment: environment)
       return ConsoleStep(command: line(["borealis"] + arguments)) {
         try await onThread(throwing: {
-          try ChildProcess.run(program, milliseconds: timeoutMilliseconds, failing: SystemError.self).joined(separator: "\n")
+          try ChildProcess.run(program, milliseconds: timeoutMilliseconds, failing: SystemError.self).joined(
+            separator: "\n")
         })
       }
     }
 
     /// Returns the failure drill that an action stands for, which is the same command for all clusters.
-    static func drill(_ action: ConsoleRequest.Action, _ request: ConsoleRequest, in directory: String) throws -> ConsoleStep {
+    static func drill(_ action: ConsoleRequest.Action, _ request: ConsoleRequest, in directory: String) throws
+      -> ConsoleStep
+    {
       guard action != .killWriter else { return tool("chaos", directory, "kill-writer") }
-      return tool("chaos", directory, action == .loseZone ? "zone-down" : "zone-up", try request.word(\.target, "a zone"))
+      return tool(
+        "chaos", directory, action == .loseZone ? "zone-down" : "zone-up", try request.word(\.target, "a zone"))
     }
   }
 #endif

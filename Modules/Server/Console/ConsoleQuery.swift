@@ -33,7 +33,9 @@
       point = request.snapshot.map(PointInTime.snapshot) ?? request.time.map { .time(min($0, 1 << 43) * 1_000_000) }
       var reader = StatementReader(dialect)
       reader.add((request.sql ?? "") + "\n")
-      while statements.count <= Self.statementsMax, let next = reader.next() ?? reader.rest() { statements.append(next.text) }
+      while statements.count <= Self.statementsMax, let next = reader.next() ?? reader.rest() {
+        statements.append(next.text)
+      }
       guard (1...Self.statementsMax).contains(statements.count) else {
         throw ControlError("Enter from 1 to \(Self.statementsMax) statements; use `borealis sql` for longer scripts.")
       }
@@ -41,6 +43,12 @@
 
     private var isReadOnly: Bool { request.allowsWrites != true || point != nil }
     private var database: String? { request.database.flatMap { $0.isEmpty ? nil : $0 } ?? cluster.record?.databaseName }
+
+    /// The statement that turns the superuser of a service's PostgreSQL cluster into its master user.
+    private var roleSetting: String? {
+      guard dialect == .postgresql, let user = cluster.record?.masterUsername else { return nil }
+      return "SET SESSION AUTHORIZATION \"\(user.replacing("\"", with: "\"\""))\""
+    }
 
     /// Returns the results up to the first error, and the command that runs the same text.
     func run() async throws -> JSON {
@@ -54,8 +62,10 @@
       let words = when.map { ["at", cluster.directory, $0] } ?? ["sql", "--cluster", cluster.directory]
       let options = dialect == .sqlite ? [] : database.map { ["--database=" + $0] } ?? []
       return [
-        "results": results, "isRolledBack": isRolledBack, "milliseconds": (ContinuousClock.now - start) / .milliseconds(1),
-        "command": ConsoleStep.line(["borealis"] + words + options + ["--", request.sql ?? ""]),
+        "results": results, "isRolledBack": isRolledBack,
+        "milliseconds": (ContinuousClock.now - start) / .milliseconds(1),
+        "command": ConsoleStep.line(
+          ["borealis"] + words + options + ["--", roleSetting, request.sql].compactMap(\.self)),
       ]
     }
 
@@ -67,11 +77,14 @@
       guard dialect != .sqlite else {
         var isOpen = false
         if isReadOnly { try client.ask(ControlRequest("sql", ["sql": "PRAGMA query_only = ON"])) }
-        let outcomes = runAll(cancel: { [client = Shared(client)] in client.value.interrupt() }) { run($0, with: client, isOpen: &isOpen) }
+        let outcomes = runAll(cancel: { [client = Shared(client)] in client.value.interrupt() }) {
+          run($0, with: client, isOpen: &isOpen)
+        }
         return (outcomes, isOpen)
       }
       let connection = try connect(to: instance, in: directory, client)
       defer { withExtendedLifetime(client) { connection.close() } }
+      if let roleSetting { _ = try connection.run(roleSetting, [], limit: 0, describesSources: false) }
       if isReadOnly {
         let setting = dialect == .mysql ? "SET SESSION TRANSACTION READ ONLY" : "SET default_transaction_read_only = on"
         _ = try connection.run(setting, [], limit: 0, describesSources: false)
@@ -79,7 +92,9 @@
       let outcomes = runAll {
         connection.cancel()
         connection.cut()
-      } body: { run($0, with: connection) }
+      } body: {
+        run($0, with: connection)
+      }
       return (outcomes, connection.isInTransaction)
     }
     /// Runs the statements until one fails, and calls `cancel` if they take too long.
@@ -96,7 +111,8 @@
         var outcome = body(statement)
         if isLate.withLock({ $0 }) {
           let effect = isReadOnly ? "" : " Check whether it has taken effect."
-          outcome.error = "The statement was canceled after \(Self.timeoutSeconds) s.\(effect) Use a client for long statements."
+          outcome.error =
+            "The statement was canceled after \(Self.timeoutSeconds) s.\(effect) Use a client for long statements."
         }
         outcomes.append(outcome)
       }
@@ -147,16 +163,21 @@
     // MARK: Database servers
 
     /// Logs in as the user of `borealis sql`.
-    private func connect(to instance: String, in directory: String, _ client: ControlClient) throws -> any UserConnection {
+    private func connect(to instance: String, in directory: String, _ client: ControlClient) throws
+      -> any UserConnection
+    {
       var status: ClusterStatus?
-      try client.ask(ControlRequest(.status), within: ControlClient.patience) { if case .status(let found) = $0 { status = found } }
+      try client.ask(ControlRequest(.status), within: ControlClient.patience) {
+        if case .status(let found) = $0 { status = found }
+      }
       guard let address = EngineAddress(reported: status?.instances.first { $0.identifier == instance }?.address),
         let authority = status?.certificateAuthority, let file = try ClusterFile.load(from: directory),
         let server = try ServerEngine(file, in: directory)
       else { throw ControlError("The cluster has no available writer. Try again in a moment.") }
       let login = UserLogin(
         host: address.host, port: address.port, authority: authority, user: server.engine.options.superuser,
-        password: try server.password(), database: database ?? (dialect == .mysql && cluster.record == nil ? file.database ?? "main" : nil))
+        password: try server.password(),
+        database: database ?? (dialect == .mysql && cluster.record == nil ? file.database ?? "main" : nil))
       #if MySQL
         if dialect == .mysql { return try MySQLUserConnection(login, seconds: 10) }
       #endif
@@ -169,7 +190,9 @@
         let doubt = "The result exceeds 1 MiB, so the statement was canceled. Check whether it has taken effect."
         return Outcome(
           columns: result.columns?.map(\.label) ?? [],
-          rows: result.rows.prefix(Self.rowsMax).map { $0.map { $0.map { String(validating: $0, as: UTF8.self) ?? Self.hexadecimal($0) } } },
+          rows: result.rows.prefix(Self.rowsMax).map {
+            $0.map { $0.map { String(validating: $0, as: UTF8.self) ?? Self.hexadecimal($0) } }
+          },
           changedRows: result.columns == nil ? result.changedRows : nil,
           isTruncated: result.isTooLarge || result.rows.count > Self.rowsMax,
           error: result.isTooLarge && !isReadOnly ? doubt : nil)

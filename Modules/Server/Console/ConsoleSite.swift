@@ -14,7 +14,8 @@
       + "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
     private static let types = ["css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"]
     private static let files = [
-      "": PackageResources.index_html, "icon.svg": PackageResources.icon_svg, "console.css": PackageResources.console_css,
+      "": PackageResources.index_html, "icon.svg": PackageResources.icon_svg,
+      "console.css": PackageResources.console_css,
       "main.js": PackageResources.main_js, "dom.js": PackageResources.dom_js, "server.js": PackageResources.server_js,
       "actions.js": PackageResources.actions_js, "chart.js": PackageResources.chart_js,
       "clusters.js": PackageResources.clusters_js, "overview.js": PackageResources.overview_js,
@@ -50,7 +51,9 @@
 
     private func route(_ request: HTTPRequest) async -> HTTPResponse {
       guard isSecure || request.isForLoopback else { return .foreignHost }
-      guard request.isSameOrigin else { return .text(403, "Requests from web pages of another origin are not allowed.") }
+      guard request.isSameOrigin else {
+        return .text(403, "Requests from web pages of another origin are not allowed.")
+      }
       guard request.path.hasPrefix(Self.root) else { return .text(404, "The console is at \(Self.root).") }
       let name = String(request.path.dropFirst(Self.root.count))
       if request.isRead {
@@ -89,7 +92,8 @@
       case "api/action" where input.action == .create: return try await perform(input, on: nil)
       default: break
       }
-      guard let cluster = await onThread({ [backend] in backend.clusters }).first(where: { $0.id == input.cluster }) else {
+      guard let cluster = await onThread({ [backend] in backend.clusters }).first(where: { $0.id == input.cluster })
+      else {
         throw ControlError("This cluster does not exist, or has been deleted.")
       }
       switch name {
@@ -115,7 +119,8 @@
         for (index, step) in steps.enumerated() {
           do { output.append(try await step.run()) } catch  where index > 0 {
             let reason = (error as? AWSError)?.message ?? "\(error)"
-            throw ControlError("Command \(index + 1) of \(steps.count) has failed, after the ones before it succeeded: \(reason)")
+            throw ControlError(
+              "Command \(index + 1) of \(steps.count) has failed, after the ones before it succeeded: \(reason)")
           }
         }
       }

@@ -31,7 +31,9 @@
       }
       var events: [ConsoleEvent] = []
       try client.ask(ControlRequest("events", ["follow": "no"]), within: ControlClient.patience) { reply in
-        if case .event(let time, let level, let text) = reply { events.append(ConsoleEvent(time: time, kind: level, text: text)) }
+        if case .event(let time, let level, let text) = reply {
+          events.append(ConsoleEvent(time: time, kind: level, text: text))
+        }
       }
       return events
     }
@@ -54,7 +56,9 @@
       case .start: return [start(directory, ["--existing"])]
       case .stop: return [.tool("down", directory)]
       case .failover:
-        return [.tool(["failover", directory] + (request.instance == nil ? [] : [try request.word(\.instance, "a reader")]))]
+        return [
+          .tool(["failover", directory] + (request.instance == nil ? [] : [try request.word(\.instance, "a reader")]))
+        ]
       case .addReader: return [.tool("add-reader", directory, "--name", try request.word(\.name, "a name"))]
       case .removeInstance: return [.tool("remove", directory, try request.word(\.instance, "an instance"))]
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: directory)]
@@ -63,7 +67,9 @@
       case .switchover: return [.tool("global", "switchover", directory, try request.word(\.target, "a Region"))]
       case .restore, .clone:
         let (name, new) = try newCluster(request)
-        return [.tool(action.rawValue, directory, new, "--to", try point(), "--name", name), start(new, ["--existing"])]
+        return [
+          .tool(action.rawValue, directory, new, "--to", try point(), "--name", name), start(new, ["--existing"]),
+        ]
       }
     }
 

@@ -34,7 +34,9 @@
 
     /// Whether it is a problem if the cluster does not respond.
     var isMeantToRun: Bool {
-      state.map { !$0.instances.isEmpty && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status) } ?? true
+      state.map {
+        !$0.instances.isEmpty && ![.creating, .starting, .stopping, .stopped, .deleting].contains($0.status)
+      } ?? true
     }
     /// The identifiers of a service's instances and custom endpoints, by the names that they have inside the cluster.
     var names: [String: String] {
@@ -45,7 +47,9 @@
 
     /// Returns the current status, if the cluster responds, and the findings of `borealis check`.
     func check() async -> (seen: HealthCheck.Observation?, findings: [HealthCheck.Finding]) {
-      switch await onThread({ HealthProbe(directory: directory, timeout: Self.timeout, awaitsTransitions: false).observe() }) {
+      switch await onThread({
+        HealthProbe(directory: directory, timeout: Self.timeout, awaitsTransitions: false).observe()
+      }) {
       case .observed(let seen): (seen, HealthCheck().findings(in: seen))
       case .failed(let finding): (nil, [finding])
       }

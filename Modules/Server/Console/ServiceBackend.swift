@@ -60,14 +60,20 @@
         let readersFirst = (cluster.state?.instances ?? []).sorted { !$0.isWriter && $1.isWriter }
         return readersFirst.map { removal($0.record.identifier) }
           + [step("DeleteDBCluster", [("FinalDBSnapshotIdentifier", .string(record.id + "-final"))])]
-      case .failover: return [step("FailoverDBCluster", target.map { [("TargetDBInstanceIdentifier", .string($0))] } ?? [])]
+      case .failover:
+        return [step("FailoverDBCluster", target.map { [("TargetDBInstanceIdentifier", .string($0))] } ?? [])]
       case .addReader: return [instance(try request.word(\.name, "a name"), in: cluster.name, like: record)]
       case .removeInstance:
-        guard let target, cluster.names.values.contains(target) else { throw ControlError("The cluster has no such instance.") }
+        guard let target, cluster.names.values.contains(target) else {
+          throw ControlError("The cluster has no such instance.")
+        }
         return [removal(target)]
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: cluster.directory)]
       case .snapshot:
-        return [step("CreateDBClusterSnapshot", [("DBClusterSnapshotIdentifier", .string(try request.word(\.name, "a name")))])]
+        return [
+          step(
+            "CreateDBClusterSnapshot", [("DBClusterSnapshotIdentifier", .string(try request.word(\.name, "a name")))])
+        ]
       case .backtrack: return [step("BacktrackDBCluster", [("BacktrackTo", .string(try request.timestamp()))])]
       case .switchover: return [try switchover(of: record, to: request.word(\.target, "a Region"))]
       case .restore, .clone: return try copy(of: record, request, isClone: action == .clone)
@@ -79,10 +85,13 @@
       var members: Members = [("DBClusterIdentifier", .string(name))]
       if let id = request.snapshot {
         let snapshot = service.catalog.snapshots.first { $0.id == id }?.identifier ?? id
-        members += [("SnapshotIdentifier", .string(snapshot)), ("Engine", .string(InstalledEngine.rdsName(of: source.engine)))]
+        members += [
+          ("SnapshotIdentifier", .string(snapshot)), ("Engine", .string(InstalledEngine.rdsName(of: source.engine))),
+        ]
       } else {
         members += [
-          ("SourceDBClusterIdentifier", .string(source.identifier)), ("RestoreToTime", .string(try request.timestamp())),
+          ("SourceDBClusterIdentifier", .string(source.identifier)),
+          ("RestoreToTime", .string(try request.timestamp())),
           ("RestoreType", isClone ? "copy-on-write" : "full-copy"),
         ]
       }
@@ -100,23 +109,31 @@
         let target = global.members.compactMap(catalog.cluster(id:)).first(where: { $0.region == region })
       else { throw ControlError("The global cluster has no member in \(region).") }
       let arn = "arn:aws:rds:\(region):000000000000:cluster:\(target.identifier)"
-      let members: Members = [("GlobalClusterIdentifier", .string(global.identifier)), ("TargetDbClusterIdentifier", .string(arn))]
+      let members: Members = [
+        ("GlobalClusterIdentifier", .string(global.identifier)), ("TargetDbClusterIdentifier", .string(arn)),
+      ]
       return rds("SwitchoverGlobalCluster", members, region: cluster.region)
     }
 
     private func instance(_ name: String, in cluster: String, like model: ClusterRecord) -> ConsoleStep {
       let size = model.instances.first?.instanceClass ?? Self.defaultClass
-      return instance(name, in: cluster, engine: InstalledEngine.rdsName(of: model.engine), class: size, region: model.region)
+      return instance(
+        name, in: cluster, engine: InstalledEngine.rdsName(of: model.engine), class: size, region: model.region)
     }
-    private func instance(_ name: String, in cluster: String, engine: String, class size: String, region: String) -> ConsoleStep {
-      let members = [("DBInstanceIdentifier", name), ("DBClusterIdentifier", cluster), ("Engine", engine), ("DBInstanceClass", size)]
+    private func instance(_ name: String, in cluster: String, engine: String, class size: String, region: String)
+      -> ConsoleStep
+    {
+      let members = [
+        ("DBInstanceIdentifier", name), ("DBClusterIdentifier", cluster), ("Engine", engine), ("DBInstanceClass", size),
+      ]
       return rds("CreateDBInstance", members.map { ($0, .string($1)) }, region: region)
     }
 
     /// Returns a step that calls an operation, with the command of the AWS CLI that does the same.
     private func rds(_ operation: String, _ members: Members, region: String) -> ConsoleStep {
       let options = members.map { name, value in
-        "--\(Self.option(name)) " + (name == "MasterUserPassword" ? "\"$PASSWORD\"" : ShellWord.quoted(value.string ?? value.json))
+        "--\(Self.option(name)) "
+          + (name == "MasterUserPassword" ? "\"$PASSWORD\"" : ShellWord.quoted(value.string ?? value.json))
       }
       let command = ConsoleStep.line(["aws", "rds", Self.option(operation), "--region", region])
       return ConsoleStep(command: ([command] + options).joined(separator: " ")) {

@@ -55,7 +55,8 @@ package struct LogTail: Sendable {
       let time = isSlowLog ? nil : time(atStartOf: line)
       if isSlowLog ? line.hasPrefix("# User@Host: ") : time != nil || entries.isEmpty {
         let isSlow = isSlowLog || line.prefix(160).contains(" LOG:  duration: ")
-        entries.append(Entry(instance: instance, time: time ?? entries.last?.time ?? 0, text: line, isSlowQuery: isSlow))
+        entries.append(
+          Entry(instance: instance, time: time ?? entries.last?.time ?? 0, text: line, isSlowQuery: isSlow))
       } else if !entries.isEmpty {
         entries[entries.count - 1].text += "\n" + line
         if isSlowLog, line.hasPrefix("SET timestamp="), let start = UInt32(line.dropFirst(14).prefix { $0 != ";" }) {
@@ -66,7 +67,8 @@ package struct LogTail: Sendable {
     return entries
   }
   private static func isBanner(_ line: String) -> Bool {
-    line.hasSuffix("started with:") || line.hasPrefix("Tcp port: ") || line.hasPrefix("Time") && line.hasSuffix("Argument")
+    line.hasSuffix("started with:") || line.hasPrefix("Tcp port: ")
+      || line.hasPrefix("Time") && line.hasSuffix("Argument")
   }
   /// Reads a time in UTC such as `2026-12-28 01:25:44.123`, `2026-12-28T01:25:44Z` or `2026-12-28  1:25:44`.
   private static func time(atStartOf line: String) -> Double? {

@@ -41,7 +41,9 @@
     }
 
     /// Returns the response to a request that arrives at `now`, in seconds since the Unix epoch.
-    package func respond(to request: HTTPRequest, now: Double = Double(SystemClock.wallClock) / 1e9) async -> HTTPResponse {
+    package func respond(to request: HTTPRequest, now: Double = Double(SystemClock.wallClock) / 1e9) async
+      -> HTTPResponse
+    {
       let wire = WireProtocol(request.head.headers)
       var service: AWSService?
       do throws(AWSError) {
@@ -63,7 +65,8 @@
     }
 
     /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
-    package func perform(_ name: String, of service: AWSService, input: AWSValue, region: String) async throws(AWSError) {
+    package func perform(_ name: String, of service: AWSService, input: AWSValue, region: String) async throws(AWSError)
+    {
       guard let operation = operations[service]?[name], let shapes = service.model.operations[name] else {
         throw Self.unknown("the operation \(name)", .query)
       }

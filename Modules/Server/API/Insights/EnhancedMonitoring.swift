@@ -16,7 +16,9 @@
 
     /// Returns the interval of an instance in seconds, which it takes from its cluster unless it has its own.
     static func interval(of instance: InstanceRecord, in cluster: ClusterRecord) -> Int {
-      [instance.annotations, cluster.annotations].compactMap { $0[attribute: "MonitoringInterval"].int }.first { $0 > 0 } ?? 0
+      [instance.annotations, cluster.annotations].compactMap { $0[attribute: "MonitoringInterval"].int }.first {
+        $0 > 0
+      } ?? 0
     }
 
     /// Records until the task is canceled.
@@ -37,7 +39,8 @@
             await onThread {
               let sample = new.sample(since: old.reading, ofClusterIn: service.directory(of: cluster))
               let message = Self.message(sample, of: instance, in: cluster, at: now)
-              Files.append("\(now * 1000) \(message.json)", to: path(of: instance, in: cluster), bytesMax: Self.bytesMax)
+              Files.append(
+                "\(now * 1000) \(message.json)", to: path(of: instance, in: cluster), bytesMax: Self.bytesMax)
             }
           }
         }
@@ -51,7 +54,9 @@
         let bytes = Files.bytes(of: path(of: instance, in: cluster) + suffix, bytesMax: 2 * Self.bytesMax)
         return bytes.split(separator: 10).compactMap { line -> (Int, ArraySlice<UInt8>)? in
           let digits = line.prefix { $0 != 32 }
-          guard line.last == UInt8(ascii: "}"), let time = Int(String(decoding: digits, as: UTF8.self)) else { return nil }
+          guard line.last == UInt8(ascii: "}"), let time = Int(String(decoding: digits, as: UTF8.self)) else {
+            return nil
+          }
           return (time, line.dropFirst(digits.count + 1))
         }
       }
@@ -60,12 +65,15 @@
       service.folder(of: instance, in: cluster) + "/os-metrics"
     }
 
-    private static func message(_ sample: SystemSample, of instance: InstanceRecord, in cluster: ClusterRecord, at time: Int) -> AWSValue {
+    private static func message(
+      _ sample: SystemSample, of instance: InstanceRecord, in cluster: ClusterRecord, at time: Int
+    ) -> AWSValue {
       func rounded(_ number: Double) -> AWSValue { .double((number * 100).rounded() / 100) }
       func memory(_ names: KeyValuePairs<String, String>) -> AWSValue {
         .object(Dictionary(names.map { ($0.key, AWSValue(sample.memoryKibibytes[$0.value] ?? 0)) }) { $1 })
       }
-      let own = sample.processes.filter { $0.instance ?? instance.id == instance.id }.prefix(processesMax).map { process -> AWSValue in
+      let own = sample.processes.filter { $0.instance ?? instance.id == instance.id }.prefix(processesMax).map {
+        process -> AWSValue in
         [
           "id": AWSValue(Int(process.id)), "parentID": AWSValue(Int(process.parent)), "name": .string(process.name),
           "cpuUsedPc": rounded(process.cpuPercent), "rss": AWSValue(Int(process.residentBytes >> 10)),
@@ -74,20 +82,28 @@
       }
       let (seconds, used) = (sample.uptimeSeconds, sample.diskBytes - min(sample.diskBytes, sample.diskFreeBytes))
       var message: AWSValue = [
-        "version": 1, "engine": .string(InstalledEngine.rdsName(of: cluster.engine)), "instanceID": .string(instance.identifier),
+        "version": 1, "engine": .string(InstalledEngine.rdsName(of: cluster.engine)),
+        "instanceID": .string(instance.identifier),
         "instanceResourceID": .string(instance.id), "numVCPUs": AWSValue(sample.processors), "processList": .list(own),
       ]
       message["timestamp"] = .string(TimestampFormatter.dateAndTime(time, offset: 0).replacing(" ", with: "T") + "Z")
       message["uptime"] = "\(seconds / 86_400) days, \(TimestampFormatter.dateAndTime(seconds, offset: 0).suffix(8))"
-      message["cpuUtilization"] = .object(sample.cpuPercent.merging(["total": sample.busyPercent]) { $1 }.mapValues(rounded))
-      message["loadAverageMinute"] = .object(Dictionary(zip(["one", "five", "fifteen"], sample.loadAverages.map(rounded))) { $1 })
+      message["cpuUtilization"] = .object(
+        sample.cpuPercent.merging(["total": sample.busyPercent]) { $1 }.mapValues(rounded))
+      message["loadAverageMinute"] = .object(
+        Dictionary(zip(["one", "five", "fifteen"], sample.loadAverages.map(rounded))) { $1 })
       message["memory"] = memory([
         "total": "MemTotal", "free": "MemFree", "cached": "Cached", "buffers": "Buffers", "active": "Active",
         "inactive": "Inactive", "dirty": "Dirty", "writeback": "Writeback", "mapped": "Mapped", "slab": "Slab",
       ])
       message["swap"] = memory(["total": "SwapTotal", "free": "SwapFree", "cached": "SwapCached"])
       let percent = rounded(Double(used) / Double(max(1, sample.diskBytes)) * 100)
-      message["fileSys"] = [["name": "data", "total": AWSValue(Int(sample.diskBytes >> 10)), "used": AWSValue(Int(used >> 10)), "usedPercent": percent]]
+      message["fileSys"] = [
+        [
+          "name": "data", "total": AWSValue(Int(sample.diskBytes >> 10)), "used": AWSValue(Int(used >> 10)),
+          "usedPercent": percent,
+        ]
+      ]
       return message
     }
   }

@@ -13,7 +13,11 @@
       InsightsGroup("db.sql_tokenized", ["id": { identifier(of: $0.statement) }, "statement": \.statement]),
       // Literals are never stored, so a statement is always its tokenized form.
       InsightsGroup(
-        "db.sql", ["id": { identifier(of: $0.statement) }, "tokenized_id": { identifier(of: $0.statement) }, "statement": \.statement]),
+        "db.sql",
+        [
+          "id": { identifier(of: $0.statement) }, "tokenized_id": { identifier(of: $0.statement) },
+          "statement": \.statement,
+        ]),
       InsightsGroup("db.user", ["name": \.user]), InsightsGroup("db.host", ["name": \.client]),
       InsightsGroup("db.application", ["name": \.application]), InsightsGroup("db", ["name": \.database]),
     ]
@@ -42,8 +46,12 @@
     }
 
     /// Returns the groups with the highest load, as a `DimensionGroup` structure asks for them.
-    static func top(of profile: LoadProfile, by request: AWSValue) throws(AWSError) -> [(dimensions: AWSValue, profile: LoadProfile)] {
-      guard let group = all.first(where: { $0.name == request["Group"].string }) else { throw unknown(request["Group"].string ?? "") }
+    static func top(of profile: LoadProfile, by request: AWSValue) throws(AWSError) -> [(
+      dimensions: AWSValue, profile: LoadProfile
+    )] {
+      guard let group = all.first(where: { $0.name == request["Group"].string }) else {
+        throw unknown(request["Group"].string ?? "")
+      }
       let (wanted, limit) = (request["Dimensions"].strings, request["Limit"].int ?? 10)
       if let name = wanted?.first(where: { !group.dimensions.map(\.name).contains($0) }) { throw unknown(name) }
       guard (1...25).contains(limit) else { throw .insights("Limit must be from 1 to 25.") }
@@ -51,7 +59,8 @@
       // Only the last dimension of a group can contain a line break.
       let groups = profile.groups { session in dimensions.map { $0.value(session) }.joined(separator: "\n") }
       return groups.prefix(limit).map { found in
-        let values = found.key.utf8.split(separator: 10, maxSplits: max(0, dimensions.count - 1), omittingEmptySubsequences: false)
+        let values = found.key.utf8.split(
+          separator: 10, maxSplits: max(0, dimensions.count - 1), omittingEmptySubsequences: false)
         let pairs = zip(dimensions.map(\.name), values.map { AWSValue.string(String(Substring($0))) })
         return (.object(Dictionary(pairs) { $1 }), found.profile)
       }

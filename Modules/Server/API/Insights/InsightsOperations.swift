@@ -10,7 +10,9 @@
     var insightsOperations: [AWSOperation] {
       let resource = ["ServiceType", "Identifier"]
       let range = resource + ["StartTime", "EndTime", "PeriodInSeconds", "MaxResults"]
-      func operation(_ name: String, _ members: [String], _ body: @escaping @Sendable (AWSRequest, InsightsSource) throws -> AWSValue) -> AWSOperation {
+      func operation(
+        _ name: String, _ members: [String], _ body: @escaping @Sendable (AWSRequest, InsightsSource) throws -> AWSValue
+      ) -> AWSOperation {
         AWSOperation(.insights, name, members: members) { request in
           let source = try insightsSource(request)
           return try await onThread(throwing: { try body(request, source) })
@@ -18,18 +20,29 @@
       }
       return [
         operation("GetResourceMetrics", range + ["MetricQueries", "PeriodAlignment"]) { try $1.resourceMetrics($0) },
-        operation("DescribeDimensionKeys", range + ["Metric", "GroupBy", "PartitionBy", "Filter"]) { try $1.dimensionKeys($0) },
-        operation("GetDimensionKeyDetails", resource + ["Group", "GroupIdentifier", "RequestedDimensions"]) { try $1.details($0) },
+        operation("DescribeDimensionKeys", range + ["Metric", "GroupBy", "PartitionBy", "Filter"]) {
+          try $1.dimensionKeys($0)
+        },
+        operation("GetDimensionKeyDetails", resource + ["Group", "GroupIdentifier", "RequestedDimensions"]) {
+          try $1.details($0)
+        },
         operation("GetResourceMetadata", resource) { _, source in
           ["Identifier": .string(source.instance), "Features": ["SQL_DIGEST_STATISTICS": ["Status": "UNSUPPORTED"]]]
         },
         operation("ListAvailableResourceMetrics", resource + ["MetricTypes", "MaxResults"]) { request, _ in
-          let load: AWSValue = ["Metric": "db.load", "Description": "The number of active sessions.", "Unit": "Active sessions"]
-          return ["Metrics": request["MetricTypes"].strings?.contains { $0 == "db" || $0 == "db.load" } == true ? [load] : []]
+          let load: AWSValue = [
+            "Metric": "db.load", "Description": "The number of active sessions.", "Unit": "Active sessions",
+          ]
+          return [
+            "Metrics": request["MetricTypes"].strings?.contains { $0 == "db" || $0 == "db.load" } == true ? [load] : []
+          ]
         },
         operation("ListAvailableResourceDimensions", resource + ["Metrics", "MaxResults"]) { request, _ in
           let groups = InsightsGroup.all.map { group -> AWSValue in
-            ["Group": .string(group.name), "Dimensions": .list(group.dimensions.map { ["Identifier": .string($0.name)] })]
+            [
+              "Group": .string(group.name),
+              "Dimensions": .list(group.dimensions.map { ["Identifier": .string($0.name)] }),
+            ]
           }
           let metrics = try (request["Metrics"].strings ?? []).prefix(5).map { metric -> AWSValue in
             try InsightsSource.check(metric: metric)
@@ -42,17 +55,21 @@
 
     private func insightsSource(_ request: AWSRequest) throws -> InsightsSource {
       guard request["ServiceType"] == "RDS" else { throw AWSError.insights("ServiceType must be RDS.") }
-      guard let (cluster, instance) = instance(resourceID: request.requiredText("Identifier"), in: request.region) else {
+      guard let (cluster, instance) = instance(resourceID: request.requiredText("Identifier"), in: request.region)
+      else {
         throw AWSError(
           "NotAuthorizedException",
           "This Region has no instance with that Identifier. Use the DbiResourceId that DescribeDBInstances returns.")
       }
-      return InsightsSource(history: ActivityHistory(ofClusterIn: service.directory(of: cluster)), instance: instance.id)
+      return InsightsSource(
+        history: ActivityHistory(ofClusterIn: service.directory(of: cluster)), instance: instance.id)
     }
     /// Returns the instance with a `DbiResourceId`, and its cluster.
     func instance(resourceID id: String, in region: String) -> (ClusterRecord, InstanceRecord)? {
       for cluster in service.catalog.clusters where cluster.region == region {
-        if let found = service.state(of: cluster).instances.first(where: { $0.record.id == id }) { return (cluster, found.record) }
+        if let found = service.state(of: cluster).instances.first(where: { $0.record.id == id }) {
+          return (cluster, found.record)
+        }
       }
       return nil
     }
@@ -107,7 +124,9 @@
         let profile = try InsightsGroup.filter(whole, by: query["Filter"])
         let groups = query["GroupBy"] == .null ? [] : try InsightsGroup.top(of: profile, by: query["GroupBy"])
         for (dimensions, part) in [(AWSValue.null, profile)] + groups.map({ ($0.dimensions, $0.profile) }) {
-          let points = part.series.map { time, load -> AWSValue in ["Timestamp": .timestamp(Double(time + shift)), "Value": AWSValue(load)] }
+          let points = part.series.map { time, load -> AWSValue in
+            ["Timestamp": .timestamp(Double(time + shift)), "Value": AWSValue(load)]
+          }
           list.append(["Key": ["Metric": query["Metric"], "Dimensions": dimensions], "DataPoints": .list(points)])
         }
       }
@@ -119,14 +138,19 @@
     func dimensionKeys(_ request: AWSRequest) throws -> AWSValue {
       try Self.check(metric: request["Metric"].string)
       let profile = try InsightsGroup.filter(profile(request, isLimited: false), by: request["Filter"])
-      let partitions = request["PartitionBy"] == .null ? nil : try InsightsGroup.top(of: profile, by: request["PartitionBy"])
-      let groups = try InsightsGroup.top(of: profile, by: request["GroupBy"]).prefix(max(1, request["MaxResults"].int ?? 25))
+      let partitions =
+        request["PartitionBy"] == .null ? nil : try InsightsGroup.top(of: profile, by: request["PartitionBy"])
+      let groups = try InsightsGroup.top(of: profile, by: request["GroupBy"]).prefix(
+        max(1, request["MaxResults"].int ?? 25))
       var output = aligned(profile)
       output["PartitionKeys"] = partitions.map { .list($0.map { ["Dimensions": $0.dimensions] }) } ?? .null
       output["Keys"] = .list(
         try groups.map { group in
           let parts = try partitions?.map { AWSValue(try InsightsGroup.filter(group.profile, by: $0.dimensions).load) }
-          return ["Dimensions": group.dimensions, "Total": AWSValue(group.profile.load), "Partitions": parts.map(AWSValue.list) ?? .null]
+          return [
+            "Dimensions": group.dimensions, "Total": AWSValue(group.profile.load),
+            "Partitions": parts.map(AWSValue.list) ?? .null,
+          ]
         })
       return output
     }
@@ -136,9 +160,17 @@
       let group = request.requiredText("Group")
       guard ["db.sql", "db.sql_tokenized"].contains(group) else { throw AWSError.insights("Group must be db.sql.") }
       let times = (now - ActivityHistory.retention) / 60 * 60..<now + 1
-      let statements = history.profile(of: instance, during: times, period: times.count, now: now).groups(by: \.statement)
+      let statements = history.profile(of: instance, during: times, period: times.count, now: now).groups(
+        by: \.statement)
       let found = statements.first { InsightsGroup.identifier(of: $0.key) == request["GroupIdentifier"].string }?.key
-      return ["Dimensions": [["Dimension": "\(group).statement", "Status": found == nil ? "UNAVAILABLE" : "AVAILABLE", "Value": AWSValue(found)]]]
+      return [
+        "Dimensions": [
+          [
+            "Dimension": "\(group).statement", "Status": found == nil ? "UNAVAILABLE" : "AVAILABLE",
+            "Value": AWSValue(found),
+          ]
+        ]
+      ]
     }
   }
 

@@ -27,7 +27,8 @@
       guard request["logGroupName"].string == Self.logGroup else { throw Self.missingLog }
       let (monitoring, prefix) = (EnhancedMonitoring(service: service), request.requiredText("logStreamNamePrefix"))
       let names = service.catalog.clusters.filter { $0.region == request.region }.flatMap { cluster in
-        cluster.instances.filter { $0.id.hasPrefix(prefix) && Files.exists(monitoring.path(of: $0, in: cluster)) }.map(\.id)
+        cluster.instances.filter { $0.id.hasPrefix(prefix) && Files.exists(monitoring.path(of: $0, in: cluster)) }.map(
+          \.id)
       }
       return ["logStreams": .list(names.sorted().map { ["logStreamName": .string($0)] })]
     }
@@ -46,12 +47,17 @@
         isForward = match.1 == "f"
         if isForward { start = max(start, time) } else { end = min(end, time) }
       }
-      let all = EnhancedMonitoring(service: service).events(of: instance, in: cluster).filter { $0.time >= start && $0.time < end }
+      let all = EnhancedMonitoring(service: service).events(of: instance, in: cluster).filter {
+        $0.time >= start && $0.time < end
+      }
       // This many events stay below the 1 MB of a response.
       let count = min(200, max(1, request["limit"].int ?? 200))
       let page = isForward ? all.prefix(count) : all.suffix(count)
       let events = page.map { time, message -> AWSValue in
-        ["timestamp": AWSValue(time), "ingestionTime": AWSValue(time), "message": .string(String(decoding: message, as: UTF8.self))]
+        [
+          "timestamp": AWSValue(time), "ingestionTime": AWSValue(time),
+          "message": .string(String(decoding: message, as: UTF8.self)),
+        ]
       }
       // At either end of the stream, the same token is returned again.
       let edge = max(0, isForward || end == .max ? start : end)

@@ -5,11 +5,12 @@
   /// The settings and the password in a request that creates, restores or modifies a cluster.
   struct ClusterInput {
     /// The members that all of these requests have.
-    static let members = [
-      "DBClusterIdentifier", "BackupRetentionPeriod", "DBClusterParameterGroupName", "VpcSecurityGroupIds", "Port",
-      "PreferredBackupWindow", "EnableIAMDatabaseAuthentication", "BacktrackWindow", "DeletionProtection",
-      "CopyTagsToSnapshot", "StorageType", "NetworkType", "ServerlessV2ScalingConfiguration", "EngineMode",
-    ] + StoredSettings.monitoringMembers
+    static let members =
+      [
+        "DBClusterIdentifier", "BackupRetentionPeriod", "DBClusterParameterGroupName", "VpcSecurityGroupIds", "Port",
+        "PreferredBackupWindow", "EnableIAMDatabaseAuthentication", "BacktrackWindow", "DeletionProtection",
+        "CopyTagsToSnapshot", "StorageType", "NetworkType", "ServerlessV2ScalingConfiguration", "EngineMode",
+      ] + StoredSettings.monitoringMembers
     /// The members of the requests that create or restore a cluster.
     static let newClusterMembers =
       members + [

@@ -32,7 +32,8 @@
     init(_ request: AWSRequest, context: APIContext) throws {
       try Self.refuseMissingFeatures(request)
       try Self.checkValues(request)
-      for member in Self.plainMembers + ["VpcSecurityGroupIds", "EnablePerformanceInsights"] where request[member] != .null {
+      for member in Self.plainMembers + ["VpcSecurityGroupIds", "EnablePerformanceInsights"]
+      where request[member] != .null {
         values[member] = request[member] == "" ? AWSValue.null : request[member]
       }
       if let name = request.given("DBSubnetGroupName")?.lowercased() {
@@ -76,7 +77,10 @@
       }
       guard [0, 7].contains(request["PerformanceInsightsRetentionPeriod"].int ?? 7),
         request.requiredText("MonitoringRoleArn").utf8.count <= 2048
-      else { throw AWSError.rdsValue("PerformanceInsightsRetentionPeriod must be 7, and MonitoringRoleArn at most 2048 bytes.") }
+      else {
+        throw AWSError.rdsValue(
+          "PerformanceInsightsRetentionPeriod must be 7, and MonitoringRoleArn at most 2048 bytes.")
+      }
       if let window = request.given("PreferredBackupWindow"),
         window.wholeMatch(of: /([01][0-9]|2[0-3]):[0-5][0-9]-([01][0-9]|2[0-3]):[0-5][0-9]/) == nil
       {

@@ -126,7 +126,9 @@ struct BackupsCommand: ParsableCommand {
       if rehearse, problems.isEmpty {
         let point = try opened.lastArchivedCommit()
         tell("starting a temporary cluster from \(point.described)")
-        problems += try TemporaryClone.with(opened, at: point, readers: 0, adjusting: parameters.applyToCopy) { try $0.check() }
+        problems += try TemporaryClone.with(opened, at: point, readers: 0, adjusting: parameters.applyToCopy) {
+          try $0.check()
+        }
       }
       for problem in problems { print("PROBLEM \(printable(problem))") }
       guard problems.isEmpty else { throw ExitCode.failure }

@@ -138,8 +138,10 @@ struct ServeCommand: AsyncParsableCommand {
       let exports = server.environment.map { "export \($0.name)=\(ShellWord.quoted($0.value))" }
       let lines =
         ["The API accepts requests. To direct the AWS tools to it, run:"] + exports
-        + ["The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))",
-        "To open the console, run: borealis console \(ShellWord.quoted(service.directory))"]
+        + [
+          "The CA certificate of the database servers is \(ShellWord.quoted(service.certificateAuthority))",
+          "To open the console, run: borealis console \(ShellWord.quoted(service.directory))",
+        ]
       LineWriter.output.add(lines.joined(separator: "\n"))
       LineWriter.errors.add(
         "warning: do not use the Region us-east-1 with awscli 1, which then sends RDS requests to Amazon unless you "

@@ -47,7 +47,9 @@ struct ConsoleCommand: AsyncParsableCommand {
       }
       let (site, stop) = (ConsoleSite(clusterIn: path), StopSignal())
       let server: HTTPServer
-      do { server = try await HTTPServer(address: "127.0.0.1", port: Int(port ?? 0)) { await site.respond(to: $0) } } catch {
+      do {
+        server = try await HTTPServer(address: "127.0.0.1", port: Int(port ?? 0)) { await site.respond(to: $0) }
+      } catch {
         throw ControlError("cannot listen on port \(port ?? 0): \(error); choose another with --port")
       }
       @Sendable func newLink() async throws -> LoginLink {

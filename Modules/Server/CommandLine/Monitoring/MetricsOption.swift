@@ -24,7 +24,8 @@ struct MetricsOption: ParsableArguments {
 
   private func listener() throws -> (address: String, port: UInt16)? {
     guard let metrics else { return nil }
-    guard let match = metrics.wholeMatch(of: /(?:([0-9.]+):|\[([0-9a-fA-F:.]+)\]:)?([0-9]+)/), let port = UInt16(match.3), port > 0
+    guard let match = metrics.wholeMatch(of: /(?:([0-9.]+):|\[([0-9a-fA-F:.]+)\]:)?([0-9]+)/),
+      let port = UInt16(match.3), port > 0
     else { throw ValidationError("invalid value '\(metrics)' for --metrics: use a form such as 9187 or 10.0.0.1:9187") }
     return (String(match.1 ?? match.2 ?? "127.0.0.1"), port)
   }
@@ -38,9 +39,11 @@ struct MetricsOption: ParsableArguments {
         case .nodes(let server): MetricsEndpoint(server)
         }
       _ = try await endpoint.listen(on: address, port: port)
-      LineWriter.output.add("The metrics are at http://\(address.contains(":") ? "[\(address)]" : address):\(port)/metrics")
+      LineWriter.output.add(
+        "The metrics are at http://\(address.contains(":") ? "[\(address)]" : address):\(port)/metrics")
     #else
-      throw ControlError("this build of borealis cannot serve metrics on \(address):\(port); build it with `--traits API`")
+      throw ControlError(
+        "this build of borealis cannot serve metrics on \(address):\(port); build it with `--traits API`")
     #endif
   }
 }

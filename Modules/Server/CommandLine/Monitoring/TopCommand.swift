@@ -42,12 +42,16 @@ struct TopCommand: ParsableCommand {
     var (before, pause) = (SystemReading(), 0.25)
     repeat {
       Thread.sleep(forTimeInterval: pause)
-      let (reading, now, seconds) = (SystemReading(), Int(SystemClock.wallClock / 1_000_000_000), Int(span / .seconds(1)))
+      let (reading, now, seconds) = (
+        SystemReading(), Int(SystemClock.wallClock / 1_000_000_000), Int(span / .seconds(1))
+      )
       // Whole minutes are read faster.
       let unit = seconds >= 3600 ? 60 : 1
       let (start, period) = ((now - seconds) / unit * unit, (seconds / unit + 59) / 60 * unit)
       var view = LoadView(dimension: by)
-      view.lines = ["\(file.identifier) (\(file.engineKind.title)), the last \(last) until \(utc(SystemClock.wallClock))"]
+      view.lines = [
+        "\(file.identifier) (\(file.engineKind.title)), the last \(last) until \(utc(SystemClock.wallClock))"
+      ]
       let profiles = (instance.map { [$0] } ?? history.instances).map {
         ($0, history.profile(of: $0, during: start..<now, period: period, now: now))
       }
@@ -94,7 +98,9 @@ private struct LoadView {
   }
   private mutating func add(_ commits: CommitBreakdown) {
     lines.append("  commit latency: \(fixed(commits.total, 2)) ms")
-    let layers = [("engine", commits.engine), ("mount", commits.mount), ("network", commits.network), ("disk", commits.disk)]
+    let layers = [
+      ("engine", commits.engine), ("mount", commits.mount), ("network", commits.network), ("disk", commits.disk),
+    ]
     for case (let name, let time?) in layers { lines.append(Self.row(time, of: commits.total, name)) }
     let slow = commits.nodes.filter(\.isSlow)
     for node in slow.isEmpty ? Array(commits.nodes.prefix(1)) : slow {
@@ -118,7 +124,9 @@ private struct LoadView {
   }
 
   private static func row(_ value: Double, of total: Double, _ label: String) -> String {
-    let (number, filled) = (fixed(value, 2), total > 0 ? min(barWidth, Int((value / total * Double(barWidth)).rounded())) : 0)
+    let (number, filled) = (
+      fixed(value, 2), total > 0 ? min(barWidth, Int((value / total * Double(barWidth)).rounded())) : 0
+    )
     let bar = String(repeating: "█", count: filled) + String(repeating: "·", count: barWidth - filled)
     return "  \(number.padding(toLength: max(6, number.count), withPad: " ", startingAt: 0)) \(bar) \(label)"
   }

@@ -43,7 +43,9 @@
   }
 
   extension MetricsPage.Family {
-    init(_ metric: ClusterMetric) { self.init(name: metric.prometheus.name, kind: metric.prometheus.kind, help: metric.summary) }
+    init(_ metric: ClusterMetric) {
+      self.init(name: metric.prometheus.name, kind: metric.prometheus.kind, help: metric.summary)
+    }
 
     // The metrics that come from the status, which have no history and are not in CloudWatch.
     static let up = Self(name: "borealis_cluster_up", help: "Whether the cluster has answered the scrape.")
@@ -62,7 +64,8 @@
     static let connectionsMax = Self(name: "borealis_connections_max", help: "The connection limit of the instance.")
     static let nodeRunning = Self(name: "borealis_node_running", help: "Whether the storage node is running.")
     static let nodeUsed = Self(name: "borealis_node_used_bytes", help: "The size of the storage node's pages and log.")
-    static let nodeFree = Self(name: "borealis_node_disk_free_bytes", help: "The free space on the storage node's disk.")
+    static let nodeFree = Self(
+      name: "borealis_node_disk_free_bytes", help: "The free space on the storage node's disk.")
     static let nodeLag = Self(name: "borealis_node_lag_seconds", help: "How long the storage node has lacked records.")
     static let damageFound = Self(
       name: "borealis_node_damage_found_total", kind: .counter, help: "The corruptions found on the node's disk.")
@@ -143,5 +146,7 @@
     }
   }
 
-  private func + (labels: MetricsPage.Labels, more: MetricsPage.Labels) -> MetricsPage.Labels { labels.merging(more) { $1 } }
+  private func + (labels: MetricsPage.Labels, more: MetricsPage.Labels) -> MetricsPage.Labels {
+    labels.merging(more) { $1 }
+  }
 #endif

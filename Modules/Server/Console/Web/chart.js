@@ -111,7 +111,7 @@ function interactions(axis, count) {
 
 /**
  * Draws `series`, each with a name, a color and a value for each period of `axis`, as lines or as stacked columns.
- * The legend shows the values at the cursor, or else each series' `summary` or its last value.
+ * The legend shows the values at the cursor, or else each series' `summary` or its current value.
  */
 export function chart({ axis, series, format, label, isStacked, limit, isBinary }) {
   const count = (axis.end - axis.start) / axis.period;
@@ -151,7 +151,7 @@ export function chart({ axis, series, format, label, isStacked, limit, isBinary 
     h("span", tick((axis.start + share * (axis.end - axis.start)) * 1000)),
   );
   const legend = series.map(({ name, color, values, summary }) => {
-    const value = cursor ? values[x(cursor)] : (summary ?? values.findLast((value) => value !== null));
+    const value = cursor ? values[x(cursor)] : (summary ?? values.at(-1) ?? values.at(-2));
     return h("li", swatch(color), name, h("strong", value === null || value === undefined ? "–" : format(value)));
   });
   return h(

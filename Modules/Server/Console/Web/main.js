@@ -121,10 +121,14 @@ function content() {
     ? `These data are from ${clock(updatedAt)} and may be out of date. ${error ?? "Waiting for the server."}`
     : error;
   const body = updatedAt ? page.view() : !error && h("progress", { "aria-label": "Loading" });
+  const isOfHost =
+    ["load", "metrics", "logs", "cost"].includes(route.name) && app.cluster?.status?.instances.some(({ host }) => host);
+  const scope =
+    isOfHost && h("p.notice", "This page covers only the instances of this host. Each host has a console of its own.");
   return h(
     "main",
     h("div", app.cluster && heading(app.cluster)),
-    h("div", { id: "staleness" }, problem(warning)),
+    h("div", { id: "staleness" }, problem(warning), scope),
     h("div.page", { id: `page-${route.id ? route.name : "clusters"}`, class: isStale() && "stale" }, body),
   );
 }

@@ -26,12 +26,11 @@ const effects = {
   loseZone:
     "The storage nodes and instances of the zone stop until you restore it. Writes stop if too few copies remain.",
   restoreZone: "The storage nodes and instances of the zone start again and catch up.",
-  stop: "All connections close. The data and the backup are kept.",
+  stop: "All connections close. The data and the backup are kept. Of a multi-host cluster, only this host stops.",
   start: "The cluster starts with the instances that it had.",
   delete: "The cluster and its instances are deleted after a final snapshot. Its backup is kept for one day.",
 };
 
-const meter = (share, label) => h("meter", { value: Math.min(1, share), "aria-label": label });
 const fact = (label, value) => h("div", h("dt", label), h("dd", value));
 const endpointTitle = (cluster, name) =>
   ({ cluster: "Writer endpoint", reader: "Reader endpoint" })[name] ?? cluster.names[name] ?? name;
@@ -71,8 +70,8 @@ function nodeBox(node) {
     "div.node",
     { class: !node.isRunning && "down", title: node.trouble },
     h("div.title", h("strong", node.identifier), badge(severity, word)),
-    h("div.muted", node.isRunning ? bytes(node.usedBytes) : "–"),
-    node.diskTotalBytes && meter(1 - node.diskFreeBytes / node.diskTotalBytes, "The used part of the disk"),
+    h("div.muted", node.isRunning ? `${bytes(node.usedBytes)} stored` : "–"),
+    node.diskFreeBytes !== undefined && h("div.muted", `${bytes(node.diskFreeBytes)} free`),
   );
 }
 

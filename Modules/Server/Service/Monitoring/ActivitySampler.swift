@@ -72,7 +72,9 @@ final class ActivitySampler: Sendable {
     _ nodes: [String: (acknowledgements: Timing, flushes: Timing)]
   ) -> [String: Timing] {
     typealias Name = CommitBreakdown.Name
-    var totals = [Name.commit: Timing(count: writer.statistics.commits, nanoseconds: writer.statistics.commitNanoseconds)]
+    var totals = [
+      Name.commit: Timing(count: writer.statistics.commits, nanoseconds: writer.statistics.commitNanoseconds)
+    ]
     totals[Name.mount] = activity.flushes.map { Timing(count: $0.count, nanoseconds: $0.nanoseconds) }
     totals[Name.quorum] = reading.volume.map {
       Timing(count: $0.statistics.quorums, nanoseconds: $0.statistics.quorumNanoseconds)
@@ -104,7 +106,11 @@ final class ActivitySampler: Sendable {
       }
       // A server does not time its commits, but each session that is seen committing stands for one second of them.
       if let committing = activity.committingSessions, committing > 0 || !timings.isEmpty {
-        timings[CommitBreakdown.Name.commit, default: Timing()].nanoseconds = UInt64(committing) * 1_000_000_000
+        let commits = timings[CommitBreakdown.Name.commit]?.count ?? 0
+        let writing = sessions.count { $0.wait.lowercased() == "io:walwrite" }
+        for (name, sessions) in [(CommitBreakdown.Name.commit, committing), (CommitBreakdown.Name.logWrite, writing)] {
+          timings[name] = Timing(count: commits, nanoseconds: UInt64(sessions) * 1_000_000_000)
+        }
       }
       let isWritten = state.history.append(sessions, timings: timings, of: instance.name, at: time)
       if !isWritten, !state.isFailing {
@@ -127,7 +133,8 @@ final class ActivitySampler: Sendable {
   private func writeLog(_ activity: EngineActivity, of instance: String) {
     guard let last = activity.log.last else { return }
     var lines = activity.log.map { entry in
-      let what = entry.error.map { "ERROR:  \($0)" } ?? "LOG:  duration: \(fixed(Double(entry.nanoseconds) / 1e6, 3)) ms"
+      let what =
+        entry.error.map { "ERROR:  \($0)" } ?? "LOG:  duration: \(fixed(Double(entry.nanoseconds) / 1e6, 3)) ms"
       let parts = "\(what)  statement: \(entry.statement)".split(whereSeparator: \.isNewline)
       return "\(utc(entry.time)) " + parts.joined(separator: "\n\t")
     }

@@ -79,7 +79,9 @@ package struct MetricSampler: Sendable {
   private mutating func addRate(_ rise: Double?, to metric: ClusterMetric, of source: MetricSource) {
     add(rise.map { $0 / seconds }, to: metric, of: source, weight: seconds)
   }
-  private mutating func sample(_ reading: ClusterReading, _ loads: [String: ActivitySampler.Load], _ global: GlobalStatus?) {
+  private mutating func sample(
+    _ reading: ClusterReading, _ loads: [String: ActivitySampler.Load], _ global: GlobalStatus?
+  ) {
     current.beginSample { [instances] in instances[$0] != nil }
     for instance in reading.instances {
       let source = instance.isWriter ? MetricSource.writer(instance.name) : .reader(instance.name)

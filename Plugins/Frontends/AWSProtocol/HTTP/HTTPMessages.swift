@@ -30,7 +30,9 @@
   extension HTTPResponse {
     /// Creates a response that must not be cached.
     package init(_ status: Int, type: String, body: [UInt8]) {
-      let headers: HTTPHeaders = ["Content-Type": type, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"]
+      let headers: HTTPHeaders = [
+        "Content-Type": type, "Cache-Control": "no-store", "X-Content-Type-Options": "nosniff",
+      ]
       self.init(status: status, headers: headers, body: body)
     }
     package mutating func add(headers more: KeyValuePairs<String, String>) {
