@@ -302,8 +302,8 @@ class Service:
         wait_until(f"{name} is gone", lambda: not rds.describe_db_clusters(Filters=selection)["DBClusters"])
 
 
-def run_scenarios(*scenarios: Callable[[Service], None], options: tuple[str, ...] = SMALL) -> None:
-    """The main function of a script whose arguments are BINARY [SCENARIO...]. Each scenario gets a new service."""
+def run_chosen(*scenarios: Callable[[T], None], setup: Callable[[str], contextlib.AbstractContextManager[T]]) -> None:
+    """The main function of a script whose arguments are BINARY [SCENARIO...]. Each scenario gets `setup(BINARY)`."""
     known = {scenario.__name__: scenario for scenario in scenarios}
     if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
         sys.exit(f"usage: {sys.argv[0]} BINARY [{' | '.join(known)}]...")
@@ -311,6 +311,11 @@ def run_scenarios(*scenarios: Callable[[Service], None], options: tuple[str, ...
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
     for name in sys.argv[2:] or known:
         began = time.monotonic()
-        with Service(sys.argv[1], *options) as service:
-            known[name](service)
+        with setup(os.path.realpath(sys.argv[1])) as argument:
+            known[name](argument)
         print(f"ok {name} ({time.monotonic() - began:.0f} s)", flush=True)
+
+
+def run_scenarios(*scenarios: Callable[[Service], None], options: tuple[str, ...] = SMALL) -> None:
+    """Runs each chosen scenario with a new service."""
+    run_chosen(*scenarios, setup=lambda binary: Service(binary, *options))

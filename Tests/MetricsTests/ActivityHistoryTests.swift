@@ -32,10 +32,10 @@ final class ActivityHistoryTests {
   }
 
   @Test func theLoadIsTheMeanOfTheSamplesAndAGapHasNone() {
-    for (statements, second) in [(["x", "x", "y\n\"z"], 0), ([], 1), (["x"], 3)] { add(statements, at: second) }
+    for (statements, second) in [(["x", "x", "y\n\t\\z"], 0), ([], 1), (["x"], 3)] { add(statements, at: second) }
     let found = profile(0..<4, period: 1, now: 4)
     #expect(found.series.map(\.load) == [3, 0, nil, 1])
-    #expect(found.groups(by: \.statement).map { "\($0.key) \(Int($0.load * 3))" } == ["x 3", "y\n\"z 1"])
+    #expect(found.groups(by: \.statement).map { "\($0.key) \(Int($0.load * 3))" } == ["x 3", "y\n\t\\z 1"])
   }
   /// Whenever the history is read, each sample comes either from the seconds or from the minutes.
   @Test(arguments: [3700, 3730, 3900, 9000, 20_000]) func eachSampleIsCountedOnce(now: Int) {
@@ -56,7 +56,7 @@ final class ActivityHistoryTests {
     let file = try #require(files.first)
     let bytes = try Data(contentsOf: file)
     for index in bytes.indices {
-      for damage in ["\n", " ", ":", "[", "99999999999999999999"] {
+      for damage in ["\n", " ", ":", "\t", "\\", "99999999999999999999"] {
         try (bytes[..<index] + Data(damage.utf8) + bytes[(index + 1)...]).write(to: file)
         #expect(profile(0..<3, period: 1, now: 3).series.count == 3)
       }

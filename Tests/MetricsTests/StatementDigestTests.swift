@@ -18,7 +18,7 @@ import Testing
     (.postgreSQL, "SELECT /* a /* b */ c */ 1 # 2", "SELECT ? # ?"),
     (.postgreSQL, #"SET a = E'\\', b"#, "SET a = ?, b"),
     (.postgreSQL, #"SELECT 'a\' OR 'b'"#, "SELECT ? …"), (.mySQL, #"SELECT "a", `b'` # c"#, "SELECT ?, `b'`"),
-    (.mySQL, "SELECT a--'b\nc'", "SELECT a-?"),
+    (.mySQL, "SELECT a--'b\nc'", "SELECT a--?"),
     (.sqlite, #"SELECT 'a\', [b'] FROM "t" WHERE c = "d""#, #"SELECT ?, [b'] FROM "t" WHERE c = ?"#),
   ])
   func eachSyntaxHasItsOwnRules(syntax: StatementDigest.Syntax, statement: String, digest: String) {

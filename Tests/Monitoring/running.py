@@ -8,7 +8,6 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -17,7 +16,7 @@ from typing import Any
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests/API"))
-from service import TIMEOUT, Service, equal, expect, free_port, refused, wait_until
+from service import TIMEOUT, Service, equal, expect, free_port, refused, run_chosen, wait_until
 
 __all__ = ["ROOT", "TIMEOUT", "Cluster", "Service", "equal", "expect", "free_port", "refused", "wait_until"]
 
@@ -107,12 +106,5 @@ class Cluster:
 
 
 def run_scenarios(*scenarios: Callable[[str], None]) -> None:
-    """The main function of a script whose arguments are BINARY [SCENARIO...]."""
-    known = {scenario.__name__: scenario for scenario in scenarios}
-    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= set(known):
-        sys.exit(f"usage: {sys.argv[0]} BINARY [{' | '.join(known)}]...")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit("The test was stopped."))
-    for name in sys.argv[2:] or known:
-        began = time.monotonic()
-        known[name](os.path.realpath(sys.argv[1]))
-        print(f"ok {name} ({time.monotonic() - began:.0f} s)", flush=True)
+    """Runs each chosen scenario with the path of the program."""
+    run_chosen(*scenarios, setup=contextlib.nullcontext)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""screenshot.py BINARY [FOLDER]: takes the README's screenshot from a PostgreSQL cluster under pgbench.
+"""screenshot.py BINARY FILE [FOLDER]: takes a screenshot of the console of a PostgreSQL cluster under pgbench.
 
+The README's FILE is Documentation/console.png.
 With FOLDER, it also writes every page there, wide and narrow and in both color schemes, for a review.
 """
 
@@ -13,10 +14,10 @@ from pathlib import Path
 
 from browser import Browser, console
 from console import PAGES
-from running import ROOT, Cluster, background, wait_until
+from running import Cluster, background, wait_until
 
 
-def main(binary: str, folder: str = "") -> None:
+def main(binary: str, file: str, folder: str = "") -> None:
     with Cluster(binary, "--engine", "postgresql", "--readers", 2) as cluster:
         os.environ["PGPASSWORD"] = (
             (cluster.directory / "postgresql/shop/secrets/superuser-password").read_text().strip()
@@ -39,7 +40,7 @@ def main(binary: str, folder: str = "") -> None:
             browser.click("shop")
             browser.sees("Healthy")
             browser.center(".arrows path")
-            browser.screenshot(ROOT / "Documentation/console.png")
+            browser.screenshot(Path(file))
             if folder:
                 cluster.attempt("snapshot", "create", cluster.directory, "before-migration")
                 review(browser, Path(folder))

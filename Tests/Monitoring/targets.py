@@ -2,7 +2,6 @@
 """targets.py BINARY [SCENARIO...]: prints how fast the console is and what sampling costs. No time fails the test."""
 
 import contextlib
-import json
 import os
 import random
 import struct
@@ -34,7 +33,7 @@ def write_day(directory: Path) -> None:
         if not file.exists():
             statements = [f"SELECT a, b, c FROM table_{number} WHERE id = ?" for number in range(50)]
             sessions = [
-                json.dumps([*wait, text, "app", "shop", "", "10.0.0.9"]) for text in statements for wait in WAITS
+                "\t".join(["", *wait, text, "app", "shop", "", "10.0.0.9"]) for text in statements for wait in WAITS
             ]
             file.write_text("\n".join(["borealis-activity 1", *sessions, ""]))
         fields = [f"{number}:{random.randint(1, 9)}" for number in random.sample(range(200), 50)]

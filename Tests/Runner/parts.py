@@ -273,6 +273,8 @@ PARTS = [
     Part("aws-targets", LONG, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
     Part("monitoring-targets", LONG, 400, 3600, aws("targets.py", "", "Monitoring"), alone=True,
          needs=("aws", "chromium")),
+    Part("screenshot", LONG, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),
+         needs=("aws", "chromium")),
     Part("hosts-all", LONG, 700, 3600, 'Tests/Machines/run.py "$BOREALIS" all', alone=True,
          needs=("etcd",)),
     Part("partitions", LONG, 300, 1800, 'Tests/Machines/run.py "$BOREALIS" partitions', alone=True,

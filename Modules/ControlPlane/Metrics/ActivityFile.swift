@@ -1,7 +1,6 @@
 import BorealisComputeEngine
 import BorealisSystem
 import BorealisVolume
-import Foundation
 
 /// The samples of one instance in one second or one minute.
 struct ActivityRecord {
@@ -15,10 +14,10 @@ struct ActivityRecord {
 
 /// A text file with the records of one instance, one period and one hour, which only its creator appends to.
 ///
-/// The first line is `borealis-activity 1`. A line that is a JSON array defines the next session number, from 0, as the
-/// wait type, the wait event, the statement, the user, the database, the application and the client. Any other line is
-/// a record: `TIME SAMPLES`, then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields. An incomplete last line is
-/// ignored.
+/// The first line is `borealis-activity 1`. A line that begins with a tab defines the next session number, from 0, by
+/// seven fields: the wait type, the wait event, the statement, the user, the database, the application and the client.
+/// A tab precedes each field, in which `\t`, `\n` and `\\` are escapes. Any other line is a record: `TIME SAMPLES`,
+/// then `SESSION:COUNT` and `TIMING:COUNT:NANOSECONDS` fields. An incomplete last line is ignored.
 struct ActivityFile {
   private static let header = "borealis-activity 1\n"
   private static let readBytesMax = 64 << 20
@@ -53,14 +52,14 @@ struct ActivityFile {
     guard times.overlaps(hour * 3600..<(hour + 1) * 3600) else { return }
     let bytes = Files.bytes(of: folder + "/" + name, bytesMax: Self.readBytesMax)
     guard bytes.starts(with: Self.header.utf8) else { return }
-    var (definitions, counts) = ([Data](), [[Int: Int]]())
+    var (definitions, counts) = ([Range<Int>](), [[Int: Int]]())
     bytes.withUnsafeBufferPointer { buffer in
       guard let base = buffer.baseAddress else { return }
       var start = base + Self.header.utf8.count
       while let end = memchr(start, 10, buffer.count - (start - base))?.assumingMemoryBound(to: UInt8.self) {
         var line = FieldReader(at: start, end: end)
-        if start.pointee == UInt8(ascii: "[") {
-          definitions.append(Data(bytes: start, count: line.end - start))
+        if start.pointee == 9 {
+          definitions.append(start - base..<line.end - base)
           counts.append([:])
         } else if let time = line.number(), times.contains(time) {
           Self.add(&line, at: profile.start(of: time), &counts, &profile)
@@ -68,14 +67,32 @@ struct ActivityFile {
         start = UnsafePointer(end + 1)
       }
     }
-    let decoder = JSONDecoder()
     for (definition, counts) in zip(definitions, counts) where !counts.isEmpty {
-      guard let fields = try? decoder.decode([String].self, from: definition), fields.count == 7 else { continue }
+      let fields = Self.fields(of: bytes[definition])
+      guard fields.count == 7 else { continue }
       var session = ActiveSession(waitType: fields[0], waitEvent: fields[1], statement: fields[2])
       (session.user, session.database, session.application, session.client) = (
         fields[3], fields[4], fields[5], fields[6]
       )
       profile.sessions[session, default: [:]].merge(counts, uniquingKeysWith: +)
+    }
+  }
+  private static func fields(of line: ArraySlice<UInt8>) -> [String] {
+    line.withUnsafeBufferPointer { line in
+      var (fields, field, index) = ([String](), [UInt8](), 1)
+      while index < line.count {
+        if line[index] == 9 {
+          fields.append(String(decoding: field, as: UTF8.self))
+          field = []
+        } else if line[index] == 92, index + 1 < line.count {
+          index += 1
+          field.append(line[index] == 116 ? 9 : line[index] == 110 ? 10 : line[index])
+        } else {
+          field.append(line[index])
+        }
+        index += 1
+      }
+      return fields + [String(decoding: field, as: UTF8.self)]
     }
   }
   private static func add(
@@ -155,7 +172,12 @@ struct ActivityFile {
         session.waitType, session.waitEvent, session.statement, session.user, session.database, session.application,
         session.client,
       ]
-      let line = (try? JSONEncoder().encode(fields)) ?? Data("[]".utf8)
+      let line = fields.flatMap { field -> [UInt8] in
+        [9]
+          + field.utf8.flatMap { byte -> [UInt8] in
+            byte == 9 ? [92, 116] : byte == 10 ? [92, 110] : byte == 92 ? [92, 92] : [byte]
+          }
+      }
       text += String(decoding: line, as: UTF8.self) + "\n"
       definitionBytes += line.count
       numbers[session] = numbers.count

@@ -100,7 +100,7 @@ package struct StatementDigest {
     if syntax == .sqlite, end == 34, !isInNamePosition { return addPlaceholder() }
     output += bytes[start..<at]
   }
-  /// Whether the token that was just read must be a name: it is next to a dot, or after a keyword that introduces a table.
+  /// Whether the last token must be a name, because it is next to a dot or after a keyword that introduces a table.
   private var isInNamePosition: Bool {
     let word = output.suffix(8).dropLast(output.last == 32 ? 1 : 0).reversed().prefix(while: Self.isWord).reversed()
     return byte() == 46 || output.last == 46

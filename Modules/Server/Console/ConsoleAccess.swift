@@ -17,8 +17,8 @@
 
   /// A link with which one browser tab logs in to the console, once and within ten minutes.
   ///
-  /// Each link is a file in the folder `console-links`, so only a user who can write to the directory can create one. The
-  /// file is a page that redirects to the link, which keeps the code out of the browser's command line.
+  /// Each link is a file in the folder `console-links`, so only a user who can write to the directory can create one.
+  /// The file is a page that redirects to the link, which keeps the code out of the browser's command line.
   package struct LoginLink: Sendable {
     private static let lifetimeSeconds = 600
     private static let marker = "#code="

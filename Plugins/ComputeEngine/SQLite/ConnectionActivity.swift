@@ -32,13 +32,13 @@ final class ConnectionActivity: Sendable {
       case .writeLock: ("Lock", "WriteLock")
       case .client: ("Client", "ClientWrite")
       }
-    return ActiveSession(waitType: type, waitEvent: event, statement: sql)
+    return ActiveSession(waitType: type, waitEvent: event, statement: sql.reported)
   }
 }
 
 /// Collects the slow and the failed statements of an instance between two samples.
 final class StatementLog: Sendable {
-  private static let (entriesMax, statementBytesMax) = (100, 4096)
+  private static let entriesMax = 100
 
   /// It is `.max`, and nothing is collected, until the first sample.
   private let slowNanoseconds = Atomic(UInt64.max)
@@ -49,8 +49,8 @@ final class StatementLog: Sendable {
     guard limit != .max, error != nil || nanoseconds >= limit else { return }
     pending.withLock { pending in
       guard pending.log.count < Self.entriesMax else { return pending.omittedStatements += 1 }
-      let text = String(decoding: sql.utf8.prefix(Self.statementBytesMax), as: UTF8.self)
-      pending.log.append(.init(time: SystemClock.wallClock, nanoseconds: nanoseconds, statement: text, error: error))
+      pending.log.append(
+        .init(time: SystemClock.wallClock, nanoseconds: nanoseconds, statement: sql.reported, error: error?.reported))
     }
   }
   /// Returns a sample that has only the statements, and forgets them.
@@ -58,4 +58,9 @@ final class StatementLog: Sendable {
     slowNanoseconds.store(UInt64(slowQueryTime / .nanoseconds(1)), ordering: .relaxed)
     return pending.withLock { exchange(&$0, with: EngineActivity()) }
   }
+}
+
+extension String {
+  /// The beginning of a statement, which can have hundreds of megabytes.
+  fileprivate var reported: String { String(decoding: utf8.prefix(4096), as: UTF8.self) }
 }

@@ -1,6 +1,5 @@
 public import Borealis
 public import BorealisTCP
-import BorealisStorageNode
 import BorealisSystem
 
 /// Runs one machine's storage nodes for a cluster whose instances run in other processes, as `borealis node` does.
