@@ -105,7 +105,7 @@ private struct LoadView {
     let slow = commits.nodes.filter(\.isSlow)
     for node in slow.isEmpty ? Array(commits.nodes.prefix(1)) : slow {
       let disk = node.disk.map { ", and \(fixed($0, 2)) ms for a disk flush" } ?? ""
-      let verdict = node.isSlow ? "is slow" : "is the slowest, but close to the others"
+      let verdict = node.isSlow ? "is slow" : "is the slowest of the \(commits.nodes.count) that responded"
       lines.append("  storage node \(node.name) \(verdict): \(fixed(node.acknowledgement, 2)) ms for a write\(disk)")
     }
   }
