@@ -83,7 +83,7 @@ private struct LoadView {
   var lines: [String] = []
 
   mutating func add(_ profiles: [(instance: String, profile: LoadProfile)]) {
-    if profiles.isEmpty { lines += ["", "There are no samples, because the cluster was stopped or paused."] }
+    if profiles.isEmpty { lines += ["", "There are no samples. The cluster may be stopped or paused."] }
     for (instance, profile) in profiles {
       let load = profile.load ?? 0
       lines += ["", "\(instance): \(fixed(load, 2)) active sessions  \(Self.sparkline(profile.series.map(\.load)))"]

@@ -51,7 +51,7 @@ package struct MetricSampler: Sendable {
       if !Task.isCancelled, !wasPaused || !cluster.isDormant || now >= sampledAt + pausedInterval {
         let reading = await cluster.reading
         (sampler.time, sampler.seconds) = (
-          Int(SystemClock.wallClock / 1_000_000_000), max(0.5, (now - wokeAt) / .seconds(1))
+          Int(SystemClock.wallClock / 1_000_000_000), max(1, (now - wokeAt) / .seconds(1))
         )
         let loads = Task.isCancelled ? [:] : activity.sample(reading, of: cluster, at: sampler.time)
         sampler.sample(reading, loads, launcher.region?.status)
