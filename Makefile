@@ -16,13 +16,16 @@ SEEDS ?= 3000
 comma := ,
 
 # With CEPH=1, the tool and its package can also keep volumes in Ceph, and need librados.
-TRAITS := API,Etcd,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
+TRAITS := API,Etcd,KeyServices,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
 BUILD := -c release --traits $(TRAITS) --scratch-path .build
 # The tests are built with all traits, in directories of their own.
-TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
+TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
 # $(call test_build,DIRECTORY) is a debug build that indexes only the test targets; see the end of Package.swift.
 test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
   $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store
+# $(call server_plugin,DIRECTORY) builds the library that MySQL and MariaDB servers load. It must not link Swift's runtime.
+server_plugin = $(or $(shell command -v cc),clang) -O2 -Wall -Werror -shared -fPIC -o $(1)/borealis_access.so \
+  Plugins/ComputeEngine/MySQL/ServerPlugin/access.c -ldl
 
 .PHONY: demo tool package examples test test-build test-ci test-long test-list test-only test-package test-hosts \
   fleet-test mount-stress sim planted-bugs lint format bench bench-ceph bench-mysql bench-postgresql clean \
@@ -40,6 +43,7 @@ demo: setup
 tool: setup-server $(if $(filter 1,$(CEPH)),setup-rados)
 	$(SWIFT_BUILD) $(BUILD) --product borealis
 	$(SWIFT_BUILD) $(BUILD) --product borealis-lab
+	$(call server_plugin,.build/release)
 
 # Builds .build/package/borealis_VERSION_ARCHITECTURE.deb, which includes the Swift runtime.
 package: setup-package tool
@@ -55,6 +59,7 @@ examples: setup-server
 
 test-build: setup-server setup-rados
 	BOREALIS_TEST_BUILD=1 $(call test_build,.build-tests) --build-tests
+	$(call server_plugin,.build-tests/debug)
 
 # Runs the quick tier, which covers every feature. `make test PART=name,name` runs single parts of any tier.
 test: test-build
@@ -67,6 +72,7 @@ test-ci: test-build
 # Runs every part on a release build. `make test-long PART=name` runs one, and SIM_MINUTES=30 extends the campaigns.
 test-long: setup-server setup-rados
 	$(SWIFT_BUILD) $(TEST_BUILD) --scratch-path .build-long -c release -Xswiftc -enable-testing --build-tests
+	$(call server_plugin,.build-long/release)
 	SIM_MINUTES=$(SIM_MINUTES) $(RUN) .build-long/release $(or $(PART),quick$(comma)ci$(comma)long)
 
 test-list:

@@ -29,9 +29,11 @@ let package = Package(
     .library(name: "Borealis", targets: ["Borealis"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
     .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
+    .library(name: "BorealisEncryption", targets: ["BorealisEncryption"]),
     .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
     .library(name: "BorealisFoundation", targets: ["BorealisFoundation"]),
     .library(name: "BorealisGRDB", targets: ["BorealisGRDB"] + formerModules),
+    .library(name: "BorealisKeyServices", targets: ["BorealisKeyServices"]),
     .library(name: "BorealisLifecycle", targets: ["BorealisLifecycle"]),
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
@@ -59,6 +61,9 @@ let package = Package(
       name: "Etcd", description: "BorealisEtcd: what hosts agree on, in etcd (the system's libcurl and libcrypto)",
       enabledTraits: ["CommandLine"]),
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
+    .trait(
+      name: "KeyServices", description: "BorealisKeyServices: keys in AWS KMS and Vault (the system's libcurl)",
+      enabledTraits: ["CommandLine", "S3"]),
     .trait(
       name: "MySQL", description: "BorealisMySQL: MySQL and MariaDB servers on a cluster (the system's libmariadb)",
       enabledTraits: ["CommandLine"]),
@@ -114,6 +119,9 @@ let package = Package(
       path: "Modules/Protocols/MetadataStore"),
     .target(name: "BorealisLeadership", dependencies: ["BorealisCore"], path: "Modules/ControlPlane/Leadership"),
     .target(name: "BorealisBackupSink", path: "Modules/Protocols/BackupSink"),
+    .target(
+      name: "BorealisKeyProvider", dependencies: ["BorealisBackupSink", "BorealisStorageBackend", "BorealisSystem"],
+      path: "Modules/Protocols/KeyProvider"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
     .target(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
@@ -149,12 +157,10 @@ let package = Package(
     .target(
       name: "BorealisStorageFleet",
       dependencies: [
-        "BorealisCore", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume",
-        "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/Storage/StorageFleet"),
+        "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+], path: "Modules/Storage/StorageFleet"),
     .target(
-      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisVolume", "BorealisWire"],
+      name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisWire"],
       path: "Modules/Storage/Archive"
     ),
     .target(
@@ -163,9 +169,8 @@ let package = Package(
     .target(
       name: "BorealisBackup",
       dependencies: [
-        "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisSystem",
-        "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/Storage/Backup"),
+        "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+], path: "Modules/Storage/Backup"),
     .target(
       name: "BorealisFileSystem",
       dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
@@ -192,12 +197,8 @@ let package = Package(
     .target(
       name: "BorealisCluster",
       dependencies: [
-        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
-        "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisMetadataStore",
-        "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
-        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-        "CBorealisRelease",
-      ], path: "Modules/ControlPlane/Cluster"),
+        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire", "CBorealisRelease",
+], path: "Modules/ControlPlane/Cluster"),
     .target(
       name: "BorealisManagement",
       dependencies: [
@@ -220,11 +221,8 @@ let package = Package(
     .target(
       name: "BorealisConformance",
       dependencies: [
-        "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
-        "BorealisWire",
-      ], path: "Modules/Testing/Conformance"),
+        "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+], path: "Modules/Testing/Conformance"),
 
     // MARK: Plugins, by the protocol that they implement
 
@@ -260,6 +258,18 @@ let package = Package(
       name: "BorealisS3", dependencies: ["BorealisBackup", "BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
       path: "Plugins/BackupSink/S3", exclude: ["C"]),
     .systemLibrary(
+      name: "CBorealisEncryption", path: "Plugins/Encryption/OpenSSL/C", pkgConfig: crypto,
+      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisEncryption",
+      dependencies: [
+        "BorealisBackup", "BorealisBackupSink", "BorealisCluster", "BorealisCore", "BorealisKeyProvider",
+        "BorealisStorageBackend", "BorealisSystem", "CBorealisEncryption",
+      ], path: "Plugins/Encryption/OpenSSL", exclude: ["C"]),
+    .target(
+      name: "BorealisKeyServices", dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
+      path: "Plugins/KeyProvider/Services"),
+    .systemLibrary(
       name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
       providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
     .target(
@@ -294,7 +304,7 @@ let package = Package(
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer", "BorealisFileSystem",
         "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisMariaDB",
-      ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C"]),
+      ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C", "ServerPlugin"]),
     .systemLibrary(
       name: "CBorealisFUSE", path: "Plugins/FileSystemMounter/FUSE/C", pkgConfig: fuse,
       providers: [.apt(["libfuse3-dev"])]),
@@ -354,13 +364,8 @@ let package = Package(
     .target(
       name: "Borealis",
       dependencies: [
-        "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
-        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink",
-        "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
-        "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite",
-        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost",
-        "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-      ], path: "Modules/Library/Borealis"),
+        "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink", "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem", "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+], path: "Modules/Library/Borealis"),
     .target(
       name: "BorealisRuntime",
       dependencies: [
@@ -372,16 +377,15 @@ let package = Package(
       path: "Modules/Library/Deprecated/Coordinator"),
     .target(
       name: "BorealisMachines",
-      dependencies: ["Borealis", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
+      dependencies: ["Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
       path: "Modules/Library/Machines"),
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Server/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEtcd", "BorealisMachines", "BorealisParsing", "BorealisRADOS", "BorealisS3",
-        "BorealisSQLShell", "BorealisSystem",
-      ],
+        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
+],
       path: "Modules/Server/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -391,16 +395,13 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing",
-        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem", "BorealisVolume",
-      ], path: "Modules/Server/Service"),
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem", "BorealisVolume",
+], path: "Modules/Server/Service"),
     .target(
       name: "BorealisLifecycle",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
-      ], path: "Modules/Server/Lifecycle"),
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+], path: "Modules/Server/Lifecycle"),
     .target(
       name: "BorealisConsole",
       dependencies: [
@@ -415,30 +416,22 @@ let package = Package(
     .target(
       name: "BorealisAPI",
       dependencies: [
-        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer",
-        "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
-        "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
-      ], path: "Modules/Server/API"),
+        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+], path: "Modules/Server/API"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
     .executableTarget(
       name: "BorealisLaboratory",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisFileSystem", "BorealisMachines", "BorealisMount",
-        "BorealisMySQL", "BorealisPostgreSQL",
-        "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem",
-        "CBorealisBench", "CBorealisSQLite",
-        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+        "Borealis", "BorealisControl", "BorealisDemo", "BorealisEncryption", "BorealisFileSystem", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
+.product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
     .target(name: "CBorealisStandardFiles", path: "Modules/Server/CommandLine/C"),
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
-        "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics",
-        "BorealisEtcd", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
-        "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
-        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory", "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd", "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
+.product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),
 
     // MARK: Examples
@@ -653,7 +646,7 @@ let package = Package(
 let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
 let optimizedFolders = [
   "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation", "Plugins/StorageBackend/",
-  "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/",
+  "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/", "Plugins/Encryption/",
   // These tests count heap allocations, including their own.
   "Tests/AllocationTests",
 ]

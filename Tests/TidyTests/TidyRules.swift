@@ -184,6 +184,7 @@ enum TidyRules {
     ("Modules/Testing/", coreFolders + ["Modules/Testing/"]),
     ("Modules/", coreFolders),
     ("Plugins/Integrations/", coreFolders + ["Plugins/ComputeEngine/"]),
+    ("Plugins/KeyProvider/", coreFolders + ["Plugins/BackupSink/S3"]),
     ("Plugins/", coreFolders),
   ]
   /// The modules that need only the toolchain, and on which plugins are built.

@@ -72,6 +72,8 @@ package final class ChildProcess: Sendable {
       throw Failure(SystemError(.program, program.path, "could not create a pipe for the output: \(Files.reason())"))
     }
     let (output, input) = (ends[0], ends[1])
+    // The program can then open /dev/stderr.
+    if let user = program.user { _ = fchown(input, user.user, user.group) }
     _ = WorkerThread { [self] in guardProgram(program, input, onEnd) }
     started.wait()
     let code = state.withLock { $0.failure }

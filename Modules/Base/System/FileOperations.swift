@@ -145,9 +145,11 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Durable when it returns.
   package static func write(
     _ text: String, to path: String, mode: mode_t, owner: ServiceUser? = nil
-  ) throws(Failure) {
+  ) throws(Failure) { try write(Array(text.utf8), to: path, mode: mode, owner: owner) }
+  /// Writes bytes in the same way.
+  package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure) {
     let new = path + ".new"
-    try make(new, text, mode: mode, for: path)
+    try make(new, bytes, mode: mode, for: path)
     try give(new, to: owner)
     guard rename(new, path) == 0 else { throw failed(path, "could not rename the temporary file to this path") }
     try syncDirectory(of: path)
@@ -157,7 +159,7 @@ package enum FileOperations<Failure: SystemFailure> {
   /// Durable when it returns.
   package static func writeOnce(_ text: String, to path: String, mode: mode_t) throws(Failure) {
     let new = path + ".\(getpid())"
-    try make(new, text, mode: mode, for: path)
+    try make(new, Array(text.utf8), mode: mode, for: path)
     defer { unlink(new) }
     guard link(new, path) == 0 || errno == EEXIST else {
       throw failed(path, "could not link the temporary file to this path")
@@ -165,12 +167,11 @@ package enum FileOperations<Failure: SystemFailure> {
     try syncDirectory(of: path)
   }
   /// Writes and flushes the file `new`, which is to become `path`.
-  private static func make(_ new: String, _ text: String, mode: mode_t, for path: String) throws(Failure) {
+  private static func make(_ new: String, _ bytes: [UInt8], mode: mode_t, for path: String) throws(Failure) {
     unlink(new)
     // The mode from the first moment on: nobody else can open a secret before it is shut.
     let file = open(new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
     guard file >= 0 else { throw failed(new, "could not create the file") }
-    let bytes = Array(text.utf8)
     var done = 0
     var isWritten = true
     while done < bytes.count, isWritten {

@@ -44,3 +44,20 @@ package enum SystemInfo {
     return max(1, running / Double(processors))
   }
 }
+
+extension SystemInfo {
+  /// Describes a local process for an audit trail, with the user who logged in if that is another one; blocks.
+  package static func describe(user: uid_t, process: pid_t) -> String {
+    func name(_ user: uid_t) -> String {
+      var (record, buffer) = (passwd(), [CChar](repeating: 0, count: 4096))
+      var found: UnsafeMutablePointer<passwd>?
+      return buffer.withUnsafeMutableBufferPointer { buffer in
+        guard let start = buffer.baseAddress, getpwuid_r(user, &record, start, buffer.count, &found) == 0, found != nil
+        else { return "\(user)" }
+        return String(cString: record.pw_name)
+      }
+    }
+    let login = Files.text(of: "/proc/\(process)/loginuid").flatMap { uid_t($0) }.flatMap { $0 == .max || $0 == user ? nil : $0 }
+    return "user \(name(user))" + (login.map { ", logged in as \(name($0))" } ?? "") + ", process \(process)"
+  }
+}

@@ -30,6 +30,7 @@ package enum Format: CaseIterable, Sendable {
     case (.recordHeader, 1), (.rpcMessage, 1), (.regionMessage, 1): 1
     case (.journalHeader, 1), (.flushBlock, 1), (.indexBlock, 1), (.pageSlot, 1): 1
     case (.superblock, 1), (.inodeRecord, 1), (.layerFoot, 1), (.mirrorMark, 1), (.regionState, 1): 1
+    case (.layerFoot, 2): 2
     default: nil
     }
   }
@@ -41,8 +42,8 @@ package enum Format: CaseIterable, Sendable {
 /// The range of format levels of this release.
 ///
 /// The active level is the higher of the `format` of `node.json` and the `version` of the volume metadata, and it is
-/// the lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places. Level 2
-/// concerns only clusters with separate storage machines, so it is stored only in `node.json`.
+/// the lowest version in the TCP greeting. Release 0.2.0 refuses any value other than 1 in all three places. A cluster
+/// with separate storage machines keeps its level in `node.json`, and any other cluster in its volume metadata.
 package enum FormatLevel {
   /// The level of release 0.2.0, and of processes that report none.
   package static let first = 1

@@ -59,9 +59,10 @@ extension ClusterConfiguration {
   /// Each call makes another sink where that is in memory.
   package func archiving(engine: String) -> ArchiverSettings {
     let beside = storage.place.backupBeside?()
-    let place = backup.place ?? beside ?? .inMemory()
+    let place = (backup.place ?? beside ?? .inMemory()).using(encryption)
+    let others = (backup.sources + [beside].compactMap(\.self)).map { $0.using($0.keys ?? encryption) }
     var settings = ArchiverSettings(
-      place: place, places: KnownPlaces([place] + backup.sources + [beside].compactMap(\.self)), cluster: identifier,
+      place: place, places: KnownPlaces([place] + others), cluster: identifier,
       engine: engine, window: backup.window, interval: backup.interval)
     (settings.isOn, settings.copiesSource, settings.onPosition) = (backup.isOn, backup.place != nil, backup.onPosition)
     backup.adjust(&settings)

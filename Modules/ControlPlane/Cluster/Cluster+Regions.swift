@@ -62,7 +62,7 @@ extension Cluster {
       throw BackupError(.cluster, "the volume is not open, or it already has a backup")
     }
     var settings = archiving
-    (settings.place, settings.isOn) = (place, true)
+    (settings.place, settings.isOn) = (place.using(configuration.encryption), true)
     let archiver = LogArchiverHost(volume, settings) { _ in }
     defer { volume.holdLog(after: nil) }
     await archiver.start()

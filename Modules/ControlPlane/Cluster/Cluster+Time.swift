@@ -151,6 +151,7 @@ extension Cluster {
     var configuration = described
     configuration.storage.nodes.pageSize = card.pageSize
     configuration.backup.sources.append(history.place)
+    if card.isEncrypted { try configuration.inheritKeys(of: history.place) }
     let (places, isPassing) = (
       configuration.archiving(engine: engine.name).places, configuration.storage.place.isPassing
     )

@@ -143,8 +143,10 @@ public actor Cluster {
     start.enter("opening the storage nodes")
     var storage = configuration.storage
     storage.owner = (configuration.identifier, (configuration.engine ?? engine).name, configuration.zones)
+    storage.encryption = configuration.encryption
+    let secrets = configuration.secretFolder(of: configuration.engine ?? engine)
     let opened: Result<StorageFleet, ClusterError> = await onThread { [storage] in
-      do throws(StorageBackendError) { return .success(try storage.place.open(storage)) } catch {
+      do throws(StorageBackendError) { return .success(try storage.open(protecting: secrets)) } catch {
         return .failure(.storage(error))
       }
     }
@@ -263,8 +265,11 @@ public actor Cluster {
     members = []
     abandoned = []
     hasVolume = false
-    let fleet = fleet
-    await onThread { fleet.stop() }
+    let (fleet, secrets) = (fleet, configuration.secretFolder(of: engine))
+    await onThread {
+      fleet.stop()
+      secrets?.folder.release()
+    }
     await atEnd?()
     log.add(.clusterStopped)
     log.finish()

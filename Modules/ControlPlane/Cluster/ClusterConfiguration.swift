@@ -4,6 +4,7 @@ public import BorealisClusterModel
 public import BorealisComputeEngine
 public import BorealisCost
 public import BorealisEndpointResolver
+import BorealisKeyProvider
 public import BorealisReplicationPolicy
 public import BorealisStorageBackend
 import BorealisStorageFleet
@@ -61,6 +62,8 @@ public struct ClusterConfiguration: Sendable {
   public var link = Link()
   /// The recovery point objective (RPO), or nil if replication between Regions may lag without limit.
   public var recoveryPoint: RecoveryPoint?
+  /// The keys of the cluster, which `Encryption` from `BorealisEncryption` sets.
+  package var encryption: (any DataEncryption)?
   /// Where this is one of several hosts of a cluster, or a Region: its name, which the names of its instances get.
   package var hostName: String?
   /// Whether the list of a custom endpoint's static members may be empty, in which case it routes nowhere.
@@ -151,6 +154,8 @@ public struct Storage: Sendable {
   public var nodes: StorageNodeConfiguration
   /// Whose volume it is, for places that keep those of several clusters apart; the cluster fills it in.
   package var owner: (cluster: String, engine: String, zones: [String])?
+  /// The keys of the cluster, which also fills this in.
+  package var encryption: (any DataEncryption)?
   /// The default node limits, with 48 MiB of index memory.
   ///
   /// That indexes about 150 MB of log, which is a minute or two of a busy database. Within that span no page has to be
@@ -172,6 +177,10 @@ public struct Storage: Sendable {
     self.tier = tier
     self.volume = volume
     self.nodes = nodes
+  }
+  /// Starts the storage nodes, or connects to them; blocks.
+  package func open() throws(StorageBackendError) -> StorageFleet {
+    try StorageFleet.encrypted(with: encryption) { () throws(StorageBackendError) in try place.open(self) }
   }
 }
 

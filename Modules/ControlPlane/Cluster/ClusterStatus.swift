@@ -1,3 +1,4 @@
+import BorealisKeyProvider
 import BorealisBackup
 import BorealisCapacityScaler
 public import BorealisCost
@@ -216,6 +217,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var regions: [Region]?
   /// The availability of the writer endpoint; nil unless the `borealis` command runs the cluster.
   public var availability: Availability?
+  /// The security settings of this process; nil unless the `borealis` command runs the cluster.
+  public var security: Security?
 }
 
 extension Cluster {
@@ -247,8 +250,12 @@ extension Cluster {
       dataBytes: writer?.dataBytes, freeDataBytes: writer?.freeDataBytes,
       storageTier: storageTier, readerScaling: describeReaderScaling(), usage: usage,
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
-      formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? FormatLevel.first),
+      formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? raisedFormatLevel),
       processes: remote?.processes)
+    if let key = configuration.encryption?.keyName {
+      status.security = ClusterStatus.Security()
+      status.security?.key = key
+    }
     // A host describes the fleet itself, because the verdicts also depend on the other hosts.
     if remote != nil, configuration.hostName == nil { status.describeFleet(FleetStatus()) }
     return status

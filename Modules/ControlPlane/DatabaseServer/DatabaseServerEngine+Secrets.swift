@@ -61,6 +61,12 @@ extension DatabaseServerEngine {
     try directories.rotateAuthority(step, of: cluster)
   }
 
+  /// Returns the superuser's password, which is decrypted if necessary, or nil if it is not known.
+  package func storedPassword(of cluster: String) throws(ServerError) -> String? {
+    do { return try secrets(of: cluster).text(ServerSecrets.passwordName)?.split(separator: "\n").first.map(String.init) } catch {
+      throw ServerError(error)
+    }
+  }
   /// Stores a password that the database has accepted for the superuser; durable on return.
   package func store(password: String, of cluster: String) throws(SystemError) {
     try secrets(of: cluster).write(password: password)
@@ -73,6 +79,8 @@ extension DatabaseServerEngine {
     let aged = folders.compactMap { folder in
       SystemFiles.age(of: folder + "/server.crt").map { (folder: folder, age: $0) }
     }
-    return aged.min { $0.age < $1.age }.map { ($0.folder + "/server.crt", $0.folder + "/server.key") }
+    return aged.min { $0.age < $1.age }.map {
+      ($0.folder + "/server.crt", directories.folder(of: cluster).plaintextPath(for: $0.folder + "/server.key"))
+    }
   }
 }

@@ -17,6 +17,7 @@ package protocol DatabaseServerEngine: SecretKeepingEngine {
   var directories: ServerDirectories { get }
   var parameters: LiveParameters { get }
   var liveNames: LiveNames { get }
+  var access: LiveAccess { get }
   /// Returns the path of the file with the superuser's password.
   func passwordFile(of cluster: String) -> String
   /// Returns the path of the cluster's CA certificate.
@@ -57,6 +58,10 @@ package protocol RunningServer: AnyObject, Sendable {
   var isRunning: Bool { get }
   /// Applies `parameters` in place of `loaded`, and returns the names of those that need a restart; blocks.
   func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String]
+  /// The access rules with which the server was started.
+  var startAccess: AccessRules { get }
+  /// Applies other access rules to new connections; blocks.
+  func apply(_ rules: AccessRules) throws(ServerError)
   /// Makes the server read its certificate again, without affecting open connections.
   func reloadCertificate()
 }

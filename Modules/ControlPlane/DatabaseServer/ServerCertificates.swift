@@ -19,7 +19,7 @@ package struct ServerCertificates: Hashable, Sendable {
   /// Makes an authority in `directory` where there is none: `ca.crt` for everybody, `ca.key` for its owner.
   ///
   /// Blocks for some tens of milliseconds. - Throws: `.program`, `.file`.
-  package static func makeAuthority(in directory: String, cluster: String) throws(ServerError) -> String {
+  package static func makeAuthority(in directory: String, cluster: String, folder: SecretFolder? = nil) throws(ServerError) -> String {
     let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
     if SystemFiles.exists(certificate), SystemFiles.exists(key) { return certificate }
     let options = """
@@ -37,11 +37,14 @@ package struct ServerCertificates: Hashable, Sendable {
       """
     try SystemFiles.write(options, to: directory + "/ca.cnf", mode: 0o600)
     // Secret from the first moment on: openssl writes into a file that is there.
-    try SystemFiles.write("", to: key + ".new", mode: 0o600)
+    let folder = folder ?? SecretFolder(SystemFiles.parent(of: directory))
+    let plaintext = try folder.prepared(directory + "/ca.plain")
+    defer { unlink(plaintext) }
+    try SystemFiles.write("", to: plaintext, mode: 0o600)
     try openssl(
-      ["req", "-x509", "-new", "-nodes", "-days", "\(days)", "-config", directory + "/ca.cnf", "-keyout", key + ".new"]
+      ["req", "-x509", "-new", "-nodes", "-days", "\(days)", "-config", directory + "/ca.cnf", "-keyout", plaintext]
         + newKey + ["-out", certificate + ".new"])
-    try SystemFiles.move(key + ".new", to: key)
+    do { try folder.write(Files.text(of: plaintext) ?? "", to: key) } catch { throw ServerError(error) }
     try SystemFiles.move(certificate + ".new", to: certificate)
     return certificate
   }
@@ -63,7 +66,9 @@ package struct ServerCertificates: Hashable, Sendable {
     // libpq 14 and older know no addresses in certificates, and compare names with them.
     let entries = all.flatMap { isAddress($0) ? ["IP:\($0)", "DNS:\($0)"] : ["DNS:\($0)"] }.joined(separator: ", ")
     // After a rotation has begun, the key's file also says which certificate belongs to the key.
-    let signer = blocks(in: authorityDirectory + "/ca.key").first { $0.contains(certificateLabel) }
+    let folder = SecretFolder(SystemFiles.parent(of: authorityDirectory))
+    let keyBlocks = try blocks(in: authorityDirectory + "/ca.key", folder)
+    let signer = keyBlocks.first { $0.contains(certificateLabel) }
     let options = """
       \(signer.map { "# Signed by \($0.filter(\.isLetter).suffix(48))\n" } ?? "")[req]
       distinguished_name = name
@@ -78,7 +83,7 @@ package struct ServerCertificates: Hashable, Sendable {
 
       """
     let made = ServerCertificates(
-      authority: directory + "/ca.crt", certificate: directory + "/server.crt", key: directory + "/server.key")
+      authority: directory + "/ca.crt", certificate: directory + "/server.crt", key: try folder.prepared(directory + "/server.key"))
     let (settings, request) = (directory + "/server.cnf", directory + "/server.csr")
     guard let authority = SystemFiles.text(of: authorityDirectory + "/ca.crt") else {
       throw ServerError(.file, authorityDirectory + "/ca.crt", "could not read the CA certificate")
@@ -94,9 +99,12 @@ package struct ServerCertificates: Hashable, Sendable {
     try SystemFiles.write(options, to: settings, mode: 0o600)
     try SystemFiles.write("", to: made.key, mode: 0o600)
     try openssl(["req", "-new", "-nodes", "-config", settings, "-keyout", made.key] + newKey + ["-out", request])
+    let signingKey = try folder.prepared(authorityDirectory + "/ca.key")
+    if folder.isEncrypted { try SystemFiles.write(keyBlocks.joined(), to: signingKey, mode: 0o600) }
+    defer { if signingKey != authorityDirectory + "/ca.key" { unlink(signingKey) } }
     try openssl([
-      "x509", "-req", "-in", request, "-CA", authorityDirectory + (signer == nil ? "/ca.crt" : "/ca.key"),
-      "-CAkey", authorityDirectory + "/ca.key",
+      "x509", "-req", "-in", request, "-CA", signer == nil ? authorityDirectory + "/ca.crt" : signingKey,
+      "-CAkey", signingKey,
       "-CAcreateserial", "-CAserial", directory + "/serial", "-days", "\(days)", "-extfile", settings, "-extensions",
       "server", "-out", made.certificate + ".new",
     ])
@@ -117,8 +125,9 @@ package struct ServerCertificates: Hashable, Sendable {
   ///   - cluster: The cluster's name, for the name of a new authority.
   static func rotateAuthority(_ step: String, in directory: String, cluster: String) throws(ServerError) {
     let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
-    var all = blocks(in: key)
-    if all.count == 1 { all += blocks(in: certificate) }
+    let folder = SecretFolder(SystemFiles.parent(of: directory))
+    var all = try blocks(in: key, folder)
+    if all.count == 1 { all += try blocks(in: certificate, folder) }
     switch (step, all.count) {
     case ("start", 2):
       let scratch = directory + "/next"
@@ -126,8 +135,8 @@ package struct ServerCertificates: Hashable, Sendable {
       defer { SystemFiles.removeAll(scratch) }
       try SystemFiles.makeDirectory(scratch, mode: 0o700)
       // Clients tell the two authorities apart by their names.
-      let made = try makeAuthority(in: scratch, cluster: "\(UInt32.random(in: 1...UInt32.max)) \(cluster)")
-      all += blocks(in: scratch + "/ca.key") + blocks(in: made)
+      let made = try makeAuthority(in: scratch, cluster: "\(UInt32.random(in: 1...UInt32.max)) \(cluster)", folder: folder)
+      all += try blocks(in: scratch + "/ca.key", folder) + blocks(in: made, folder)
     case ("switch", 4): all = [all[2], all[3], all[1]]
     case ("finish", 3): all.removeLast()
     case ("start", 4), ("switch", 3), ("finish", 2): break
@@ -136,12 +145,14 @@ package struct ServerCertificates: Hashable, Sendable {
       throw ServerError(
         .file, key, expected.map { "the next step of the rotation is '\($0)'" } ?? "the file is missing or damaged")
     }
-    try SystemFiles.write(all.joined(), to: key, mode: 0o600)
+    do { try folder.write(all.joined(), to: key) } catch { throw ServerError(error) }
     try SystemFiles.write(all.filter { $0.contains(certificateLabel) }.joined(), to: certificate, mode: 0o644)
   }
   private static let certificateLabel = "BEGIN CERTIFICATE"
-  private static func blocks(in path: String) -> [String] {
-    let parts = (SystemFiles.text(of: path) ?? "").split(separator: "-----BEGIN ", omittingEmptySubsequences: false)
+  private static func blocks(in path: String, _ folder: SecretFolder) throws(ServerError) -> [String] {
+    let text: String?
+    do { text = try folder.text(of: path) } catch { throw ServerError(error) }
+    let parts = (text ?? "").split(separator: "-----BEGIN ", omittingEmptySubsequences: false)
     return parts.dropFirst().map { "-----BEGIN " + $0 }
   }
 
@@ -168,5 +179,12 @@ package struct ServerCertificates: Hashable, Sendable {
         "this program is required to create TLS certificates; run 'apt-get install openssl', or disable TLS")
     }
     _ = try ChildProcess.run(Program(path: place + "/openssl", arguments: arguments), milliseconds: 20_000)
+  }
+}
+
+extension SecretFolder {
+  /// Returns `preparePlaintextPath(for:)` with the error type of a server.
+  package func prepared(_ file: String) throws(ServerError) -> String {
+    do { return try preparePlaintextPath(for: file) } catch { throw ServerError(error) }
   }
 }

@@ -46,6 +46,8 @@ package final class ServerDirectories: Sendable {
   package init(_ root: String, leftovers: Leftovers) { (self.root, self.leftovers) = (root, leftovers) }
 
   package func secrets(of cluster: String) -> String { "\(root)/\(cluster)/secrets" }
+  /// Returns the folder of a cluster, which encrypts its secrets and logs if the cluster is encrypted.
+  package func folder(of cluster: String) -> SecretFolder { SecretFolder("\(root)/\(cluster)") }
   package func home(_ cluster: String, _ instance: InstanceIdentifier) -> String { "\(root)/\(cluster)/\(instance)" }
 
   /// Returns the identity of a cluster's servers, or nil unless this process runs as root; blocks.
@@ -104,7 +106,7 @@ package final class ServerDirectories: Sendable {
   /// Adds a line to the log of an instance's servers.
   package func log(_ line: String, of cluster: String, _ instance: InstanceIdentifier) {
     logging.withLock { _ in
-      SystemFiles.append(line, to: home(cluster, instance) + "/log", bytesMax: Self.logBytesMax)
+      folder(of: cluster).append(line, to: home(cluster, instance) + "/log", bytesMax: Self.logBytesMax)
     }
   }
 
@@ -116,14 +118,14 @@ package final class ServerDirectories: Sendable {
   package func password(of cluster: String) throws(ServerError) -> (text: String, isNew: Bool) {
     try turn.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
-      if let text = SystemFiles.text(of: path)?.split(separator: "\n").first {
-        return (String(text), SystemFiles.exists(unset(cluster)))
+      if let text = try readSecret(path, of: cluster) {
+        return (text, SystemFiles.exists(unset(cluster)))
       }
       if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
       // First: a start that fails, or this process's end, leaves it.
       try SystemFiles.write("", to: unset(cluster), mode: 0o600)
-      return (try Self.makePassword(in: path), true)
+      return (try makePassword(in: path, of: cluster), true)
     }
   }
   package static func randomPassword() -> String {
@@ -131,20 +133,25 @@ package final class ServerDirectories: Sendable {
     // 190 bits of the system's own randomness; letters and digits need no quoting anywhere.
     return String((0..<32).map { _ in letters[Int.random(in: letters.indices)] })
   }
-  private static func makePassword(in path: String) throws(ServerError) -> String {
-    let new = randomPassword()
-    try SystemFiles.write(new + "\n", to: path, mode: 0o600)
+  private func readSecret(_ path: String, of cluster: String) throws(ServerError) -> String? {
+    do { return try folder(of: cluster).text(of: path)?.split(separator: "\n").first.map(String.init) } catch {
+      throw ServerError(error)
+    }
+  }
+  private func makePassword(in path: String, of cluster: String) throws(ServerError) -> String {
+    let new = Self.randomPassword()
+    do { try folder(of: cluster).write(new + "\n", to: path) } catch { throw ServerError(error) }
     return new
   }
   /// The password of the cluster's own account, made where there is none.
   package func clusterPassword(of cluster: String) throws(ServerError) -> String {
     try turn.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/cluster-password"
-      if let text = SystemFiles.text(of: path)?.split(separator: "\n").first { return String(text) }
+      if let text = try readSecret(path, of: cluster) { return text }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)
       // The writer has to be told.
       madePasswords.wrappingAdd(1, ordering: .relaxed)
-      return try Self.makePassword(in: path)
+      return try makePassword(in: path, of: cluster)
     }
   }
   /// The number of times that `clusterPassword` has generated a password.

@@ -32,6 +32,8 @@ extension HealthCheck {
     Rule("definition-problem", .warning) { _, seen in
       ([seen.clusterFileProblem].compactMap(\.self) + (seen.status.definitionProblems ?? [])).map { (nil, $0) }
     },
+    Rule("key-unavailable", .critical) { _, seen in seen.status.security?.keyProblem.map { [(nil, $0)] } ?? [] },
+    Rule("security-problem", .warning) { _, seen in (seen.status.security?.problems ?? []).map { (nil, $0) } },
     Rule("reader-unavailable", .warning) { _, seen in
       seen.status.instances.filter { $0.role != "writer" && !seen.status.isHealthy($0) }.map {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")

@@ -70,8 +70,10 @@ extension ManagementService {
   ///
   /// - Throws: The handler's error, or `.refused` with the reason `unsupportedOperation` if there is no handler.
   public func perform(_ operation: ManagementOperation) async throws(ManagementError) -> [String: String] {
-    if let results = try await hooks.forwardOperation(operation) { return results }
-    return try await performHere(operation)
+    try await hooks.audit.run(.operation(operation)) { () async throws(ManagementError) in
+      if let results = try await hooks.forwardOperation(operation) { return results }
+      return try await performHere(operation)
+    }
   }
   /// Performs an operation in this process, without forwarding it.
   package func performHere(_ operation: ManagementOperation) async throws(ManagementError) -> [String: String] {

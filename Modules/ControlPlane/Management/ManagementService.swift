@@ -34,12 +34,14 @@ public actor ManagementService {
     package var forwardOperation: @Sendable (ManagementOperation) async throws(ManagementError) -> [String: String]? = {
       _ in nil
     }
+    /// Records the requests and operations.
+    package var audit = ManagementAudit()
     /// Creates hooks with the default behavior and no operations.
     public init() {}
   }
   /// The cluster.
   public nonisolated let cluster: Cluster
-  let hooks: Hooks
+  package nonisolated let hooks: Hooks
   /// The last change of endpoints that was begun; the next one waits for it.
   private var endpointChange: Task<Void, any Error>?
 
@@ -53,10 +55,12 @@ public actor ManagementService {
   ///
   /// - Throws: `ManagementError`. After the code `.failed`, part of the change may be in effect.
   public func handle(_ request: ManagementRequest) async throws(ManagementError) -> ManagementReply {
-    switch try await hooks.forward(request) {
-    case .status(let status): .status(await hooks.onStatus(status))
-    case let reply?: reply
-    case nil: try await handleHere(request)
+    try await hooks.audit.run(.request(request)) { () async throws(ManagementError) in
+      switch try await hooks.forward(request) {
+      case .status(let status): .status(await hooks.onStatus(status))
+      case let reply?: reply
+      case nil: try await handleHere(request)
+      }
     }
   }
   /// Carries a request out on this host alone.

@@ -8,6 +8,7 @@
 @_exported public import BorealisCoordinator
 @_exported public import BorealisCost
 @_exported public import BorealisFileMetadataStore
+@_exported public import BorealisKeyProvider
 @_exported public import BorealisManagement
 @_exported public import BorealisMetadataStore
 @_exported public import BorealisStorageFleet

@@ -28,7 +28,9 @@ struct ApplicationAccess: Sendable {
   }
 
   /// The access to a host, which streams the writer's log to readers, runs SQL, and reports its status.
-  static func host(_ cluster: Cluster, _ sql: SQLService) -> ApplicationAccess {
+  ///
+  /// `onRefusal` receives each request that needs more rights, and its sender.
+  static func host(_ cluster: Cluster, _ sql: SQLService, onRefusal: @escaping @Sendable (HostRequest, PeerID) async -> Void) -> ApplicationAccess {
     var access = ApplicationAccess { _, message, receiver in
       switch message {
       case .attach, .readPoint, .detached: receiver.isWriter
@@ -40,8 +42,10 @@ struct ApplicationAccess: Sendable {
       if let report = HostReport(json: body) { sql.claim(report.sessions, of: sender, isApplication: true) }
     }
     access.servers[.sql] = { caller, body in await sql.answer(body, of: caller, isApplication: true) }
-    access.servers[.host] = { _, body in
-      guard case .manage(.status)? = HostRequest(json: body) else {
+    access.servers[.host] = { caller, body in
+      let request = HostRequest(json: body)
+      guard case .manage(.status)? = request else {
+        if let request { await onRefusal(request, caller) }
         return HostReply.failed(ManagementError(.refused, refusal)).json
       }
       return HostReply.managed(.status(await cluster.status())).json

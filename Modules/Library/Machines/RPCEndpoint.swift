@@ -159,8 +159,13 @@ final class RPCEndpoint: MessageReceiver {
         countDropped(from: caller)
         return []
       }
-      return await server(request).json
+      guard topic == .host || topic == .region else { return await server(request).json }
+      return await ManagementAudit.$caller.withValue(name(of: caller)) { await server(request).json }
     }
+  }
+  /// Describes a peer for the audit trail.
+  func name(of peer: PeerID) -> String {
+    transport.remoteProcesses[peer]?.certificateName.map { "certificate '\($0)'" } ?? "a peer without a certificate"
   }
 
   /// Calls another process, and waits for as long as that says that it is at work.

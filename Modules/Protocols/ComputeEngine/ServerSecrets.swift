@@ -20,23 +20,46 @@ package struct ServerSecrets: Sendable {
   package static let unknownMark = "superuser-password-unknown"
   /// The name of the file with the superuser's password.
   package static let passwordName = "superuser-password"
+  /// The files with a password that is being set, and with the schedule and the state of rotations.
+  package static let (pendingName, rotationName) = ("superuser-password-pending", "password-rotation")
+  /// The files that an encrypted cluster encrypts.
+  private static let confidential = [passwordName, pendingName, "cluster-password", "ca.key"]
   /// No other names are written, whatever a copy says.
   ///
   /// The mark is read after the password, and written before it.
   private static let names = [
-    passwordName, "cluster-password", "ca.key", "ca.crt", "databases", unknownMark, unsetMark,
+    passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark, unsetMark,
   ]
 
   private let servers: String
+  package var folder: SecretFolder { SecretFolder(servers) }
 
   /// Names the folder that has `secrets`, and one folder for each instance.
   package init(in servers: String) { self.servers = servers }
 
-  /// The texts of the files, by name.
-  package func read() -> [String: String] {
+  private func path(_ name: String) -> String { "\(servers)/secrets/\(name)" }
+
+  /// The texts of the files, by name; with `asStored`, they are not decrypted and include the wrapped data key.
+  package func read(asStored: Bool = false) -> [String: String] {
     var found: [String: String] = [:]
-    for name in Self.names { found[name] = Files.text(of: "\(servers)/secrets/\(name)") }
+    for name in Self.names { found[name] = asStored ? Files.text(of: path(name)) : try? text(name) }
+    if asStored { found[SecretFolder.keyName] = Files.text(of: folder.keyPath) }
     return found
+  }
+  /// Returns the text of one file, or nil if there is none.
+  package func text(_ name: String) throws(SystemError) -> String? { try folder.text(of: path(name)) }
+  /// Replaces one file, or removes it for nil; durable on return.
+  package func write(_ text: String?, as name: String, asStored: Bool = false) throws(SystemError) {
+    guard let text else {
+      if unlink(path(name)) == 0 { try Files.syncDirectory(of: path(name)) }
+      return
+    }
+    let stored = Self.confidential.contains(name) && !asStored ? try folder.sealed(text) : text
+    try Files.write(stored, to: path(name), mode: name == "ca.crt" ? 0o644 : 0o600)
+  }
+  /// Encrypts the files that an operator has written as plaintext, if the folder is encrypted.
+  package func encryptInPlace() throws(SystemError) {
+    for name in Self.confidential { try folder.encryptInPlace(path(name)) }
   }
   /// Returns the superuser's password among the texts of the files.
   package static func password(in secrets: [String: String]) -> String? {
@@ -44,15 +67,18 @@ package struct ServerSecrets: Sendable {
   }
   /// Replaces the superuser's password with one that the database accepts; durable on return.
   package func write(password: String) throws(SystemError) {
-    try Files.write(password + "\n", to: "\(servers)/secrets/\(Self.passwordName)", mode: 0o600)
+    try write(password + "\n", as: Self.passwordName)
   }
   /// Makes the files those of another machine; durable on return.
   ///
   /// - Parameters:
   ///   - secrets: The texts of the files, by name.
   ///   - keepingPassword: Whether to leave the superuser's password as it is.
-  package func write(_ secrets: [String: String], keepingPassword: Bool = false) throws(SystemError) {
-    let found = read()
+  ///   - asStored: Whether the texts are those of `read(asStored: true)`.
+  package func write(_ secrets: [String: String], keepingPassword: Bool = false, asStored: Bool = false)
+    throws(SystemError)
+  {
+    let found = read(asStored: asStored)
     var secrets = secrets
     for name in [Self.passwordName, Self.unsetMark] where keepingPassword { secrets[name] = found[name] }
     guard found != secrets else { return }
@@ -61,13 +87,8 @@ package struct ServerSecrets: Sendable {
       for instance in Files.names(in: servers) { Files.removeAll("\(servers)/\(instance)/certificates") }
     }
     try Files.makeDirectory(servers + "/secrets", mode: 0o711)
-    for name in Self.names.reversed() where found[name] != secrets[name] {
-      let path = "\(servers)/secrets/\(name)"
-      guard let text = secrets[name] else {
-        Files.removeAll(path)
-        continue
-      }
-      try Files.write(text, to: path, mode: name == "ca.crt" ? 0o644 : 0o600)
+    for name in (asStored ? [SecretFolder.keyName] : []) + Self.names.reversed() where found[name] != secrets[name] {
+      try write(secrets[name], as: name, asStored: asStored)
     }
   }
 }

@@ -5,6 +5,7 @@ package enum MetadataChange: Sendable {
   case create(VolumeMetadata)
   case finish(VolumeEpoch)
   case advance(from: VolumeEpoch, atLeast: VolumeEpoch)
+  case raise(formatLevel: Int)
 
   /// What the store has afterwards; errors name `place` as where it keeps the metadata.
   package func applied(to current: VolumeMetadata?, in place: String) throws(MetadataStoreError) -> VolumeMetadata {
@@ -24,6 +25,10 @@ package enum MetadataChange: Sendable {
       var new = try Self.metadata(current, at: from, in: place)
       new.epoch = max(from.next, atLeast)
       return new
+    case .raise(let level):
+      var new = try Self.metadata(current, at: current?.epoch ?? .zero, in: place)
+      new.formatLevel = max(new.formatLevel, level)
+      return new
     }
   }
 
@@ -37,4 +42,10 @@ package enum MetadataChange: Sendable {
     }
     return current
   }
+}
+
+/// A metadata store in which the format level of an existing volume can be raised.
+package protocol UpgradableMetadataStore: MetadataStore {
+  /// Applies a change atomically and durably, and returns the new metadata; blocks.
+  func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata
 }

@@ -28,7 +28,8 @@ public enum StorageFile: UInt8, CaseIterable, Hashable, Sendable, CustomStringCo
 /// `StorageBackendConformance`.
 ///
 /// A backend must implement eight calls: `size`, `read`, `write`, `sync`, `reserve`, `release`, `truncate` and `close`.
-/// All other requirements have defaults. Offsets and sizes are in bytes and need not be aligned.
+/// All other requirements have defaults. Offsets and sizes are in bytes and need not be aligned. A backend may round
+/// the size of a file up to a multiple of 16 bytes, because a storage node only writes such multiples.
 ///
 /// The mandatory calls may block: they run on the node's own threads, never on Swift's cooperative pool. A node reads
 /// each record of a page separately, so reading recently used data again should take microseconds, as it does with the
@@ -162,6 +163,8 @@ public struct StorageBackendError: Error, Sendable, CustomStringConvertible {
   public let detail: String
   /// Advice for this particular failure, or nil to use the general advice for its code.
   public let advice: String?
+  /// Whether the data is intact but its key is wrong or unavailable, so that the node must not count as lost.
+  package var isKeyProblem = false
 
   /// Creates an error for a failed operation.
   public init(_ code: Code, operation: String, file: StorageFile?, detail: String = "", advice: String? = nil) {

@@ -1,4 +1,5 @@
 #if API
+  import BorealisService
   import BorealisAWSProtocol
   import BorealisClusterDirectory
   import BorealisConsole
@@ -8,7 +9,8 @@
   /// Serves the AWS APIs, the console and the Prometheus metrics for the clusters of a lifecycle service.
   package struct APIServer: Sendable {
     private let server: HTTPServer
-    private let monitoring: Task<Void, Never>
+    private let tasks: [Task<Void, Never>]
+    private let audit: AuditTrail
     /// The environment variables that direct the AWS tools to this server.
     package let environment: [(name: String, value: String)]
 
@@ -20,10 +22,12 @@
       report: @escaping @Sendable (String) -> Void
     ) async throws {
       let credentials = try await onThread(throwing: { try Credentials(in: service.directory) })
-      let dispatcher = AWSDispatcher(
+      var audited = AWSDispatcher(
         operations: APIContext(service: service).allOperations,
         secret: { key in await onThread { credentials.secret(for: key) } },
         translate: { ($0 as? LifecycleError).map { AWSError($0) } }, report: report)
+      audited.auditor = APIAudit(service.audit)
+      let dispatcher = audited
       var tls: (@Sendable () -> (any TLSFilter)?)?
       if let certificate { tls = { certificate.makeSession() } }
       let console = ConsoleSite(service, dispatcher: dispatcher, isSecure: certificate != nil)
@@ -40,8 +44,11 @@
         try ClientConfiguration.write(to: configuration, endpoint: endpoint, bundle: bundle)
         return endpoint
       })
-      self.server = server
-      monitoring = Task { await EnhancedMonitoring(service: service).run() }
+      (self.server, audit) = (server, service.audit)
+      tasks = [
+        Task { await EnhancedMonitoring(service: service).run() }, Task { await service.audit.keepShipping() },
+        Task { await APIContext(service: service).maintainMasterSecrets() },
+      ]
       environment = [
         ("AWS_CONFIG_FILE", configuration), ("AWS_SHARED_CREDENTIALS_FILE", credentials.path),
         ("AWS_ENDPOINT_URL", endpoint), ("AWS_REGION", ClientConfiguration.region),
@@ -52,8 +59,9 @@
 
     /// Stops accepting connections, and waits briefly for the requests in progress.
     package func close() async {
-      monitoring.cancel()
+      for task in tasks { task.cancel() }
       await server.close()
+      _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
     }
 
     /// Returns the URL of the service that runs in a directory; blocks.
@@ -99,7 +107,7 @@
         stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
         autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
-        logOperations,
+        logOperations, securityGroupOperations, rotationOperations,
       ].flatMap { $0 }
     }
 

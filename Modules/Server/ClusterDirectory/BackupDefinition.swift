@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisSystem
 import Foundation
@@ -37,7 +38,8 @@ package struct BackupDefinition: Sendable {
     self.original = original
     (self.original.parameters, self.original.localParameters) = (nil, nil)
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
-    secretFiles = DirectoryCopy.secrets(of: original, in: directory)
+    _ = try? original.keyring()
+    secretFiles = ServerSecrets(in: original.secretFolder(in: directory).path).read()
   }
   /// Reads the text of a stored definition that was found at `place`.
   package init(text: String, at place: String) throws(ControlError) {
@@ -64,7 +66,7 @@ package struct BackupDefinition: Sendable {
     original.settings == other.original.settings
       && ["ca.crt", ServerSecrets.passwordName].allSatisfy { secretFiles[$0] == other.secretFiles[$0] }
   }
-  static func mayHoldCredentials(_ parameter: (key: String, value: String)) -> Bool {
+  package static func mayHoldCredentials(_ parameter: (key: String, value: String)) -> Bool {
     let (name, value) = (parameter.key, parameter.value.lowercased())
     let words = ["command", "conninfo", "credential", "key", "passphrase", "password", "secret", "token"]
     return name != "password_encryption" && words.contains { name.contains($0) } || value.contains("password")
@@ -95,6 +97,8 @@ package struct BackupDefinition: Sendable {
     var file = original
     (file.storage, file.nodes, file.bundle, file.insecure) = (nil, nil, nil, nil)
     (file.host, file.region, file.isBegun) = (nil, nil, nil)
+    // Keys come from the operator, never from a backup.
+    (file.key, file.otherKeys) = (nil, nil)
     // Only a managed cluster can have an endpoint without members.
     file.endpoints.removeAll { $0.only == [] }
     // Ceph provided the redundancy of the original.
@@ -128,7 +132,12 @@ package struct BackupDefinition: Sendable {
     guard file.engineKind.isServer else { return }
     var files = secretFiles
     if ServerSecrets.password(in: files) == nil { files[ServerSecrets.unknownMark] = "" }
-    do throws(SystemError) { try ServerSecrets(in: file.serverFolder(in: directory)).write(files) } catch {
+    let folder = file.secretFolder(in: directory)
+    defer { folder.release() }
+    do {
+      if file.key != nil { try file.keyring()?.protect(folder) }
+      try ServerSecrets(in: folder.path).write(files)
+    } catch {
       throw ControlError("cannot store the cluster's secrets: \(error)")
     }
   }

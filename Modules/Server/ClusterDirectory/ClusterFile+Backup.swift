@@ -64,7 +64,7 @@ extension ClusterFile {
   /// It begins to forward at once, so only the process that runs the cluster calls this.
   public func addSpool(to configuration: inout ClusterConfiguration, in directory: String) {
     // A host may not write to the destination for months, so one listing records the mount point of a directory now.
-    if host != nil, let sink = configuration.backup.place?.sink as? DirectoryBackupSink {
+    if host != nil, let sink = configuration.backup.place?.storedSink as? DirectoryBackupSink {
       Task { _ = try? await sink.list("histories/", after: nil, limit: 1) }
     }
     guard backupSpool == true, let place = configuration.backup.place else { return }

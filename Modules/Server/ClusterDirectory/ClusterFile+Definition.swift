@@ -25,11 +25,13 @@ extension ClusterFile {
       Setting("instances", \.definedInstances), Setting("endpoints", \.definedEndpoints), Setting("ports", \.ports),
       Setting("readerScaling", \.readerScaling), Setting("storageTier", \.storageTier),
       Setting("backupTo", \.backupTo), Setting("backupDays", \.backupDays), Setting("backupSpool", \.backupSpool),
-      Setting("serverNames", \.serverNames),
+      Setting("serverNames", \.serverNames), Setting("allow", \.allow), Setting("iamCredentials", \.iamCredentials),
     ]
   }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
-  package static let hostSettings = ["backupTo", "backupDays", "storageTier"]
+  package static let hostSettings = restartSettings + ["allow", "iamCredentials"]
+  /// Those of `hostSettings` that take effect at the next start.
+  package static let restartSettings = ["backupTo", "backupDays", "storageTier"]
   private static let parameterPrefix = "parameters/"
 
   /// The instances in an order and with roles that a failover does not change.
@@ -116,7 +118,7 @@ extension ClusterFile {
   /// Takes the settings of `other` that the user has not specified for this new directory.
   package mutating func inherit(from other: ClusterFile, except given: Set<String>) {
     let isReplacement = site == other.site
-    let names = ["storageTier", "backupDays", "readerScaling"] + (isReplacement ? ["backupTo", "backupSpool"] : [])
+    let names = ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials"] + (isReplacement ? ["backupTo", "backupSpool"] : [])
     for setting in Self.table where names.contains(setting.name) && !given.contains(setting.name) {
       setting.set(&self, setting.get(other))
     }
@@ -136,6 +138,13 @@ extension ClusterFile {
 }
 
 extension ClusterDefinition {
+  /// Returns the ports of the endpoints of all hosts and Regions other than that of `file`.
+  package func ports(besides file: ClusterFile) -> [UInt16] {
+    entries.filter { $0.key.hasSuffix("/ports") && $0.key != file.key(of: "ports") }.values.compactMap(\.value).flatMap {
+      ((try? JSONDecoder().decode([String: UInt16].self, from: Data($0.utf8))) ?? [:])
+        .filter { $0.key != ClusterFile.nameServer }.values
+    }
+  }
   /// The `serverNames` of all hosts and Regions, because any of their endpoints can lead to any server.
   package var serverNames: [String] {
     entries.filter { $0.key.hasSuffix("/serverNames") }.values.compactMap(\.value).flatMap {

@@ -37,6 +37,8 @@ extension ClusterFile {
       ("The storage tier is", storageTier ?? "standard"), ("The replication policy is", replication),
       ("The volume is stored in", volume), ("The backup destination is", destination),
       ("The backup retention period is", days == 1 ? "1 day" : "\(days) days"),
+      ("Encryption at rest uses", key ?? "no key"),
+      ("The allow-list has", allow.map { list($0, or: "no network") } ?? "all networks"),
     ]
   }
 }

@@ -57,6 +57,12 @@ extension ClusterFile {
     take(\.database)
     take(\.storageTier)
     take(\.readerScaling)
+    take(\.key)
+    take(\.otherKeys)
+    take(\.allow)
+    take(\.iamCredentials)
+    take(\.auditSQL)
+    take(\.auditDays)
     if let ports {
       var known = found.ports ?? [:]
       for (name, port) in ports where port != before.ports?[name] { known[name] = port }

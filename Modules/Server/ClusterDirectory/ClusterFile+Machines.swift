@@ -38,7 +38,7 @@ extension ClusterFile {
     (plain.engine, plain.backupTo) = (EngineKind.standard.name, Self.noBackup)
     var storage = try plain.configuration(in: directory).storage
     storage.owner = (identifier, engine, zones)
-    return try storage.place.open(storage)
+    return try storage.open()
   }
 
   /// What the host in `directory` is started with; nil where one process runs all instances.
@@ -76,6 +76,10 @@ extension ClusterFile {
   package var knownServerNames: [String] {
     let machines = (host == nil ? [] : nodes ?? []).compactMap { try? TCPAddress($0).host }
     return machines + [listeningHost].compactMap(\.self) + (serverNames ?? [])
+  }
+  /// The names of the cluster's machines that are known before it runs.
+  package var knownMachineNames: [String] {
+    ((nodes ?? []) + (region?.followed ?? [])).compactMap { try? TCPAddress($0).host } + [listeningHost].compactMap(\.self)
   }
   /// Refuses anything but IP addresses and host names, which may begin with a wildcard label.
   package static func check(serverNames: [String]) throws(ControlError) {

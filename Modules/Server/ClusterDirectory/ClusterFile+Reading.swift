@@ -9,6 +9,7 @@ extension ClusterFile {
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
     "insecure", "host", "region", "localParameters", "backupSources", "serverNames", "superuser", "database",
+    "key", "otherKeys", "allow", "iamCredentials", "auditSQL", "auditDays",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]
@@ -64,6 +65,7 @@ extension ClusterFile {
     if let host = root["host"] { try check(host, settingsOfHost, " in \"host\"") }
     if let region = root["region"] { try check(region, settingsOfRegion, " in \"region\"") }
     try check(root, "backupDays", isIn: 1...35)
+    try check(root, "auditDays", isIn: 1...3650)
     try check(root, "spares", isIn: 0...100)
     if case .array(let instances)? = root["instances"]?.value {
       for instance in instances {

@@ -1,3 +1,4 @@
+import BorealisEncryption
 public import Borealis
 import Foundation
 import BorealisSystem
@@ -119,6 +120,18 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   package var superuser: String?
   /// The database to which clients of a server engine connect by default; nil for the engine's default.
   package var database: String?
+  /// The key that encrypts the cluster at rest, such as `file:/etc/orders.key`; nil if it is not encrypted.
+  public var key: String?
+  /// The keys that are only used for reading: former keys, and those of the backups that a clone or a restore reads.
+  public var otherKeys: [String]?
+  /// The networks from which clients may connect besides the cluster's own machines; nil for all.
+  public var allow: [String]?
+  /// The credentials file with the access keys for IAM database authentication; nil if that is disabled.
+  public var iamCredentials: String?
+  /// Whether the statements that change a SQLite database are audited; nil for no.
+  public var auditSQL: Bool?
+  /// For how many days audit records are kept; nil for 90.
+  public var auditDays: Int?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
   /// What stands for the name server among the ports: no endpoint can have that name.
@@ -256,6 +269,9 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     configuration.storage = Storage(try place(in: directory), replication: policy, spares: spares, tier: try tier())
     configuration.backup = try backup(in: directory)
+    configuration.encryption = try keyring()
+    configuration.storage.encryption = configuration.encryption
+    _ = try Self.networks(allow ?? [])
     for instance in instances {
       let size: any CapacityScaler
       do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }

@@ -43,7 +43,7 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     ServerSecrets(in: file.serverFolder(in: directory))
   }
   static func secrets(of file: ClusterFile, in directory: String) -> [String: String] {
-    servers(of: file, in: directory).read()
+    servers(of: file, in: directory).read(asStored: true)
   }
 
   /// Takes in what a directory has now; what it lacks, or what somebody is just editing, stays as it was.
@@ -61,13 +61,15 @@ struct DirectoryCopy: Codable, Equatable, Sendable {
     cluster = text
     definition = state ?? definition
     let found = Self.secrets(of: file, in: directory)
-    if found["superuser-password"] != nil { secrets[ServerSecrets.unsetMark] = nil }
+    if found["superuser-password"] != nil {
+      (secrets[ServerSecrets.unsetMark], secrets[ServerSecrets.pendingName]) = (nil, nil)
+    }
     secrets.merge(found) { $1 }
   }
 
   /// Makes a directory's secrets those of this copy; durable on return.
   func writeSecrets(of file: ClusterFile, in directory: String) throws(SystemError) {
     guard IdentifierRules.problem(of: file.identifier) == nil else { return }
-    try Self.servers(of: file, in: directory).write(secrets)
+    try Self.servers(of: file, in: directory).write(secrets, asStored: true)
   }
 }

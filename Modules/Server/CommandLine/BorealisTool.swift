@@ -27,6 +27,7 @@ struct BorealisTool: AsyncParsableCommand {
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Monitoring", subcommands: [ConsoleCommand.self, TopCommand.self, LogsCommand.self]),
+      CommandGroup(name: "Security", subcommands: [KeyCommand.self, SecretsCommand.self, AllowCommand.self, AuditCommand.self]),
       CommandGroup(name: "Backup and restore", subcommands: backups),
       CommandGroup(name: "High availability", subcommands: machines),
       CommandGroup(name: "Volume", subcommands: volumes),
@@ -38,13 +39,22 @@ struct BorealisTool: AsyncParsableCommand {
     // Whatever the caller's umask is, other users must not be able to change a cluster's files or directories.
     umask(umask(0o077) | 0o022)
     LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
-    await main(nil)
+    do {
+      var command = try parseAsRoot()
+      if var audited = command as? any AuditedCommand {
+        try audited.runAudited()
+      } else if var asynchronous = command as? any AsyncParsableCommand {
+        try await asynchronous.run()
+      } else {
+        try command.run()
+      }
+    } catch { exit(withError: error) }
   }
 
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
-    SecretsCommand.self, ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
+    ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
     ServeCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [

@@ -1,3 +1,4 @@
+import BorealisEncryption
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
@@ -76,11 +77,15 @@ struct MountedDirectory {
     let spares = file?.spares ?? max(0, nodes - copies)
     if let file, file.nodes != nil {
       fleet = try file.openNodes(in: directory)
-    } else if let storage = file?.storage {
-      fleet = try StorageAddress(storage).openFleet(options.policy, spares: spares, StorageNodeConfiguration())
     } else {
-      fleet = try StorageFleet.files(at: directory, policy: options.policy, spares: spares)
+      let (address, policy) = (try file?.storage.map { try StorageAddress($0) }, options.policy)
+      fleet = try StorageFleet.encrypted(with: file?.keyring()) { () throws(StorageBackendError) in
+        if let address { return try address.openFleet(policy, spares: spares, StorageNodeConfiguration()) }
+        return try StorageFleet.files(at: directory, policy: policy, spares: spares)
+      }
     }
+    let command = CommandLine.arguments.dropFirst()
+    CommandAudit(in: directory)?.add("request", "borealis " + command.prefix(command.first == "fs" ? 2 : 1).joined(separator: " "))
     do {
       volume =
         try Volume.isMissing(on: fleet.access)

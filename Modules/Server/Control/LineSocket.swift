@@ -79,7 +79,10 @@ final class LineSocket {
     }
   }
   /// The process that listens on the other side; nil where the system does not tell.
-  var listeningProcess: Int32? {
+  var listeningProcess: Int32? { peer?.process }
+  /// Describes the other side for the audit trail.
+  var caller: String { peer.map { SystemInfo.describe(user: $0.user, process: $0.process) } ?? "a local process" }
+  private var peer: (process: Int32, user: UInt32)? {
     #if canImport(Glibc) || canImport(Musl)
       // Process, user and group.
       var credentials: (Int32, UInt32, UInt32) = (0, 0, 0)
@@ -87,7 +90,7 @@ final class LineSocket {
       guard getsockopt(descriptor, SOL_SOCKET, SO_PEERCRED, &credentials, &size) == 0, credentials.0 > 0 else {
         return nil
       }
-      return credentials.0
+      return (credentials.0, credentials.1)
     #else
       return nil
     #endif

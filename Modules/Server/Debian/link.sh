@@ -18,3 +18,4 @@ link() { # link PRODUCT MODULE OUTPUT
 }
 link borealis BorealisCommandLine "$2"
 link borealis-lab BorealisLaboratory "$(dirname "$2")/borealis-lab"
+cp "$build/borealis_access.so" "$(dirname "$2")/"

@@ -2,7 +2,7 @@
 # make.sh BINARY FOLDER: puts the tool into a Debian package, FOLDER/borealis_VERSION_ARCHITECTURE.deb.
 #
 # BINARY has the runtime of Swift in it (link.sh), so that it runs where no toolchain is. Needs dpkg-dev.
-# The package also contains borealis-lab, which must be in the same directory as BINARY.
+# The package also contains borealis-lab and borealis_access.so, which must be in the same directory as BINARY.
 set -euo pipefail
 binary=$(realpath "${1:?usage: make.sh BINARY FOLDER}")
 laboratory=$(dirname "$binary")/borealis-lab
@@ -22,6 +22,7 @@ chmod 711 "$root/var/lib/borealis" # Database servers, which run as another user
 strip -o "$root/usr/bin/borealis" "$binary"
 strip -o "$root/usr/bin/borealis-lab" "$laboratory"
 chmod 755 "$root"/usr/bin/*
+install -D -s -m 644 "$(dirname "$binary")/borealis_access.so" "$root/usr/lib/borealis/borealis_access.so"
 cp "$here"/*.service "$here"/*.target "$root/usr/lib/systemd/system/"
 for script in postinst prerm postrm; do install -m 755 "$here/$script.sh" "$root/DEBIAN/$script"; done
 install -D -m 644 "$here/needrestart.conf" "$root/etc/needrestart/conf.d/borealis.conf"
@@ -45,7 +46,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $libraries, ca-certificates, fuse3, iproute2, openssl, tzdata
+Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, openssl, tzdata
 Recommends: postgresql, postgresql-client
 Suggests: etcd-server, mariadb-server-core, mariadb-client
 Section: database

@@ -23,6 +23,15 @@ public final class LifecycleService: Sendable {
     public var addresses: String?
     /// The replication policy of new clusters.
     public var replication = "aurora"
+    /// The keys that can encrypt clusters, such as `file:/etc/borealis.key`, by the names that requests use.
+    ///
+    /// The entry `defaultKey` is required if there is any, and also encrypts the catalog. If the key of a name changes,
+    /// the clusters that use it are rotated to the new one.
+    public var keys: [String: String] = [:]
+    /// Keys that are only used for reading, such as the former default key.
+    public var otherKeys: [String] = []
+    /// The name of the default key.
+    public static let defaultKey = "default"
 
     /// Creates the default options.
     public init() {}
@@ -32,6 +41,8 @@ public final class LifecycleService: Sendable {
   public let directory: String
   /// The settings with which the service was opened.
   public let options: Options
+  /// The audit trail of the requests.
+  package let audit: AuditTrail
   let store: CatalogStore
   let log: EventLog
   let supervisor: Supervisor
@@ -43,6 +54,7 @@ public final class LifecycleService: Sendable {
     let layout = try await onThread(throwing: { () throws(LifecycleError) in try ServiceDirectory(directory, options) })
     (self.directory, self.options) = (layout.path, options)
     store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout) })
+    audit = try await onThread(throwing: { [store] () throws(LifecycleError) in try layout.openAudit(options, store) })
     log = await onThread { EventLog(in: layout.path) }
     supervisor = Supervisor(layout, options, store, log)
     await supervisor.start()

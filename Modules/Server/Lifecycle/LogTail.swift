@@ -27,7 +27,8 @@ package struct LogTail: Sendable {
     guard let cluster = try ClusterFile.load(from: directory) else {
       throw ControlError("\(directory) does not contain a cluster; check the path")
     }
-    let folder = cluster.serverFolder(in: directory)
+    try cluster.checkKey(in: directory)
+    let folder = cluster.secretFolder(in: directory).path
     var (entries, reached) = ([Entry](), [UInt64: (marker: String, size: Int)]())
     for instance in Files.names(in: folder).sorted() {
       for file in LogFile.all(in: "\(folder)/\(instance)", engine: cluster.engine).reversed() {

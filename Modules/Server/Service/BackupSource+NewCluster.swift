@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisArchive
 import BorealisClusterDirectory
@@ -28,6 +29,9 @@ extension BackupSource {
   ) throws -> (origin: VolumeOrigin, rejection: BackupSinkError?) {
     var new = described
     (new.isBegun, new.backupSources) = (nil, sources.isEmpty ? nil : sources.map(\.location))
+    new.setKey(new.key, reading: keyNames)
+    try new.checkKeyLocation(in: directory)
+    if new.key != nil { try new.keyring()?.prepare() }
     var plain = new
     plain.engine = EngineKind.standard.name
     let configuration = try plain.configuration(in: directory)
@@ -52,8 +56,8 @@ extension BackupSource {
       }
       var unmade = new
       unmade.isBegun = true
-      let fleet = try new.nodes == nil ? shared?.fleet(configuration.storage) : unmade.openNodes(in: target.staging)
-      try makeVolume(configuration.storage, in: target.staging, on: fleet, from: held.origin, adding: lost)
+      let fleet = try new.nodes == nil ? Self.openLocalNodes(configuration.storage, in: target.staging, shared) : unmade.openNodes(in: target.staging)
+      try makeVolume(configuration.storage, on: fleet, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)
       try shared?.store()
@@ -66,14 +70,16 @@ extension BackupSource {
       throw error
     }
   }
-  private func makeVolume(
-    _ storage: Storage, in directory: String, on given: StorageFleet?, from origin: VolumeOrigin,
-    adding lost: LostCommitFiles?
-  ) throws {
-    let fleet =
-      try given
-      ?? StorageFleet.files(
+  private static func openLocalNodes(_ storage: Storage, in directory: String, _ shared: SharedDirectory?) throws -> StorageFleet {
+    try StorageFleet.encrypted(with: storage.encryption) { () throws(StorageBackendError) in
+      if let shared { return try shared.fleet(storage) }
+      return try StorageFleet.files(
         at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
+    }
+  }
+  private func makeVolume(
+    _ storage: Storage, on fleet: StorageFleet, from origin: VolumeOrigin, adding lost: LostCommitFiles?
+  ) throws {
     defer { fleet.stop() }
     var (access, options) = (fleet.access, storage.volume)
     access.findOrigins(in: places, own: nil)

@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisArchive
 import BorealisClusterDirectory
@@ -31,34 +32,38 @@ package struct BackupSource: Sendable {
   package let file: ClusterFile?
   /// The destinations to which the backups that this one depends on have moved.
   let sources: [BackupDestination]
+  /// The names of the keys that open the backup and those that it depends on, with its own key last.
+  let keyNames: [String]
   /// The cluster's directory, if it was named and the backup belongs to that cluster.
   private var directory: String?
   private var end = End.unknown
 
-  package var places: KnownPlaces { KnownPlaces([history.place] + sources + [.ofAnyKind]) }
+  package var places: KnownPlaces { KnownPlaces(([history.place] + sources + [.ofAnyKind]).map { $0.using(history.place.keys) }) }
   /// Whether the directory of a running cluster was named.
   var isRunning: Bool { directory.map(ControlClient.isRunning) ?? false }
   private var retention: Duration? { directory == nil ? nil : .days(file?.backupDays ?? 1) }
 
   /// Opens a destination, or the destination of the cluster in a directory.
-  package static func destination(_ written: String) throws -> (place: BackupDestination, file: ClusterFile?) {
+  package static func destination(_ written: String, keys: [String] = []) throws -> (place: BackupDestination, file: ClusterFile?) {
     guard !written.contains("://"), let file = try ClusterFile.load(from: written) else {
-      return (try BackupDestination(written: written), nil)
+      return (try BackupDestination(written: written).using(KeyName.keyring(nil, others: keys)), nil)
     }
-    return (try file.backup(in: written).place ?? .beside(written), file)
+    let keyring = try KeyName.keyring(nil, others: keys + file.keyNames)
+    return ((try file.backup(in: written).place ?? .beside(written)).using(keyring), file)
   }
   /// Opens all backups in a destination that `name` selects, or the backup of the cluster in a directory.
   package static func all(
-    _ written: String, named name: String?, sources: [BackupDestination], onNote: @escaping Listener = { _ in }
+    _ written: String, named name: String?, sources: [BackupDestination], keys: [String] = [], onNote: @escaping Listener = { _ in }
   ) throws -> [BackupSource] {
-    let (place, file) = try destination(written)
+    let (place, file) = try destination(written, keys: keys)
     let found = try wait { try await BackupHistory.all(in: place) }.filter {
       name == nil ? file == nil : $0.cluster == name
     }
-    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources, onNote: onNote)] }
-    return found.map { BackupSource($0.history, sources: sources, onNote: onNote) }
+    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources, keys: keys, onNote: onNote)] }
+    return found.map { BackupSource($0.history, sources: sources, keys: keys, onNote: onNote) }
   }
-  private init(_ history: BackupHistory, sources: [BackupDestination], onNote: @escaping Listener) {
+  private init(_ history: BackupHistory, sources: [BackupDestination], keys: [String], onNote: @escaping Listener) {
+    keyNames = keys
     (self.history, file, self.sources, self.onNote) = (history, nil, sources, onNote)
   }
 
@@ -69,13 +74,15 @@ package struct BackupSource: Sendable {
   ///   - name: A cluster's name or a backup's identifier, if the destination has several backups.
   ///   - point: The point that will be resolved, for which a running cluster archives what it has acknowledged.
   ///   - sources: The destinations to which the backups that this one depends on have moved.
+  ///   - keys: The names of keys for an encrypted backup, besides those in the cluster's file.
   ///   - onNote: Receives the notes and warnings of this call and of all later ones.
   package init(
     _ written: String, named name: String?, for point: PointInTime? = nil, sources: [BackupDestination] = [],
-    onNote: @escaping Listener = { _ in }
+    keys: [String] = [], onNote: @escaping Listener = { _ in }
   ) throws {
     self.onNote = onNote
-    let (place, file) = try Self.destination(written)
+    let (place, file) = try Self.destination(written, keys: keys)
+    keyNames = keys + (file?.keyNames ?? [])
     (self.file, self.sources) = (file, sources + (file?.sourceDestinations(in: written) ?? []))
     guard let file else {
       history = try Self.find(name, in: place, onNote)
@@ -198,6 +205,8 @@ package struct BackupSource: Sendable {
   package func lastArchivedCommit() throws -> ArchivedPoint { try resolve(.latest, .unknown) }
 
   package func card() throws -> HistoryCard { try wait { try await history.card() } }
+  /// Returns the key of a copy for which the user has specified none: that of the backup, if it is encrypted.
+  package func inheritedKey() throws -> String? { try card().isEncrypted ? keyNames.last : nil }
   package func summary() throws -> BackupSummary {
     defer { tellWarnings() }
     return try wait { try await history.summary(retention: retention, places) }
@@ -213,7 +222,11 @@ package struct BackupSource: Sendable {
   }
   /// Returns the definition of the backup's cluster, or nil if neither its directory nor the backup has one.
   package func definition() throws -> BackupDefinition? {
-    if let file, let directory { return BackupDefinition(file, in: directory) }
+    if let file, let directory {
+      // Secrets that cannot be decrypted must not pass for absent ones.
+      try file.checkKey(in: directory)
+      return BackupDefinition(file, in: directory)
+    }
     return try wait { try await BackupDefinition.read(from: history) }
   }
   private func tellWarnings() { for warning in history.place.sink.warnings { onNote("warning: \(warning)") } }

@@ -5,8 +5,8 @@ import BorealisSystem
 
 // The handlers of `ManagedOperation`.
 extension DefinitionService {
-  func addManagedOperations(to hooks: inout ManagementService.Hooks) {
-    guard let engine, engine.network != nil else { return }
+  func addManagedOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
+    guard let engine, let passwords, engine.network != nil else { return }
     hooks.operations[ManagedOperation.settingsName] = { [self, onChange = hooks.onChange] arguments, _ in
       try Self.check(arguments, has: ["backupDays", "storageTier"], mayHave: ["readerScaling"])
       try await inTurn { [self] in try await changeSettings(arguments) }
@@ -14,11 +14,15 @@ extension DefinitionService {
       return [:]
     }
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
-      try Self.check(arguments, has: ["name"], mayHave: ["password", "database"])
+      try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
-      let user = MasterUser(
-        name: arguments["name"] ?? "", password: arguments["password"], database: arguments["database"])
-      try await inTurn { [cluster] in try await engine.adapter.setUp(user, engine, in: cluster) }
+      let (name, overlap) = (arguments["name"] ?? "", arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0)
+      try await inTurn { [cluster] in
+        let isRotated = await passwords.rotation != nil || overlap > 0
+        let user = MasterUser(name: name, password: isRotated ? nil : arguments["password"], database: arguments["database"])
+        try await engine.adapter.setUp(user, engine, in: cluster)
+        if isRotated, let password = arguments["password"] { try await passwords.set(password, of: name, overlap: overlap) }
+      }
       return [:]
     }
     hooks.operations[ManagedOperation.rebootName] = { arguments, cluster in
@@ -33,7 +37,7 @@ extension DefinitionService {
       return ManagedEvents(of: cluster, after: time).results
     }
   }
-  private static func check(_ arguments: [String: String], has required: Set<String>, mayHave optional: [String] = [])
+  static func check(_ arguments: [String: String], has required: Set<String>, mayHave optional: [String] = [])
     throws(ManagementError)
   {
     guard Set(arguments.keys).subtracting(optional) != required else { return }

@@ -87,13 +87,13 @@ extension DefinitionService {
     await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
   /// Runs a check of parameters or a change of secrets after those that were begun before it.
-  func inTurn(_ body: @escaping @Sendable () async throws -> Void) async throws {
+  func inTurn<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) async throws -> T {
     try await state.withLock { state in
       let task = Task { [before = state.lastCheck] in
         _ = await before?.result
-        try await body()
+        return try await body()
       }
-      state.lastCheck = task
+      state.lastCheck = Task { _ = try await task.value }
       return task
     }.value
   }

@@ -22,16 +22,21 @@ package enum SecretOperation {
 
 // The certificates and the superuser's password of a running cluster of servers.
 extension DefinitionService {
-  func addSecretOperations(to hooks: inout ManagementService.Hooks) {
+  func addSecretOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
     hooks.operations[SecretOperation.passwordName] = { [self] arguments, _ in
       let (engine, wanted) = (try serverEngine(), arguments["password"])
       guard arguments.keys.allSatisfy({ $0 == "password" }) else {
         throw ManagementError(.invalidArgument, "the only argument of this operation is 'password'")
       }
       try Self.check(password: wanted)
-      try await inTurn { [cluster] in try await engine.changePassword(to: wanted, in: cluster) }
+      try await inTurn { [cluster] in
+        guard let passwords, await passwords.rotation != nil, await cluster.standing.writer != nil else {
+          return try await engine.changePassword(to: wanted, in: cluster)
+        }
+        try await passwords.set(wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser, overlap: 0)
+      }
       cluster.post("passwordRotated", "the superuser has a new password")
-      return await distributeSecrets()
+      return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]
     }
     hooks.operations[SecretOperation.authorityName] = { [self] arguments, _ in
       let engine = try serverEngine()
@@ -51,7 +56,7 @@ extension DefinitionService {
       cluster.post(
         "authorityRotated",
         "the rotation of \(engine.kind.title)'s certificate authority has reached the step '\(step)'")
-      return await distributeSecrets()
+      return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]
     }
   }
   static func check(password: String?) throws(ManagementError) {
@@ -66,14 +71,15 @@ extension DefinitionService {
     }
     return engine
   }
-  /// Waits until the other hosts have copied the secrets, which they do every ten seconds.
-  private func distributeSecrets() async -> [String: String] {
+  /// Waits until the other hosts have copied the secrets, and returns those that have not.
+  func distributeSecrets(within time: Duration) async -> [String] {
     await distribute()
-    let deadline = ContinuousClock.now + .seconds(30)
+    let deadline = ContinuousClock.now + time
     while true {
+      _ = await launcher.host?.performOnOtherHosts { _ in SecurityOperation.copySecrets }
       let behind = await launcher.host?.hostsWithOtherSecrets() ?? []
-      guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(500))) != nil else {
-        return ["behind": behind.joined(separator: ",")]
+      guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(100))) != nil else {
+        return behind
       }
     }
   }

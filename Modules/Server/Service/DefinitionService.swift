@@ -54,7 +54,7 @@ final class DefinitionService: Sendable {
   }
 
   /// Starts the loops, and adds the status and the operations of the definition to `hooks`.
-  func start(with hooks: inout ManagementService.Hooks) async {
+  func start(with hooks: inout ManagementService.Hooks, passwords: PasswordService?) async {
     await apply()
     let (onStatus, onChange) = (hooks.onStatus, hooks.onChange)
     hooks.onStatus = { [self] in described(await onStatus($0)) }
@@ -64,8 +64,8 @@ final class DefinitionService: Sendable {
       Task { await backUp() }
     }
     addParameterOperations(to: &hooks)
-    addSecretOperations(to: &hooks)
-    addManagedOperations(to: &hooks)
+    addSecretOperations(to: &hooks, passwords)
+    addManagedOperations(to: &hooks, passwords)
     if let failover = store.failover { launcher.host?.relocate(failover.store) }
     var tasks = [
       repeating { [self] in await apply() }, repeating { [self] in await backUp() },
@@ -98,7 +98,7 @@ final class DefinitionService: Sendable {
     LineWriter.output.add("This machine has been removed from the cluster, so its host stops.")
     stop()
   }
-  private func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
+  func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
     Task { repeat { await body() } while (try? await Task.sleep(for: SystemClock.untilNextSecond)) != nil }
   }
   func snapshot() async -> DefinitionStore.Snapshot { await onThread { [store] in store.snapshot } }
@@ -145,7 +145,7 @@ final class DefinitionService: Sendable {
   private func reportSettings(_ snapshot: DefinitionStore.Snapshot) {
     let started = (state.withLock { $0.inEffect } ?? store.started).settings
     let (file, wanted) = (snapshot.accepted, snapshot.accepted.settings)
-    let waiting = ClusterFile.hostSettings.filter { started[file.key(of: $0)] != wanted[file.key(of: $0)] }
+    let waiting = ClusterFile.restartSettings.filter { started[file.key(of: $0)] != wanted[file.key(of: $0)] }
     var problems: [String] = []
     if !waiting.isEmpty {
       problems.append("this process waits for a restart to apply \(waiting.joined(separator: ", "))")

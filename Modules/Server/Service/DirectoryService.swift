@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
@@ -58,6 +59,8 @@ package struct DirectoryService: Sendable {
     shared?.storage.onTaken { stopping.raise() }
     let file = try describe()
     try UpLease.checkCopy(directory, file)
+    try file.checkKey(in: directory)
+    do { if file.key != nil { try file.keyring()?.prepare() } } catch { throw ControlError("\(error). No data was changed") }
     var wasMeantToRun = false
     do throws(ControlError) { wasMeantToRun = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
     do { try await run(file, stopping, shared) } catch {
@@ -80,9 +83,10 @@ package struct DirectoryService: Sendable {
     let launcher = try ClusterLauncher(file, in: directory)
     var room = await onThread { shared?.watchRoom() }
     if file.nodes != nil { room = { launcher.room } }
-    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, sharedRoom: room)
-    var configuration = try file.configuration(in: directory, engine: engine?.engine)
-    file.addSpool(to: &configuration, in: directory)
+    let audit = try AuditTrail(file, in: directory)
+    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, sharedRoom: room)
+    let access = try engine.map { try AccessService($0, file, in: directory) }
+    var configuration = try configuration(of: file, engine, audit)
     try PortCheck.check(file, in: directory)
     let keeper = FileKeeper(file, directory: directory, shared: shared)
     try configuration.validate()
@@ -116,18 +120,35 @@ package struct DirectoryService: Sendable {
     defer { recording.cancel() }
     // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
     let settings = DefinitionService(definition, cluster, launcher, keeper, engine)
-    do { try await serve(cluster, launcher, &file, keeper, settings, server, report, stopping) } catch {
+    let security = SecurityService(settings, access, audit) { stopping.raise() }
+    do {
+      // The cluster has done this for a database server. It follows the start, so that a wrong key changes nothing.
+      if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
+      try await serve(&file, settings, security, server, report, stopping) } catch {
       await cluster.stop()
       await report.finish()
       throw error
     }
+    try security.checkIsNotRevoked()
+  }
+  private func configuration(of file: ClusterFile, _ engine: ServerEngine?, _ audit: AuditTrail) throws
+    -> ClusterConfiguration
+  {
+    var configuration = try file.configuration(in: directory, engine: engine?.engine)
+    file.addSpool(to: &configuration, in: directory)
+    if engine == nil, file.auditSQL == true {
+      var audited = SQLiteEngine()
+      audited.auditor = SQLiteEngine.Auditor { audit.add(AuditRecord("sql", caller: "on \($0)", $1)) }
+      configuration.engine = audited
+    }
+    return configuration
   }
 
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
-    _ cluster: Cluster, _ launcher: ClusterLauncher, _ file: inout ClusterFile, _ keeper: FileKeeper,
-    _ settings: DefinitionService, _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
+    _ file: inout ClusterFile, _ settings: DefinitionService, _ security: SecurityService, _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
   ) async throws {
+    let (cluster, launcher, keeper) = (settings.cluster, settings.launcher, settings.keeper)
     let (host, engine) = (launcher.host, settings.engine)
     let managed = try await ManagedEndpoints.start(cluster, engine, in: directory)
     #if Router
@@ -164,7 +185,8 @@ package struct DirectoryService: Sendable {
     addForwarding(to: &surroundings, launcher)
     let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
     await addReports(to: &surroundings, launcher, engine, availability)
-    await settings.start(with: &surroundings)
+    await settings.start(with: &surroundings, passwords: security.passwords)
+    await security.start(with: &surroundings)
     let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
@@ -181,6 +203,7 @@ package struct DirectoryService: Sendable {
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await availability.stop()
     await settings.stop()
+    await security.stop()
     await listening?.stop()
     await managed?.stop()
     await cluster.stop()

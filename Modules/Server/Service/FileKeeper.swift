@@ -103,6 +103,8 @@ final class FileKeeper: Sendable {
       // If the file is ever rewritten from `known`, the values of the start would count as edits.
       (state.known.backupTo, state.known.backupDays) = (edited.backupTo, edited.backupDays)
       (state.known.storageTier, state.known.readerScaling) = (edited.storageTier, edited.readerScaling)
+      (state.known.key, state.known.otherKeys) = (edited.key, edited.otherKeys)
+      (state.known.allow, state.known.iamCredentials) = (edited.allow, edited.iamCredentials)
       (state.known.parameters, state.known.localParameters) = (edited.parameters, edited.localParameters)
     }
   }

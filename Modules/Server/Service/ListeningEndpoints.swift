@@ -32,7 +32,7 @@ import Foundation
       let host = engine.engine.options.host
       let makeRoute: @Sendable (ClusterEndpoint, UInt16) -> Route = { endpoint, port in
         var route = Route(endpoint, host: host, port: port)
-        route.refusal = engine.refusal(for: endpoint, host: clusterHost)
+        (route.refusal, route.admission) = (engine.refusal(for: endpoint, host: clusterHost), engine.admission)
         return route
       }
       let loopback = await onThread { [name = file.listeningHost] in
@@ -105,7 +105,7 @@ import Foundation
     private static func open(_ route: Route, alsoOn loopback: String?, _ router: EndpointRouter) async {
       guard let loopback else { return }
       var second = Route(route.endpoint, host: loopback, port: route.port)
-      second.refusal = route.refusal
+      (second.refusal, second.admission) = (route.refusal, route.admission)
       do throws(RouterError) { try await router.open(second) } catch {
         LineWriter.errors.add(
           "warning: \(error); clients on this machine must connect to \(route.address) instead of its name")

@@ -53,9 +53,10 @@ package struct LostCommitFiles {
   }
 
   private static func read(_ path: String, into changes: inout [Change]) throws(ControlError) -> LostCommits {
-    guard let data = try? Data(contentsOf: URL(filePath: path), options: .alwaysMapped) else {
+    guard let stored = try? Data(contentsOf: URL(filePath: path), options: .alwaysMapped) else {
       throw ControlError("cannot read \(path); pass a file that a `commitsLost` event names")
     }
+    let data = try decrypted(stored, at: path)
     do {
       return try data.withUnsafeBytes { (raw: UnsafeRawBufferPointer) in
         var reader = ByteReader(raw, structure: "lostCommits")
@@ -70,6 +71,31 @@ package struct LostCommitFiles {
         return header
       }
     } catch { throw ControlError("\(path) is damaged or is not a file of lost commits (\(error))") }
+  }
+
+  /// Returns a file as an unencrypted node would have written it; the keys of the backup must have been opened.
+  private static func decrypted(_ data: Data, at path: String) throws(ControlError) -> Data {
+    let start = try? data.withUnsafeBytes { raw in
+      var reader = ByteReader(raw, structure: "lostCommits")
+      _ = try LostCommits(from: &reader)
+      return reader.offset
+    }
+    guard let start, data[start...].starts(with: EncryptedFormat.lostCommitsMagic) else { return data }
+    var rest = data[start...].dropFirst(EncryptedFormat.lostCommitsMagic.count)
+    func nextFrame() -> [UInt8] {
+      let length = rest.prefix(4).reversed().reduce(0) { $0 << 8 | Int($1) }
+      defer { rest = rest.dropFirst(4 + length) }
+      return Array(rest.dropFirst(4).prefix(length))
+    }
+    let cipher: any MessageCipher
+    do { cipher = try ProcessKeys.cipher(of: nextFrame(), at: path) } catch { throw ControlError("\(error)") }
+    var (plain, count) = (Data(data[..<start]), 0)
+    while !rest.isEmpty {
+      guard let records = cipher.open(nextFrame(), context: "\(count)") else { throw ControlError("\(path) is damaged") }
+      plain += records
+      count += 1
+    }
+    return plain
   }
 
   /// Writes the changes to a volume that shows the commit `after`.

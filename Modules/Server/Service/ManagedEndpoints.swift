@@ -86,7 +86,7 @@
       return endpoints.compactMap { endpoint in
         guard let host = network.host(of: "\(endpoint.endpoint)") else { return nil }
         var route = Route(endpoint, host: "\(network.prefix).\(host)", port: network.port)
-        route.refusal = engine.refusal(for: endpoint, host: nil)
+        (route.refusal, route.admission) = (engine.refusal(for: endpoint, host: nil), engine.admission)
         return route
       }
     }

@@ -13,8 +13,11 @@ package enum ManagedOperation {
     return ManagementOperation(settingsName, arguments: arguments)
   }
   /// Creates the master user and its database if they are missing, and sets the password unless it is nil.
-  package static func masterUser(name: String, password: String?, database: String?) -> ManagementOperation {
+  ///
+  /// With `overlapSeconds`, the previous password stays valid for that long.
+  package static func masterUser(name: String, password: String?, database: String?, overlapSeconds: Int? = nil) -> ManagementOperation {
     var arguments = ["name": name]
+    arguments["overlap"] = overlapSeconds.map(String.init)
     (arguments["password"], arguments["database"]) = (password, database)
     return ManagementOperation(masterUserName, arguments: arguments)
   }

@@ -27,6 +27,7 @@ extension PostgreSQLAdapter {
           AND rolname IN ('pg_execute_server_program', 'pg_read_server_files', 'pg_write_server_files');
       END IF;
       IF to_regrole('\(group)') IS NULL THEN CREATE ROLE \(group) NOLOGIN; END IF;
+      IF to_regrole('rds_iam') IS NULL THEN CREATE ROLE rds_iam NOLOGIN; END IF;
       FOR granted IN SELECT rolname FROM pg_roles
         WHERE rolname IN ('pg_monitor', 'pg_signal_backend', 'pg_read_all_data', 'pg_write_all_data')
       LOOP
@@ -69,7 +70,7 @@ extension PostgreSQLAdapter {
       "SELECT 1 FROM pg_database WHERE datname = $1", parameters: [SQLValue.text(database)])
     if found.isEmpty { try await run("CREATE DATABASE \(Self.quoted(database)) OWNER \(name)") }
   }
-  private static func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
+  static func quoted(_ name: String) -> String { "\"" + name.replacing("\"", with: "\"\"") + "\"" }
 }
 
 #if MySQL

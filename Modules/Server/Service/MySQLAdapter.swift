@@ -100,8 +100,8 @@
     func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async {}
 
     #if Router
-      func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue {
-        MySQLRefusal(message: "\(reason). \(ServerEngine.refusalHint)")
+      func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue {
+        MySQLRefusal(message: "\(reason). \(isDenied ? ServerEngine.denialHint : ServerEngine.refusalHint)", isDenied: isDenied)
       }
     #endif
   }

@@ -71,10 +71,10 @@ struct PostgreSQLAdapter: ServerAdapter {
   }
 
   #if Router
-    func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue {
+    func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue {
       let files = server.engine.newestCertificate(of: server.cluster)
       let tls = files.flatMap { ServerTLSSession(certificate: $0.certificate, key: $0.key) }
-      return PostgreSQLRefusal(message: reason, tls: tls)
+      return PostgreSQLRefusal(message: reason, tls: tls, isDenied: isDenied)
     }
   #endif
 }

@@ -19,12 +19,13 @@
     private static let (packetBytesMax, inputBytesMax) = (10_000, 64 << 10)
 
     private let message: String
+    private let isDenied: Bool
     private let tls: ServerTLSSession?
     private var isEncrypted = false
     private var input: [UInt8] = []
     private var received = 0
 
-    init(message: String, tls: ServerTLSSession?) { (self.message, self.tls) = (message, tls) }
+    init(message: String, tls: ServerTLSSession?, isDenied: Bool) { (self.message, self.tls, self.isDenied) = (message, tls, isDenied) }
 
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
       received += bytes.count
@@ -54,7 +55,8 @@
     private func number(at offset: Int) -> UInt32 { input[offset..<offset + 4].reduce(0) { $0 << 8 | UInt32($1) } }
 
     private var errorResponse: [UInt8] {
-      let fields = Array("SFATAL\0VFATAL\0C57P03\0M\(message)\0H\(ServerEngine.refusalHint)\0\0".utf8)
+      let (state, hint) = isDenied ? ("28000", ServerEngine.denialHint) : ("57P03", ServerEngine.refusalHint)
+      let fields = Array("SFATAL\0VFATAL\0C\(state)\0M\(message)\0H\(hint)\0\0".utf8)
       let length: [UInt8] = withUnsafeBytes(of: UInt32(fields.count + 4).bigEndian) { Array($0) }
       return [UInt8(ascii: "E")] + length + fields
     }

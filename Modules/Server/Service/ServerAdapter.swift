@@ -22,9 +22,22 @@ protocol ServerAdapter: Sendable {
   func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async throws
   /// Creates or updates the master user of a managed cluster.
   func setUp(_ user: MasterUser, _ server: ServerEngine, in cluster: Cluster) async throws
+  /// Returns a function that finds the audit records in the lines of an instance's log.
+  func makeAuditFilter() -> @Sendable (InstanceIdentifier, String) -> AuditRecord?
+  /// Creates what the users of IAM database authentication need in the database.
+  func prepareTokenLogins(in cluster: Cluster) async throws
+  /// Returns why the servers cannot ask this process to check a login, or nil if they can; blocks.
+  func whyLoginsCannotBeChecked(_ server: ServerEngine) -> String?
+  /// Returns the valid passwords of a user whose logins this process checks; blocks.
+  func verifiers(of user: String, on instance: String, _ server: ServerEngine) throws -> [ScramVerifier]
+  /// Sets a password, and keeps the previous one valid for `overlap` seconds; a repetition changes nothing.
+  func setPassword(_ password: String, of user: String, overlap: Int, _ server: ServerEngine, in cluster: Cluster)
+    async throws
+  /// Removes what is left of overlaps that have ended.
+  func endExpiredOverlaps(in cluster: Cluster) async throws
   #if Router
-    /// Returns the dialogue that tells a client why it is refused; blocks.
-    func refusalDialogue(_ server: ServerEngine, reason: String) -> any RefusalDialogue
+    /// Returns the dialogue that tells a client why it is refused, for now or with `isDenied` for good; blocks.
+    func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue
   #endif
 }
 
@@ -55,6 +68,9 @@ struct ServerSettings {
     /// The advice that follows the reason for a refusal.
     static let refusalHint = "Try again, and run `borealis status` on a machine of the cluster if the error persists."
 
+    /// The advice for a client whose address is not admitted.
+    static let denialHint = "An administrator can add it with `borealis allow`, or to a security group of the cluster."
+
     /// Describes how the route of an endpoint refuses clients.
     func refusal(for endpoint: ClusterEndpoint, host: ClusterHost?) -> Route.Refusal {
       let name = "\(endpoint.endpoint)"
@@ -64,7 +80,7 @@ struct ServerSettings {
           reason = "cluster '\(cluster)' has no available \(name == "reader" ? "instance" : "writer")"
           if let host { reason += ": \(host.reasonForNoWriter)" }
         }
-        let dialogue: any RefusalDialogue = await onThread { [reason] in adapter.refusalDialogue(self, reason: reason) }
+        let dialogue: any RefusalDialogue = await onThread { [reason] in adapter.refusalDialogue(self, reason: reason, isDenied: false) }
         return dialogue
       }
       refusal.hasOtherHosts = host != nil

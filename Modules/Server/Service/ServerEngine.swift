@@ -17,6 +17,8 @@ package struct ServerEngine: Sendable {
   let network: ManagedNetwork?
   /// The default database, or nil for the engine's own.
   let database: String?
+  /// The cluster's directory if the password file is encrypted.
+  private let encryptedDirectory: String?
 
   /// The adapters of the engines in this build, by the name of the engine.
   private static var adapters: [String: any ServerAdapter] {
@@ -32,8 +34,9 @@ package struct ServerEngine: Sendable {
   /// - Parameters:
   ///   - showsLog: Whether to show every line of the servers' logs instead of only the failures.
   ///   - sharedRoom: Reports the free space of a volume that is not in the directory, if that is known.
+  ///   - audit: Receives the lines of the servers' audit plugins.
   package init?(
-    _ file: ClusterFile, in directory: String, showsLog: Bool = false,
+    _ file: ClusterFile, in directory: String, showsLog: Bool = false, audit: AuditTrail? = nil,
     sharedRoom: (@Sendable () -> MountCapacity)? = nil
   ) throws {
     let kind = try EngineKind.named(file.engine)
@@ -48,8 +51,12 @@ package struct ServerEngine: Sendable {
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
       freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
     }
-    let isFailure = adapter.makeLogFilter()
+    let (isFailure, audited) = (adapter.makeLogFilter(), adapter.makeAuditFilter())
     let network = try ManagedNetwork.load(from: directory)
+    try file.keyring()
+    // The output of a managed cluster goes to a file that is not encrypted.
+    let showsFailures = network == nil || file.key == nil
+    encryptedDirectory = file.key == nil ? nil : directory
     // The Regions of a service share one machine, so their servers need no address that other machines reach.
     let isLocal = file.listeningHost.map { network != nil && $0.hasPrefix("127.") } ?? true
     let settings = ServerSettings(
@@ -57,7 +64,8 @@ package struct ServerEngine: Sendable {
       network: network, freeSpace: freeSpace,
       onLog: { instance, line in
         // This runs on the thread that empties the server's pipe.
-        if showsLog || isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
+        if let audit, let record = audited(instance, line) { audit.add(record) }
+        if showsLog || showsFailures && isFailure(instance, line) { LineWriter.errors.add("\(instance)  \(line)") }
       })
     engine = try adapter.makeEngine(settings)
     (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, !isLocal)
@@ -69,15 +77,14 @@ package struct ServerEngine: Sendable {
   /// The superuser's password.
   package func password() throws -> String {
     let path = engine.passwordFile(of: cluster)
-    guard let text = try? String(contentsOfFile: path, encoding: .utf8), let line = text.split(separator: "\n").first
-    else {
+    guard let password = try engine.storedPassword(of: cluster) else {
       if Files.exists(Files.parent(of: path) + "/" + ServerSecrets.unknownMark) {
         throw ControlError(
           "the superuser's password was not given when this cluster was restored; write it into \(path) with mode 0600")
       }
       throw ControlError("cannot read \(path); run this command as the user that runs the cluster")
     }
-    return String(line)
+    return password
   }
   /// Returns the shell command that connects the engine's client to an address.
   package func command(_ address: EngineAddress) -> String { adapter.command(self, address, connectionString: nil) }
@@ -87,7 +94,10 @@ package struct ServerEngine: Sendable {
   }
 
   /// The shell expression that yields the superuser's password.
-  var passwordExpression: String { "$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster))))" }
+  var passwordExpression: String {
+    encryptedDirectory.map { "$(borealis secrets password \(ShellWord.quoted($0)))" }
+      ?? "$(cat \(ShellWord.quoted(engine.passwordFile(of: cluster))))"
+  }
   /// Returns whether a client can verify the host name in a server's certificate.
   ///
   /// Another machine's certificate has this machine's name, but not the address that stands for a loopback name.

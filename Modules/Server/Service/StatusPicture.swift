@@ -65,6 +65,7 @@ extension ClusterStatus {
       })
     lines += connectionLines
     if let backup { lines += [""] + backup.lines }
+    if let more = security?.lines, !more.isEmpty { lines += [""] + more }
     if let underWay { lines += ["", "in progress:"] + underWay.map { "  \($0)" } }
     if let last = failovers.last {
       lines += [

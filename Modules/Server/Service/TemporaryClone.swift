@@ -20,7 +20,7 @@ package struct TemporaryClone {
     ).path
     var file = ClusterFile(identifier: "past", readers: readers, size: InstanceClass.localSmall.name)
     (file.replication, file.backupTo) = ("single", ClusterFile.noBackup)
-    file.engine = try source.card().engine
+    (file.engine, file.key) = (try source.card().engine, try source.inheritedKey())
     if let definition = try source.definition() { file.adoptServerSettings(of: definition) }
     try adjust(&file)
     // If this process is killed, its hold expires.

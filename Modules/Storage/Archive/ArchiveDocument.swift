@@ -4,18 +4,24 @@ import BorealisWire
 /// A small object of an archive: magic, kind, version, fields, and a checksum over all of that.
 package protocol ArchiveDocument: Sendable {
   static var kind: UInt16 { get }
+  /// The version with which the document is written; the default is 1.
+  var version: UInt16 { get }
+  /// Takes the version that was read, and returns whether it is known.
+  mutating func adopt(version: UInt16) -> Bool
   init(from r: inout ByteReader) throws(DecodeError)
   func encode(into b: inout [UInt8])
 }
 
 extension ArchiveDocument {
   private static var magic: UInt32 { 0x4344_5242 }
+  package var version: UInt16 { 1 }
+  package func adopt(version: UInt16) -> Bool { version == 1 }
 
   package var encoded: [UInt8] {
     var b: [UInt8] = []
     b.appendInteger(Self.magic)
     b.appendInteger(Self.kind)
-    b.appendInteger(UInt16(1))
+    b.appendInteger(version)
     encode(into: &b)
     b.appendInteger(CRC32C.checksum(b))
     return b
@@ -24,8 +30,10 @@ extension ArchiveDocument {
   package init(decoding bytes: [UInt8]) throws(DecodeError) {
     self = try bytes.reading("archive.document") { r throws(DecodeError) in
       guard try r.u32() == Self.magic, try r.u16() == Self.kind else { throw DecodeError(.badMagic, r.structure) }
-      guard try r.u16() == 1 else { throw DecodeError(.unsupportedVersion, r.structure, offset: 6) }
-      let document = try Self(from: &r)
+      let (version, unknown) = (try r.u16(), DecodeError(.unsupportedVersion, r.structure, offset: 6))
+      guard version <= 2 else { throw unknown }
+      var document = try Self(from: &r)
+      guard document.adopt(version: version) else { throw unknown }
       let checksum = CRC32C.checksum(Array(bytes[..<r.offset]))
       guard try r.u32() == checksum else { throw DecodeError(.checksumMismatch, r.structure) }
       return document
@@ -39,7 +47,14 @@ package struct HistoryCard: ArchiveDocument, Hashable {
   package var cluster: String
   package var engine: String
   package var pageSize: Int
+  /// Whether the history's objects are encrypted, which only version 2 says, so that earlier releases refuse them.
+  package var isEncrypted = false
+  package var version: UInt16 { isEncrypted ? 2 : 1 }
 
+  package mutating func adopt(version: UInt16) -> Bool {
+    isEncrypted = version == 2
+    return version > 0
+  }
   package init(cluster: String, engine: String, pageSize: Int) {
     (self.cluster, self.engine, self.pageSize) = (cluster, engine, pageSize)
   }

@@ -170,11 +170,14 @@ extension ArchiveMap {
   ///
   /// A join at least doubles the largest of them, so that a byte is written again a few times at most. The
   /// commits of the result lie at most `span` nanoseconds apart, because its oldest data expires only with its newest.
-  package func joinable(in run: UInt32, span: UInt64 = .max) -> [LogLayer] {
+  ///
+  /// `sizes` has the uncompressed sizes of layers, by which they count.
+  package func joinable(in run: UInt32, span: UInt64 = .max, sizes: [String: Int] = [:]) -> [LogLayer] {
     let (all, count) = (runs[run] ?? [], 12)
+    let weights = all.map { sizes.isEmpty ? $0.size : sizes[$0.name] ?? $0.size }
     for first in 0..<max(0, all.count - count + 1) {
       let some = all[first..<(first + count)]
-      let (total, largest) = (some.reduce(0) { $0 + $1.size }, some.map(\.size).max() ?? 0)
+      let (total, largest) = (weights[some.indices].reduce(0, +), weights[some.indices].max() ?? 0)
       let follow = zip(some, some.dropFirst()).allSatisfy { $0.through == $1.after && $0.lastTime <= $1.firstTime }
       guard follow, total <= 16 << 20, 2 * largest <= total else { continue }
       if all[first + count - 1].lastTime &- all[first].firstTime <= span { return Array(some) }

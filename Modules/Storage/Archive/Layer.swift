@@ -19,6 +19,7 @@ package struct LayerWriter: Sendable {
   private var data: [UInt8] = []
   private var index: [UInt8] = []
   private var open: (page: PageID, start: Int)?
+  private var frameEnds: [Int] = []
   private let pageSize: Int
 
   package init(pageSize: Int, capacity: Int = 0) {
@@ -52,18 +53,26 @@ package struct LayerWriter: Sendable {
     index.appendInteger(UInt32(start))
     index.appendInteger(UInt32(data.count - start))
     index.appendInteger(data[start...].withUnsafeBytes { CRC32C.checksum($0) })
+    if data.count - (frameEnds.last ?? 0) >= LayerFrame.targetSize { frameEnds.append(data.count) }
   }
 
-  /// The whole object.
-  package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
+  /// Returns the whole object, in version 2 if `compresses` is true and the library is installed.
+  package consuming func finish(commits: [ArchivedCommit], compresses: Bool = false) -> [UInt8] {
     endPage()
+    var version: UInt32 = 1
+    if compresses, let library = Zstandard.installed {
+      if data.count > frameEnds.last ?? 0 { frameEnds.append(data.count) }
+      let (stored, table) = LayerFrame.compress(data, endingAt: frameEnds, with: library)
+      (data, version) = (stored, 2)
+      index += table
+    }
     var table: [UInt8] = []
     for commit in commits {
       table.append(commit.lsn)
       table.appendInteger(commit.time)
     }
     var foot: [UInt8] = []
-    for number in [LayerFoot.magic, LayerFoot.version, UInt32(pageSize), UInt32(data.count)] {
+    for number in [LayerFoot.magic, version, UInt32(pageSize), UInt32(data.count)] {
       foot.appendInteger(number)
     }
     for part in [table, index] {
@@ -82,7 +91,7 @@ package struct LayerWriter: Sendable {
 package struct LayerFoot: Sendable {
   package static let size = 36
   static let magic: UInt32 = 0x594C_5242
-  static let version: UInt32 = 1
+  package let isCompressed: Bool
   package let pageSize: Int
   package let commitRange: Range<Int>
   package let indexRange: Range<Int>
@@ -98,14 +107,12 @@ package struct LayerFoot: Sendable {
     }
     guard n[0] == Self.magic else { throw DecodeError(.badMagic, "layer.foot") }
     guard n[8] == CRC32C.checksum(bytes.dropLast(4)) else { throw DecodeError(.checksumMismatch, "layer.foot") }
-    guard n[1] == Self.version else { throw DecodeError(.unsupportedVersion, "layer.foot", offset: 4) }
-    pageSize = Int(n[2])
+    guard n[1] == 1 || n[1] == 2 else { throw DecodeError(.unsupportedVersion, "layer.foot", offset: 4) }
+    (pageSize, isCompressed) = (Int(n[2]), n[1] == 2)
     commitRange = Int(n[3])..<(Int(n[3]) + Int(n[4]))
     indexRange = commitRange.upperBound..<(commitRange.upperBound + Int(n[6]))
     (commitChecksum, indexChecksum) = (n[5], n[7])
-    guard indexRange.upperBound + Self.size == objectSize, commitRange.count % 16 == 0,
-      indexRange.count % LayerIndex.entrySize == 0
-    else { throw DecodeError(.invalidField, "layer.foot", offset: 12) }
+    guard indexRange.upperBound + Self.size == objectSize, commitRange.count % 16 == 0 else { throw DecodeError(.invalidField, "layer.foot", offset: 12) }
   }
   /// Reads the bytes of `commitRange`.
   package func commits(_ bytes: [UInt8]) throws(DecodeError) -> [ArchivedCommit] {
@@ -117,8 +124,14 @@ package struct LayerFoot: Sendable {
   /// Reads the bytes of `indexRange`.
   package func index(_ bytes: [UInt8]) throws(DecodeError) -> LayerIndex {
     guard CRC32C.checksum(bytes) == indexChecksum else { throw DecodeError(.checksumMismatch, "layer.index") }
-    let index = LayerIndex(bytes: bytes)
-    for i in 0..<index.count where index[i].range.upperBound > commitRange.lowerBound {
+    var entries = bytes
+    let frames = isCompressed ? try LayerFrame.takeTable(from: &entries, storedSize: commitRange.lowerBound) : []
+    guard entries.count % LayerIndex.entrySize == 0 else { throw DecodeError(.invalidField, "layer.index") }
+    let index = LayerIndex(bytes: entries, frames: frames)
+    for i in 0..<index.count {
+      let range = index[i].range
+      let end = isCompressed ? index.frame(at: range.lowerBound)?.contents.upperBound ?? -1 : commitRange.lowerBound
+      guard range.upperBound > end else { continue }
       throw DecodeError(.invalidField, "layer.index", offset: i * LayerIndex.entrySize)
     }
     return index
@@ -153,7 +166,14 @@ package struct LayerIndex: Sendable {
   }
   static let entrySize = 28
   let bytes: [UInt8]
+  /// The frames of a compressed layer; there are none in any other.
+  package let frames: [LayerFrame]
 
+  /// Returns the frame with a position of the changes, or nil if the layer is not compressed.
+  package func frame(at position: Int) -> LayerFrame? {
+    let at = firstPlace(frames.count) { frames[$0].contents.upperBound > position }
+    return at < frames.count ? frames[at] : nil
+  }
   package var count: Int { bytes.count / Self.entrySize }
   package subscript(i: Int) -> Entry {
     bytes.withUnsafeBytes { raw in
@@ -219,13 +239,17 @@ package struct WholeLayer: Sendable {
   package let commits: [ArchivedCommit]
   package let index: LayerIndex
   private let pageSize: Int
+  /// The bytes to which the index refers.
   private let bytes: [UInt8]
 
-  package init(_ bytes: [UInt8]) throws(DecodeError) {
-    let foot = try LayerFoot(tail: bytes, objectSize: bytes.count)
-    (self.bytes, pageSize) = (bytes, foot.pageSize)
-    commits = try foot.commits(Array(bytes[foot.commitRange]))
-    index = try foot.index(Array(bytes[foot.indexRange]))
+  package init(_ object: [UInt8]) throws(DecodeError) {
+    let foot = try LayerFoot(tail: object, objectSize: object.count)
+    pageSize = foot.pageSize
+    commits = try foot.commits(Array(object[foot.commitRange]))
+    index = try foot.index(Array(object[foot.indexRange]))
+    var changes = foot.isCompressed ? [] : object
+    for frame in index.frames { changes += try frame.decompress(object[frame.stored]) }
+    bytes = changes
     for i in 0..<index.count { _ = try index[i].changes(in: bytes[index[i].range]) }
   }
   /// The changes of a page, the oldest first.
@@ -234,13 +258,13 @@ package struct WholeLayer: Sendable {
     index.entry(of: page).flatMap { try? $0.changes(in: bytes[$0.range]) } ?? []
   }
   /// One layer with all that `layers` have, which follow each other in the log.
-  package static func join(_ layers: [WholeLayer]) -> [UInt8] {
+  package static func join(_ layers: [WholeLayer], compresses: Bool = false) -> [UInt8] {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }
     var writer = LayerWriter(pageSize: layers[0].pageSize, capacity: layers.reduce(0) { $0 + $1.bytes.count })
     for (n, entry) in entries.sorted(by: { ($0.1.page, $0.0) < ($1.1.page, $1.0) }) {
       writer.add(entry.page, changes: layers[n].bytes[entry.range])
     }
-    return writer.finish(commits: layers.flatMap(\.commits))
+    return writer.finish(commits: layers.flatMap(\.commits), compresses: compresses)
   }
 }
 

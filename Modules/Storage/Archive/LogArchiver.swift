@@ -24,14 +24,14 @@ package struct LogArchiver: Sendable {
     package var size: Int { payloads.count + 40 * records.count + 16 * commits.count }
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
     /// The layer's bytes; sorting takes milliseconds.
-    package func encoded(pageSize: Int) -> [UInt8] {
+    package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
       var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFoot.size)
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {
           writer.add(record.page, lsn: record.lsn, kind: record.kind, payload: .init(rebasing: raw[record.payload]))
         }
       }
-      return writer.finish(commits: commits)
+      return writer.finish(commits: commits, compresses: compresses)
     }
   }
   /// Bytes of a layer, about.

@@ -81,6 +81,6 @@ extension ArchiveMap {
 extension BackupDestination {
   /// The free space of a destination on a disk that has no size limit of its own, or nil for any other destination.
   func freeBytes() async -> Int64? {
-    sink.capacity == nil ? await (unspooled.sink as? any DiskBackupSink)?.freeBytes() : nil
+    sink.capacity == nil ? await (unspooled.storedSink as? any DiskBackupSink)?.freeBytes() : nil
   }
 }

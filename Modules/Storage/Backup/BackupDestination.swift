@@ -1,5 +1,6 @@
 import BorealisBackupSink
 import BorealisCore
+import BorealisKeyProvider
 import BorealisSystem
 
 /// A destination for backups: a sink, and the address that clones and restored volumes use to find it again.
@@ -7,7 +8,10 @@ public struct BackupDestination: Sendable {
   /// A path, a URL such as `s3://bucket/prefix`, or a name that the application chooses.
   public let address: String
   /// The sink that stores the backup objects.
-  public let sink: any BackupSink
+  public var sink: any BackupSink { encryption.map { HistorySink(base: storedSink, encryption: $0) } ?? storedSink }
+  /// The sink with the objects as they are stored, which may be encrypted.
+  package private(set) var storedSink: any BackupSink
+  private(set) var encryption: HistoryEncryption?
   /// The address together with everything else that identifies the store, such as an S3 endpoint and Region.
   ///
   /// This is the form that is saved, so that a process with other settings finds the same destination.
@@ -25,7 +29,7 @@ public struct BackupDestination: Sendable {
   public init(
     _ address: String, sink: any BackupSink, sibling: @escaping @Sendable (String) -> BackupDestination? = { _ in nil }
   ) {
-    (self.address, location, self.sink, self.sibling) = (address, address, sink, sibling)
+    (self.address, location, storedSink, self.sibling) = (address, address, sink, sibling)
   }
   /// Creates an in-memory destination that holds at most `capacity` bytes.
   ///
@@ -38,12 +42,21 @@ public struct BackupDestination: Sendable {
 }
 
 extension BackupDestination {
-  var spool: SpoolingBackupSink? { sink as? SpoolingBackupSink }
+  var spool: SpoolingBackupSink? { storedSink as? SpoolingBackupSink }
   /// The destination as other processes see it.
   var unspooled: BackupDestination { spool.map { replacingSink(with: $0.far) } ?? self }
   private func replacingSink(with sink: any BackupSink) -> BackupDestination {
-    var destination = BackupDestination(address, sink: sink, sibling: sibling)
-    destination.location = location
+    var destination = self
+    destination.storedSink = sink
+    return destination
+  }
+  /// The keys with which encrypted histories are read, and new ones are written.
+  package var keys: (any DataEncryption)? { encryption?.keys }
+  /// Returns the destination with `keys` in place of its own, unless they are nil.
+  package func using(_ keys: (any DataEncryption)?) -> BackupDestination {
+    guard let keys, keys !== self.keys else { return self }
+    var destination = self
+    destination.encryption = HistoryEncryption(keys)
     return destination
   }
   /// Where the sink is a spool, forwards all that was written; throws the first failure.
@@ -54,7 +67,7 @@ extension BackupDestination {
   ///
   /// The spool needs exclusive use of `near`.
   public func spooled(in near: any BackupSink) -> BackupDestination {
-    replacingSink(with: SpoolingBackupSink(near: near, far: sink))
+    replacingSink(with: SpoolingBackupSink(near: near, far: storedSink))
   }
 }
 
@@ -67,7 +80,7 @@ package struct KnownPlaces: Sendable {
   package func place(at address: String, own: BackupDestination?) throws(BackupError) -> BackupDestination {
     if address.isEmpty, let own { return own }
     if let found = places.first(where: { $0.location == address || $0.address == address }) { return found }
-    for known in places { if let found = known.sibling(address) { return found } }
+    for known in places { if let found = known.sibling(address) { return found.using(known.keys) } }
     throw BackupError(
       .notFound, "'\(address)' is not a known backup destination of this cluster; add it to `Backup.sources`")
   }

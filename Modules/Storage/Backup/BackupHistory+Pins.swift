@@ -138,7 +138,8 @@ extension BackupHistory {
   }
   /// Copies a snapshot to another backup destination and returns the new, self-contained history.
   ///
-  /// An interrupted copy leaves objects behind, but no history is listed for it.
+  /// An interrupted copy leaves objects behind, but no history is listed for it. The copy of an encrypted snapshot is
+  /// encrypted with the same key, unless `target` has a key of its own.
   ///
   /// - Parameters:
   ///   - name: The name of the snapshot.
@@ -152,19 +153,20 @@ extension BackupHistory {
   ) async throws(BackupError) -> BackupHistory {
     let (pin, card) = (try await snapshot(name), try await card())
     let source = try await PastVolume(self, at: pin.position, KnownPlaces([place] + sources))
-    let copy = BackupHistory(.random(in: 1...UInt64.max), in: target)
+    let keys = target.keys ?? (card.isEncrypted ? place.keys : nil)
+    let copy = BackupHistory(.random(in: 1...UInt64.max), in: target.using(keys))
     let point = ArchivedPoint(commit: ArchivedCommit(lsn: pin.position.lsn, time: pin.time), run: pin.position.run)
-    try await copy.writeState(of: source, at: point, progress: progress)
+    try await copy.writeState(of: source, at: point, compresses: source.isCompressed, progress: progress)
     try await copy.write(ArchiveName.snapshots + name.lowercased(), pin.encoded)
     try await copy.introduce(card)
     return copy
   }
   /// Writes a base backup and a log file that restore exactly one commit of `source`, with all inherited pages.
-  func writeState(of source: PastVolume, at point: ArchivedPoint, progress: (UInt64) -> Void) async throws(BackupError)
+  func writeState(of source: PastVolume, at point: ArchivedPoint, compresses: Bool, progress: (UInt64) -> Void) async throws(BackupError)
   {
     let (lsn, time) = (point.commit.lsn, point.commit.time)
     let base = ArchiveBase(begin: lsn, end: lsn, run: point.run, time: time)
-    let list = try await writeParts(of: base, from: source, progress: progress)
+    let list = try await writeParts(of: base, from: source, compresses: compresses, progress: progress)
     let layer = LogLayer(
       after: .init(LSN(lsn.value - 1), run: 0), through: point.position, firstTime: time, lastTime: time)
     try await write(layer.name, LayerWriter(pageSize: source.pageSize).finish(commits: [point.commit]))

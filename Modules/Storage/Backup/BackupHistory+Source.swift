@@ -24,12 +24,12 @@ extension BackupHistory {
     return nil
   }
   /// Stores a copy of an origin, replacing an incomplete one.
-  func storeCopy(of origin: VolumeOrigin, from source: PastVolume) async throws(BackupError) {
+  func storeCopy(of origin: VolumeOrigin, from source: PastVolume, compresses: Bool) async throws(BackupError) {
     try await deleteCopies()
     do throws(BackupError) {
       let point = ArchivedPoint(commit: origin.commit, run: origin.run)
       let copy = BackupHistory(.random(in: 1...UInt64.max), in: destination(forCopyOf: origin))
-      try await copy.writeState(of: source, at: point) { _ in }
+      try await copy.writeState(of: source, at: point, compresses: compresses) { _ in }
       try await copy.introduce(try await card())
     } catch {
       // An incomplete copy would take the space that the log needs.
@@ -90,25 +90,4 @@ extension KnownPlaces {
   func address(of origin: VolumeOrigin, own: BackupDestination) -> String {
     (try? place(at: origin.address, own: own))?.address ?? origin.address
   }
-}
-
-/// The objects below one folder of another sink.
-private struct FolderSink: BackupSink {
-  let base: any BackupSink
-  let folder: String
-
-  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
-    try await base.write(folder + name, bytes)
-  }
-  func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
-    try await base.read(folder + name, range)
-  }
-  func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
-    try await base.list(folder + prefix, after: after.map { folder + $0 }, limit: limit).map {
-      var object = BackupObject(name: String($0.name.dropFirst(folder.count)), size: $0.size)
-      object.isArchived = $0.isArchived
-      return object
-    }
-  }
-  func delete(_ name: String) async throws(BackupSinkError) { try await base.delete(folder + name) }
 }

@@ -1,3 +1,4 @@
+import BorealisKeyProvider
 import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
@@ -5,7 +6,7 @@ import BorealisSystem
 
 /// The backups of one volume, stored in a folder of a sink that is named by a random number.
 public struct BackupHistory: Sendable {
-  private static let cards = "histories/"
+  static let cards = "histories/"
   /// The backup destination that stores the history.
   public let place: BackupDestination
   package let number: UInt64
@@ -24,7 +25,10 @@ public struct BackupHistory: Sendable {
   {
     let all = try await all(in: place)
     let found = all.filter { name == nil || $0.cluster == name || $0.history.identifier == name }
-    if found.count == 1 { return found[0].history }
+    if found.count == 1 {
+      _ = try await found[0].history.card()
+      return found[0].history
+    }
     guard !all.isEmpty else { throw await noBackups(in: place) }
     var lines = ""
     for (history, cluster) in found.isEmpty ? all : found {
@@ -68,19 +72,27 @@ public struct BackupHistory: Sendable {
     for object in try await list(cards, in: place) {
       guard let number = UInt64(object.name.dropFirst(cards.count), radix: 16) else { continue }
       let history = BackupHistory(number, in: place)
-      found.append((history, try await history.card().cluster))
+      found.append((history, try await history.storedCard().cluster))
     }
     return found
   }
 
+  /// Returns the card, and refuses an encrypted history if the destination has no keys.
   package func card() async throws(BackupError) -> HistoryCard {
+    let card = try await storedCard()
+    try checkKeys(for: card)
+    return card
+  }
+  func storedCard() async throws(BackupError) -> HistoryCard {
     let bytes = try await calling { () async throws(BackupSinkError) in
       try await place.sink.read(Self.cards + identifier, nil)
     }
     return try decoding(Self.cards + identifier) { () throws(DecodeError) in try HistoryCard(decoding: bytes) }
   }
   /// Makes the history known, unless it is.
-  func introduce(_ card: HistoryCard) async throws(BackupError) {
+  func introduce(_ described: HistoryCard) async throws(BackupError) {
+    var card = described
+    card.isEncrypted = place.keys?.keyName != nil
     guard try await Self.list(Self.cards + identifier, in: place).isEmpty else { return }
     try await calling { () async throws(BackupSinkError) in
       try await place.sink.write(Self.cards + identifier, card.encoded)
@@ -169,23 +181,19 @@ public struct BackupHistory: Sendable {
 
   func decoding<T>(_ name: String, _ body: () throws(DecodeError) -> T) throws(BackupError) -> T {
     do { return try body() } catch {
+      guard error.code != .unsupportedVersion || "\(error.structure)" != "layer.frame" else {
+        throw BackupError(.refused, "\(place.address): the backup is compressed; install libzstd to read it")
+      }
       let cause =
         error.code == .unsupportedVersion
         ? "was written by a later version of Borealis; upgrade to read it" : "is damaged (\(error))"
       throw BackupError(.damaged, "\(place.address): backup object '\(identifier)/\(name)' \(cause)")
     }
   }
-  private func calling<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupError) -> T {
+  func calling<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupError) -> T {
     do { return try await body() } catch { throw BackupError(error, in: place.address) }
   }
   private static func list(_ prefix: String, in place: BackupDestination) async throws(BackupError) -> [BackupObject] {
-    var found: [BackupObject] = []
-    while true {
-      do {
-        let page = try await place.sink.list(prefix, after: found.last?.name, limit: 1000)
-        found += page
-        if page.count < 1000 { return found }
-      } catch { throw BackupError(error, in: place.address) }
-    }
+    do { return try await place.sink.listAll(prefix) } catch { throw BackupError(error, in: place.address) }
   }
 }

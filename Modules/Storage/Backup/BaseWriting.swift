@@ -45,12 +45,12 @@ struct LivePages: PageSource {
 extension BackupHistory {
   /// Writes an image of every page as the parts of a base; gives their list, which the caller writes last.
   func writeParts(
-    of base: ArchiveBase, from source: some PageSource, progress: (UInt64) -> Void = { _ in }
+    of base: ArchiveBase, from source: some PageSource, compresses: Bool, progress: (UInt64) -> Void = { _ in }
   ) async throws(BackupError) -> BaseList {
     var (list, bytes, next): (BaseList, UInt64, PageID?) = (BaseList(), 0, PageID(object: ObjectID(1), index: 0))
     while let first = next {
       guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
-      let part = try await onThread(throwing: { () throws(BackupError) in try source.part(from: first) })
+      let part = try await onThread(throwing: { () throws(BackupError) in try source.part(from: first, compresses) })
       next = part.next
       guard let last = part.last else { continue }
       try await write(base.partName(list.parts.count), part.bytes)
@@ -66,17 +66,17 @@ extension BackupHistory {
 
 extension PageSource {
   /// The bytes that a base of these pages would take; it reads them all.
-  func bytesOfBase() async throws(BackupError) -> UInt64 {
+  func bytesOfBase(compresses: Bool) async throws(BackupError) -> UInt64 {
     var (bytes, next): (UInt64, PageID?) = (0, PageID(object: ObjectID(1), index: 0))
     while let first = next {
       guard !Task.isCancelled else { throw BackupError(.cluster, "the size estimate of the base backup was cancelled") }
-      let part = try await onThread(throwing: { () throws(BackupError) in try self.part(from: first) })
+      let part = try await onThread(throwing: { () throws(BackupError) in try self.part(from: first, compresses) })
       (bytes, next) = (bytes + UInt64(part.bytes.count), part.next)
     }
     return bytes
   }
   /// The pages from `first` on, until a part is full; its last page, and where the next one begins.
-  fileprivate func part(from first: PageID) throws(BackupError) -> (bytes: [UInt8], last: PageID?, next: PageID?) {
+  fileprivate func part(from first: PageID, _ compresses: Bool) throws(BackupError) -> (bytes: [UInt8], last: PageID?, next: PageID?) {
     var writer = LayerWriter(pageSize: pageSize)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
     // Whoever waits for this thread can be cancelled between two parts, also where all pages are absent.
@@ -91,6 +91,6 @@ extension PageSource {
         last = page
       }
     }
-    return (writer.finish(commits: []), last, next)
+    return (writer.finish(commits: [], compresses: compresses), last, next)
   }
 }

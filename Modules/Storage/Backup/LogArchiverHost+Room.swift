@@ -51,7 +51,7 @@ extension LogArchiverHost {
     let (begin, pages) = (ContinuousClock.now, try await livePages())
     defer { pages.reader?.close() }
     // The log that is written meanwhile needs room, too.
-    let needed = try await pages.bytesOfBase() * 5 / 4
+    let needed = try await pages.bytesOfBase(compresses: compresses) * 5 / 4
     nextSizing = .now + (ContinuousClock.now - begin) * 20
     guard let head = run?.head, run?.number == stuck.number, free < storingBytes || !isRestorable && free < needed
     else { return }

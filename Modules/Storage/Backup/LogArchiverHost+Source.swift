@@ -46,7 +46,7 @@ extension LogArchiverHost {
         show(dependency: origin, source.history.place.address)
         guard settings.copiesSource, !origin.isCopied, source.history.place.location != settings.place.location
         else { return true }
-        do throws(BackupError) { try await history.storeCopy(of: origin, from: source) } catch {
+        do throws(BackupError) { try await history.storeCopy(of: origin, from: source, compresses: compresses) } catch {
           if !Task.isCancelled { note("could not copy the clone's source into its backup: \(error)", of: "source") }
           throw error
         }

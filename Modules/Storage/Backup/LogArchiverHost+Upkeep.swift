@@ -93,7 +93,7 @@ extension LogArchiverHost {
     // An attempt that has failed at the same LSN may have left parts under the same names.
     try await deleteParts()
     do throws(BackupError) {
-      return try await history.writeParts(of: base, from: pages) { bytes in
+      return try await history.writeParts(of: base, from: pages, compresses: compresses) { bytes in
         shown.withLock { $0.fullCopyBytes = bytes }
       }
     } catch {
@@ -137,7 +137,8 @@ extension LogArchiverHost {
       upTo: head, keeping: .window(since: retentionStart, budget: budget), from: found)
     if isFull { return try await startOverIfStuck(run) }
     // The next collection deletes the small files.
-    while case let small = map.joinable(in: run.number, span: settings.window.nanoseconds / 10), !small.isEmpty {
+    let span = settings.window.nanoseconds / 10
+    while case let small = map.joinable(in: run.number, span: span, sizes: layerSizes), !small.isEmpty {
       guard try await join(small, in: run.history) else { return }
       map = map.without(small.map(\.name))
     }
@@ -158,7 +159,8 @@ extension LogArchiverHost {
     guard parts.count == small.count else { return false }
     let joined = LogLayer(
       after: first.after, through: last.through, firstTime: first.firstTime, lastTime: last.lastTime)
-    let bytes = await onThread { WholeLayer.join(parts) }
+    let bytes = await onThread { [compresses] in WholeLayer.join(parts, compresses: compresses) }
+    if compresses { layerSizes[joined.name] = small.reduce(0) { $0 + (layerSizes[$1.name] ?? $1.size) } }
     shown.withLock { $0.bytes += UInt64(size) }
     try await history.write(joined.name, bytes)
     verifier.wrote(joined.name, size: bytes.count)
@@ -175,6 +177,7 @@ extension LogArchiverHost {
   }
   private func willDelete(_ names: Set<String>) {
     verifier.willDelete(names)
+    for name in names { layerSizes[name] = nil }
     // The window in the status shrinks with the next verification.
     if !names.isEmpty { requestVerification() }
   }

@@ -66,6 +66,10 @@ extension LogArchiverHost {
     let (history, number, begin, time) = (current.history, verifications.wanted, SystemClock.now, SystemClock.wallClock)
     // A listing that overlaps with deletions is no basis for the next collection.
     let (baseBefore, wasUpkeepIdle) = (baseUnderWay, inventory == nil)
+    guard try await history.maintainKey() else {
+      throw BackupError(
+        .damaged, "backup \(history.identifier) has lost its data key; restart the cluster to begin a new backup")
+    }
     verifier.beginListing()
     let listed = try await history.listing()
     let (objects, underWay) = (ArchiveMap(listed.sizes), [baseBefore, baseUnderWay].compactMap(\.self))

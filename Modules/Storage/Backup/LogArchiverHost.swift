@@ -1,3 +1,4 @@
+import BorealisMetadataStore
 import BorealisArchive
 import BorealisBackupSink
 import BorealisCore
@@ -20,6 +21,10 @@ package struct ArchiverSettings: Sendable {
   }
   private var initialWindow: Duration
   private let changedWindow = Guarded<Duration?>(nil)
+  /// A format level that the volume has reached since it was opened, which all copies of these settings share.
+  package let raisedFormatLevel = Guarded(FormatLevel.first)
+  /// Whether layers are compressed if the format level allows it.
+  package var compresses = true
   /// Whether the log is archived; inherited pages are copied either way.
   package var isOn = true
   /// The longest that a durable record waits for its layer.
@@ -109,6 +114,8 @@ package actor LogArchiverHost {
   var undeleted: String?
   /// Bytes of the newest base, and of the log since.
   var (baseBytes, logBytes): (UInt64, UInt64) = (0, 0)
+  /// The uncompressed sizes of the compressed layers that this archiver has written.
+  var layerSizes: [String: Int] = [:]
   /// What the names of the parts begin with: of the base that is being written, and of the last complete one.
   var baseUnderWay: String?
   var newestBase: String?
@@ -142,6 +149,12 @@ package actor LogArchiverHost {
     guard settings.isOn else { return }
     _ = volume.takeDurableBatches()
     volume.holdLog(after: volume.vdl)
+  }
+  /// Whether new layers are compressed.
+  var compresses: Bool {
+    let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
+    let level = max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
+    return settings.compresses && Format.layerFoot.allows(2, at: level)
   }
   /// How the backup is; never waits.
   package nonisolated var status: BackupStatus {
@@ -291,6 +304,14 @@ package actor LogArchiverHost {
     if isAfterGap { volume.holdLog(after: start.lsn) }
     var lineage = try await readLineage()
     var history = BackupHistory(lineage.history, in: settings.place)
+    let isUsable = try await retrying("log", isWatched: true) { [history] () async throws(BackupError) in
+      lineage.runs.isEmpty ? true : try await history.maintainKey()
+    }
+    if !isUsable {
+      lineage = VolumeLineage(history: .random(in: 1...UInt64.max))
+      history = BackupHistory(lineage.history, in: settings.place)
+      tell(.newHistory(history.identifier))
+    }
     var wasCardLost = false
     let map = try await retrying("log", isWatched: true) { () async throws(BackupError) in
       // A destination that looks empty but rejects writes is unavailable, and may return with the log to continue.
@@ -383,7 +404,10 @@ package actor LogArchiverHost {
   }
   /// Writes a layer, however long that takes; false where the run was abandoned meanwhile.
   private func store(_ cut: LogArchiver.Cut, in current: Run) async throws(BackupError) -> Bool {
-    let bytes = await onThread { [pageSize = volume.pageSize] in cut.encoded(pageSize: pageSize) }
+    let bytes = await onThread { [pageSize = volume.pageSize, compresses] in
+      cut.encoded(pageSize: pageSize, compresses: compresses)
+    }
+    if compresses { layerSizes[cut.layer.name] = cut.size }
     storingBytes = UInt64(bytes.count)
     defer { storingBytes = 0 }
     try await retrying("log", isWatched: true) { () async throws(BackupError) in

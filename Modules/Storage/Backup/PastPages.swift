@@ -35,7 +35,12 @@ final class PastPages: Sendable {
   let pageSize: Int
   private let layers: Guarded<Layers>
   private let chunks = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 512))
+  /// Decompressed frames, by their position in the object.
+  private let frames = Guarded(ClockCache<Chunk, [UInt8]>(capacity: 128))
   private let baseIndexes = Guarded(ClockCache<String, LayerIndex>(capacity: 256))
+
+  /// Whether some of the log since the base backup is compressed.
+  var isCompressed: Bool { layers.withLock { $0.log.contains { !$0.index.frames.isEmpty } } }
 
   /// Reads the indexes of the log since the base; those of the base are read when they are needed.
   init(_ history: BackupHistory, at position: ArchivePosition) async throws(BackupError) {
@@ -72,10 +77,10 @@ final class PastPages: Sendable {
     try patiently { layers throws(BackupError) in
       var (found, name): ([PageChange], String) = ([], "")
       // Gives whether an image, or a discard, ends the search.
-      func add(_ source: Source, _ entry: LayerIndex.Entry?, upTo: LSN) throws(BackupError) -> Bool {
-        guard let entry else { return false }
+      func add(_ source: Source, _ index: LayerIndex, upTo: LSN) throws(BackupError) -> Bool {
+        guard let entry = index.entry(of: page) else { return false }
         name = source.name
-        let bytes = try self.bytes(entry.range, of: source)
+        let bytes = try contents(entry.range, of: source, index)
         let changes = try history.decoding(name) { () throws(DecodeError) in try entry.changes(in: bytes) }
         for change in changes.reversed() where change.lsn <= upTo {
           found.append(change)
@@ -85,10 +90,10 @@ final class PastPages: Sendable {
       }
       var isWhole = false
       for layer in layers.log where !isWhole {
-        isWhole = try add(layer.source, layer.index.entry(of: page), upTo: layer.upTo)
+        isWhole = try add(layer.source, layer.index, upTo: layer.upTo)
       }
       if !isWhole, let part = part(from: page, layers) {
-        _ = try add(part, try index(of: part).entry(of: page), upTo: .max)
+        _ = try add(part, try index(of: part), upTo: .max)
       }
       return try history.decoding(name) { () throws(DecodeError) in try PageChange.page(from: found, size: pageSize) }
     }
@@ -114,6 +119,20 @@ final class PastPages: Sendable {
     }
     baseIndexes.withLock { $0.insert(index, for: part.name, isReferenced: true) }
     return index
+  }
+  /// Returns a range of a layer's uncompressed changes.
+  private func contents(_ range: Range<Int>, of source: Source, _ index: LayerIndex) throws(BackupError)
+    -> ArraySlice<UInt8>
+  {
+    guard let frame = index.frame(at: range.lowerBound) else { return try bytes(range, of: source) }
+    let (key, start) = (Chunk(name: source.name, number: frame.stored.lowerBound), frame.contents.lowerBound)
+    let wanted = (range.lowerBound - start)..<(range.upperBound - start)
+    if let known = frames.withLock({ $0.find(key) }), known.count == frame.contents.count { return known[wanted] }
+    let stored = try bytes(frame.stored, of: source)
+    let changes = try history.decoding(source.name) { () throws(DecodeError) in try frame.decompress(stored) }
+    // A frame is much larger only if a single page has very many changes.
+    if changes.count <= 4 * Self.chunkBytes { frames.withLock { $0.insert(changes, for: key, isReferenced: false) } }
+    return changes[wanted]
   }
   private func bytes(_ range: Range<Int>, of source: Source) throws(BackupError) -> ArraySlice<UInt8> {
     let size = Self.chunkBytes

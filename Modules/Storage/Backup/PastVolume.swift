@@ -15,6 +15,8 @@ package final class PastVolume: InheritedPages {
 
   var pageSize: Int { own.pageSize }
   var history: BackupHistory { own.history }
+  /// Whether the cluster had reached the format level for compression.
+  var isCompressed: Bool { own.isCompressed }
   /// Whether the volume inherited pages at that position.
   var inherits: Bool { heritage != nil }
 

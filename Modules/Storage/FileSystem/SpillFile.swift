@@ -16,11 +16,13 @@ package final class SpillFile: Sendable {
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
       let count = pread(file.descriptor, buffer.baseAddress, file.pageSize, off_t(offset))
       guard count == file.pageSize else { throw file.error("read", count < 0 ? errno : EIO) }
+      file.cipher?.decrypt(UnsafeMutableRawBufferPointer(rebasing: buffer[..<count]), at: UInt64(offset), stream: 0)
     }
   }
   private let descriptor: Int32
   private let directory: String
   private let pageSize: Int
+  private let cipher = ProcessKeys.temporaryCipher()
   private let places = Guarded((free: [Int](), end: 0))
 
   /// Creates the file on the disk that holds `directory`.
@@ -42,7 +44,9 @@ package final class SpillFile: Sendable {
       return places.end - pageSize
     }
     let page = Page(self, offset: offset)
-    let count = pwrite(descriptor, bytes, pageSize, off_t(offset))
+    var stored = bytes
+    if let cipher { stored.withUnsafeMutableBytes { cipher.encrypt($0, at: UInt64(offset), stream: 0) } }
+    let count = pwrite(descriptor, stored, pageSize, off_t(offset))
     guard count == pageSize else { throw error("write", count < 0 ? errno : ENOSPC) }
     return page
   }

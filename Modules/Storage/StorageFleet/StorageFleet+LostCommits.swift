@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisKeyProvider
 import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageNode
@@ -108,10 +109,19 @@ extension StorageFleet {
       unlink(new)
     }
     var next: [UInt8]? = lost.encoded
+    var (cipher, count): ((any MessageCipher)?, Int) = (nil, 0)
+    func framed(_ bytes: [UInt8]) -> [UInt8] { withUnsafeBytes(of: UInt32(bytes.count).littleEndian, Array.init) + bytes }
+    do throws(KeyProviderError) {
+      if let made = try encryption?.newCipher() {
+        (cipher, next) = (made.cipher, lost.encoded + EncryptedFormat.lostCommitsMagic + framed(made.envelope))
+      }
+    } catch { throw SystemError(.file, new, "\(error)") }
     while let bytes = next {
       guard bytes.isEmpty || fwrite(bytes, numericCast(bytes.count), 1, file) == 1 else { throw failure() }
       switch host.nextLostRecords() {
-      case .success(let following): next = following
+      case .success(let following):
+        next = following.map { records in cipher.map { framed($0.seal(records, context: "\(count)")) } ?? records }
+        count += 1
       case .failure(let error): throw SystemError(.file, "\(lost.node)", "could not read its data: \(error)")
       }
     }

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisKeyProvider
 import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisStorageBackend
@@ -37,6 +38,8 @@ public final class StorageFleet: Sendable {
   /// The limits and intervals of the nodes.
   public let configuration: StorageNodeConfiguration
   let openBackend: OpenBackend
+  /// The keys with which the nodes in this process are encrypted, if they are.
+  let encryption = StorageFleet.openingWith
   private let hosts = Mutex<[StorageNodeHost?]>([])
   private let failures = Mutex<[StorageBackendError?]>([])
   let disks = Mutex<[DiskState]>([])
@@ -86,7 +89,8 @@ public final class StorageFleet: Sendable {
     placements = topology
     self.metadataStore = metadataStore
     self.configuration = configuration
-    (self.network, self.remote, self.openBackend) = (network, remote, openBackend)
+    (self.network, self.remote) = (network, remote)
+    self.openBackend = Self.decrypting(openBackend, with: Self.openingWith)
     transport = InProcessTransport()
     plainAccess = VolumeAccess(
       volume: volume, topology: topology, transport: transport, metadataStore: metadataStore,
@@ -107,7 +111,7 @@ public final class StorageFleet: Sendable {
       try startAll { (i, error) throws(StorageBackendError) in
         // A volume that exists goes on without a node whose disk is gone, or holds what cannot be read. Who has another
         // process in its place must not.
-        guard error.code != .locked, self.exists else { throw error }
+        guard error.code != .locked, !error.isKeyProblem, self.exists else { throw error }
         self.failures.withLock { $0[i] = error }
       }
     } catch {

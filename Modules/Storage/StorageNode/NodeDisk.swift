@@ -25,6 +25,11 @@ public struct NodeDisk: Hashable, Sendable {
     for file in [StorageFile.log, .pages] where try backend.size(of: file).value > 0 { return 0 }
     return nil
   }
+  /// Returns whether `backend` has a journal that can be read.
+  package static func hasJournal(on backend: any StorageBackend) throws(StorageBackendError) -> Bool {
+    let headers = try NodeJournal.headers(backend)
+    return headers.a != nil || headers.b != nil
+  }
 }
 
 extension StorageNode {

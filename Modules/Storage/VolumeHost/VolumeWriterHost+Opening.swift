@@ -33,6 +33,8 @@ extension VolumeWriterHost {
       volume: access.volume, epoch: .zero, pageSize: pageSize, extentPages: options.extentPages,
       groupPages: groupPages, policy: options.policy.name, allocationLimit: options.allocationLimit)
     metadata.isBeingCreated = true
+    // Separate storage machines decide the level themselves, because some may run an earlier release.
+    if !(access.transport is any FormatLevelSource) { metadata.formatLevel = FormatLevel.supported }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
     let epoch: VolumeEpoch
     let first: GroupConfiguration

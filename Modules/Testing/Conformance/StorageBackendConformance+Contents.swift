@@ -65,14 +65,14 @@ private func zerosBeyondTheEnd(_ trial: StorageTrial) throws {
   var generator = DeterministicGenerator(seed: 12)
   let bytes = generator.bytes(700)
   try backend.put(.log, at: 0, bytes)
-  try trial.expect(try backend.size(of: .log).value == 700, "700 bytes were written, the size differs")
+  try trial.expect(try backend.size(of: .log).value == trial.size(700), "700 bytes were written, the size differs")
   try trial.expect(backend, .log, at: 0, is: bytes + [UInt8](repeating: 0, count: 5_000), "read over the end")
   try trial.expectZeros(backend, .log, at: 700, count: 100, "read from the end")
   try trial.expectZeros(backend, .log, at: 1 << 33, count: 4096, "read far beyond the end")
   // A gap, and an offset above 4 GiB.
   let far: UInt64 = 5 << 30
   try backend.put(.log, at: far, bytes)
-  try trial.expect(try backend.size(of: .log).value == far + 700, "size after a gap")
+  try trial.expect(try backend.size(of: .log).value == trial.size(far + 700), "size after a gap")
   try trial.expectZeros(backend, .log, at: 700, count: 70_000, "the gap's begin")
   try trial.expectZeros(backend, .log, at: far - 70_000, count: 70_000, "the gap's end")
   try trial.expect(backend, .log, at: far, is: bytes, "bytes behind the gap")
@@ -107,7 +107,7 @@ private func cutBytesAreZero(_ trial: StorageTrial) throws {
   for (size, extend) in [(100_001, true), (3, true), (50_000, false), (0, true)] {
     try backend.put(.journalA, at: 0, bytes)
     try backend.truncate(.journalA, to: ByteCount(UInt64(size)))
-    try trial.expect(try backend.size(of: .journalA).value == UInt64(size), "size after cutting to \(size)")
+    try trial.expect(try backend.size(of: .journalA).value == trial.size(size), "size after cutting to \(size)")
     if extend {
       try backend.truncate(.journalA, to: ByteCount(200_000))
     } else {
@@ -190,7 +190,7 @@ private func agreesWithModel(_ trial: StorageTrial) throws {
         continue
       }
       let context = "seed \(seed), step \(step), after \(what)"
-      try trial.expect(try backend.size(of: .pages).value == UInt64(model.count), "\(context): size")
+      try trial.expect(try backend.size(of: .pages).value == trial.size(model.count), "\(context): size")
       try trial.expect(backend, .pages, at: 0, is: model + [0, 0, 0, 0], context)
     }
   }

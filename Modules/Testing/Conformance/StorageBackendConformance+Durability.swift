@@ -54,9 +54,9 @@ private func syncedShapesSurvive(_ trial: StorageTrial) throws {
     try trial.expectZeros(backend, .pages, at: 10_000, count: 50_000, "released and synced")
     try trial.expect(backend, .pages, at: 0, is: Array(bytes[..<10_000]), "before the release")
     try trial.expect(backend, .pages, at: 60_000, is: Array(bytes[60_000...]), "behind the release")
-    try trial.expect(try backend.size(of: .journalA).value == 1_234, "a synced truncation came undone")
+    try trial.expect(try backend.size(of: .journalA).value == trial.size(1_234), "a synced truncation came undone")
     try trial.expectZeros(backend, .journalA, at: 1_234, count: 5_000, "cut and synced")
-    try trial.expect(try backend.size(of: .journalB).value == 77_777, "a synced reservation came undone")
+    try trial.expect(try backend.size(of: .journalB).value == trial.size(77_777), "a synced reservation came undone")
   }
 }
 
@@ -100,7 +100,7 @@ private func sectorsAreOldOrNew(_ trial: StorageTrial) throws {
       let bytes = generator.bytes(1 + generator.index(6_000))
       try backend.put(.log, at: UInt64(offset), bytes)
       overwrite(&now, at: offset, bytes)
-      size = max(size, UInt64(offset + bytes.count))
+      size = max(size, trial.size(offset + bytes.count))
       for index in offset / sector...(offset + bytes.count - 1) / sector {
         versions[index].append(Array(now[index * sector..<(index + 1) * sector]))
       }

@@ -94,7 +94,7 @@ private func openingAgain(_ trial: StorageTrial) throws {
   try trial.expect(backend, .log, at: 0, is: Array(synced[..<10_000]) + unsynced, "the log, opened again")
   try trial.expect(backend, .journalB, at: 0, is: [0, 0, 0, 0, 0] + unsynced, "a journal, opened again")
   let sizes = try StorageFile.allCases.map { try backend.size(of: $0).value }
-  try trial.expect(sizes == [30_000, 100_000, 17, 20_005], "sizes, opened again: \(sizes)")
+  try trial.expect(sizes == [30_000, 100_000, 17, 20_005].map { trial.size($0) }, "sizes, opened again: \(sizes)")
 }
 
 private func closedAndLostPower(_ trial: StorageTrial) throws {

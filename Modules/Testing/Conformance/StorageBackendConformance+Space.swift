@@ -22,7 +22,7 @@ private func reservationKeepsContents(_ trial: StorageTrial) throws {
     for size in [UInt64(1), 5_001, 70_003, 3 << 20, 1_000] {
       let before = try backend.size(of: file).value
       try backend.reserve(file, upTo: ByteCount(size))
-      let expected = max(before, size)
+      let expected = max(before, trial.size(size))
       try trial.expect(try backend.size(of: file).value == expected, "\(file): size after reserving \(size)")
       try trial.expect(backend, file, at: 0, is: bytes, "\(file): contents after reserving \(size)")
       try trial.expectZeros(backend, file, at: 5_001, count: Int(expected) - 5_001, "\(file): reserved")

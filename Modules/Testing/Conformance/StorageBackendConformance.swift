@@ -64,6 +64,8 @@ public enum StorageBackendConformance {
 public protocol StorageBackendPlace: AnyObject, Sendable {
   /// What can be done to this place.
   var abilities: [StorageBackendConformance.Ability] { get }
+  /// The number of bytes to a multiple of which the backend rounds sizes up: 1 (the default), 2, 4, 8 or 16.
+  var sizeUnit: UInt64 { get }
   /// Opens the place; empty the first time.
   func open() throws(StorageBackendError) -> any StorageBackend
   /// Ends the open backend as loss of power would and opens the place again; `seed` chooses which unsynced changes are
@@ -78,6 +80,8 @@ public protocol StorageBackendPlace: AnyObject, Sendable {
 }
 
 extension StorageBackendPlace {
+  /// Sizes are exact.
+  public var sizeUnit: UInt64 { 1 }
   /// Not possible unless implemented.
   public func losePower(seed: UInt64) throws -> any StorageBackend { throw StorageTrial.Violation("no losePower") }
   /// Not possible unless implemented.
@@ -96,6 +100,11 @@ struct StorageTrial: Sendable {
   }
   let place: any StorageBackendPlace
 
+  /// Returns the size that the backend reports for a file of `count` bytes.
+  func size(_ count: some BinaryInteger) -> UInt64 {
+    let unit = min(max(place.sizeUnit, 1), 16)
+    return (UInt64(count) + unit - 1) / unit * unit
+  }
   func expect(_ condition: Bool, _ message: @autoclosure () -> String) throws {
     if !condition { throw Violation(message()) }
   }

@@ -1,6 +1,7 @@
 import BorealisComputeEngine
 import BorealisCore
 import BorealisSystem
+import CBorealisSQLite
 import Synchronization
 
 /// What a connection is doing, which its own thread publishes and a sampler reads.
@@ -44,6 +45,25 @@ final class StatementLog: Sendable {
   private let slowNanoseconds = Atomic(UInt64.max)
   private let pending = Mutex(EngineActivity())
 
+  /// Receives each statement that can change the database when it begins.
+  let audit = Guarded<(@Sendable (String) -> Void)?>(nil)
+
+  /// Passes the statements of a connection to `audit`, if that is set; this log must outlive the connection.
+  func trace(_ connection: OpaquePointer?) {
+    guard audit.withLock({ $0 != nil }) else { return }
+    sqlite3_trace_v2(
+      connection, UInt32(SQLITE_TRACE_STMT),
+      { _, context, statement, text in
+        // A trigger is reported with another text than that of its statement.
+        guard let context, case let statement = OpaquePointer(statement), sqlite3_stmt_readonly(statement) == 0,
+          let sql = sqlite3_sql(statement), UnsafeRawPointer(sql) == UnsafeRawPointer(text)
+        else { return 0 }
+        let start = UnsafeRawBufferPointer(start: sql, count: strnlen(sql, 16 << 10))
+        let audit = Unmanaged<StatementLog>.fromOpaque(context).takeUnretainedValue().audit.withLock { $0 }
+        audit?(String(decoding: start, as: UTF8.self))
+        return 0
+      }, Unmanaged.passUnretained(self).toOpaque())
+  }
   func add(_ sql: String, nanoseconds: UInt64, error: String?) {
     let limit = slowNanoseconds.load(ordering: .relaxed)
     guard limit != .max, error != nil || nanoseconds >= limit else { return }

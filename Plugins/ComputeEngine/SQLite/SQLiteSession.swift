@@ -39,7 +39,7 @@ public final class SQLiteSession {
   /// The transaction under way has a statement that writes, so that all databases are seen at their heads.
   private var isWriting = false
   /// Receives the slow and the failed statements; only a session that has a log is visible to Performance Insights.
-  var log: StatementLog?
+  var log: StatementLog? { didSet { log?.trace(handle) } }
 
   /// Opens a database on a volume; the writer makes it where there is none.
   ///

@@ -1,3 +1,4 @@
+import BorealisSystem
 import BorealisVolume
 import CBorealisSQLite
 
@@ -9,6 +10,7 @@ final class TemporaryFile {
   private static let partBytes = 1 << 16
 
   private let file: UnsafeMutablePointer<sqlite3_file>
+  private let cipher = ProcessKeys.temporaryCipher()
 
   init() throws(VolumeError) {
     guard let base = sqlite3_vfs_find(nil) else { throw TemporaryFile.error(SQLITE_ERROR) }
@@ -27,6 +29,16 @@ final class TemporaryFile {
   }
 
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(VolumeError) {
+    guard let cipher else { return try store(bytes, at: offset) }
+    try cipher.write(bytes, at: offset, load: load, store: store)
+  }
+  /// Fills `buffer` with bytes that were written before.
+  func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+    guard let cipher else { return try load(buffer, at: offset) }
+    try cipher.read(into: buffer, at: offset, load: load)
+  }
+
+  private func store(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(VolumeError) {
     guard let start = bytes.baseAddress else { return }
     for done in stride(from: 0, to: bytes.count, by: TemporaryFile.partBytes) {
       let count = Int32(min(TemporaryFile.partBytes, bytes.count - done))
@@ -34,13 +46,14 @@ final class TemporaryFile {
       guard code == SQLITE_OK else { throw TemporaryFile.error(code) }
     }
   }
-  /// Fills `buffer` with bytes that were written before.
-  func read(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
+  private func load(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(VolumeError) {
     guard let start = buffer.baseAddress else { return }
     for done in stride(from: 0, to: buffer.count, by: TemporaryFile.partBytes) {
       let count = Int32(min(TemporaryFile.partBytes, buffer.count - done))
       let code = file.pointee.pMethods.pointee.xRead(file, start + done, count, Int64(offset) + Int64(done))
-      guard code == SQLITE_OK else { throw TemporaryFile.error(code) }
+      // A write reads the cipher block at its end, which may be beyond the end of the file.
+      let isZeroFilled = cipher != nil && code == SQLITE_IOERR | 2 << 8
+      guard code == SQLITE_OK || isZeroFilled else { throw TemporaryFile.error(code) }
     }
   }
 

@@ -71,7 +71,9 @@ final class VFSRegistration: @unchecked Sendable {
     // By it SQLite commits several local files together. It is not on the volume, and after a crash nobody would look
     // for it elsewhere.
     if flags & SQLITE_OPEN_SUPER_JOURNAL != 0 { return SQLITE_CANTOPEN }
-    if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 {
+    // SQLite's own temporary files cannot be encrypted, so sorts and temporary tables then use the journals' kind.
+    let isProtected = (flags & SQLITE_OPEN_MAIN_DB == 0 || name == nil) && ProcessKeys.protectsTemporaryFiles
+    if flags & (SQLITE_OPEN_MAIN_JOURNAL | SQLITE_OPEN_SUBJOURNAL) != 0 || isProtected {
       let database = flags & SQLITE_OPEN_MAIN_JOURNAL != 0 ? name.flatMap { sqlite3_database_file_object($0) } : nil
       JournalFile(scope: FileMethods.handle(database)?.scope, expecting: 4 * owner.pageSize).open(as: file)
       out?.pointee = flags

@@ -25,6 +25,8 @@ final class ScratchSpace: Sendable {
   private let descriptor: Int32
   private let limit: UInt64
   private let refusesGrowth: (@Sendable () -> Bool)?
+  /// Extents are whole cipher blocks, and each belongs to one file whose lock orders its writes.
+  private let cipher = ProcessKeys.temporaryCipher()
   private let state = Mutex(State())
 
   init(_ options: ScratchFiles) throws(MountError) {
@@ -78,14 +80,26 @@ final class ScratchSpace: Sendable {
   }
   /// Makes bytes zeros.
   func clear(_ begin: UInt64, _ count: UInt64) throws(FileSystemError) {
-    if borealis_punch_hole(descriptor, Int(begin), Int(count)) == 0 { return }
-    // Not every file system has holes.
-    let zeros = [UInt8](repeating: 0, count: Int(count))
-    let result = zeros.withUnsafeBytes { raw in Result { () throws(FileSystemError) in try write(raw, at: begin) } }
-    try result.get()
+    guard let cipher else { return try punch(begin..<(begin + count)) }
+    try cipher.clear(begin..<(begin + count), punch: punch, put: write)
+  }
+  func read(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
+    guard let cipher else { return try load(buffer, at: offset) }
+    try cipher.read(into: buffer, at: offset, load: load)
+  }
+  func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
+    guard let cipher else { return try store(bytes, at: offset) }
+    try cipher.write(bytes, at: offset, load: load, store: store)
   }
 
-  func read(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
+  private func punch(_ range: Range<UInt64>) throws(FileSystemError) {
+    if range.isEmpty || borealis_punch_hole(descriptor, Int(range.lowerBound), range.count) == 0 { return }
+    // Not every file system has holes.
+    let zeros = [UInt8](repeating: 0, count: range.count)
+    try zeros.withUnsafeBytes { raw in Result { () throws(FileSystemError) in try store(raw, at: range.lowerBound) } }
+      .get()
+  }
+  private func load(_ buffer: UnsafeMutableRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
     var done = 0
     while done < buffer.count {
       let count = pread(
@@ -100,7 +114,7 @@ final class ScratchSpace: Sendable {
       done += count
     }
   }
-  func write(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
+  private func store(_ bytes: UnsafeRawBufferPointer, at offset: UInt64) throws(FileSystemError) {
     var done = 0
     while done < bytes.count {
       let count = pwrite(

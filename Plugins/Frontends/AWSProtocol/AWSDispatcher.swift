@@ -10,6 +10,7 @@
     private let report: @Sendable (String) -> Void
     /// How long the response to a waiter is delayed at most.
     var waiterTimeout = Duration.seconds(25)
+    package var auditor: (any AWSAuditor)?
 
     /// Creates a dispatcher.
     ///
@@ -46,12 +47,14 @@
     {
       let wire = WireProtocol(request.head.headers)
       var service: AWSService?
+      var (caller, isAuthenticated) = ("from \(request.client)", false)
       do throws(AWSError) {
         guard request.isSameOrigin else {
           throw AWSError("AccessDenied", "Requests from web pages of another origin are not allowed.", status: 403)
         }
         let signature = try SignatureV4(request.head.headers, now: now)
         service = AWSService(rawValue: signature.service)
+        caller = "access key \(signature.accessKey.prefix(128)) \(caller)"
         guard let key = await secret(signature.accessKey) else {
           throw AWSError(
             "InvalidClientTokenId",
@@ -59,9 +62,13 @@
               + "AWS_ACCESS_KEY_ID overrides that file.", status: 403)
         }
         try signature.verify(request, secret: key)
+        isAuthenticated = true
         guard let service else { throw Self.unknown("the service \(InputError.excerpt(signature.service))", wire) }
-        return try await call(request, wire, service, region: signature.region)
-      } catch { return wire.response(error, of: service) }
+        return try await call(request, wire, service, region: signature.region, caller: caller)
+      } catch {
+        if !isAuthenticated { await auditor?.refuse(caller, error: error) }
+        return wire.response(error, of: service)
+      }
     }
 
     /// Calls an operation for a user whom the caller has authenticated; `input` has the form of the Query protocol.
@@ -71,7 +78,7 @@
         throw Self.unknown("the operation \(name)", .query)
       }
       let checked = try Self.input(input, as: shapes.input, for: operation, .query)
-      _ = try await run(operation, AWSRequest(region: region, input: checked), waits: false)
+      _ = try await run(operation, AWSRequest(region: region, input: checked), waits: false, caller: "the console")
     }
 
     private static func input(_ document: AWSValue, as shape: Shape, for operation: AWSOperation, _ wire: WireProtocol)
@@ -84,7 +91,7 @@
       } catch { throw operation.service.refusal(error, wire) }
     }
 
-    private func call(_ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String)
+    private func call(_ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String, caller: String)
       async throws(AWSError) -> HTTPResponse
     {
       let (name, document): (String?, AWSValue)
@@ -93,8 +100,12 @@
         let what = name.map { "the operation \(InputError.excerpt($0))" } ?? "this operation or protocol"
         throw Self.unknown("\(what) of \(service.rawValue)", wire)
       }
-      let input = try Self.input(document, as: shapes.input, for: operation, wire)
-      let output = try await run(operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter)
+      let input: AWSValue
+      do { input = try Self.input(document, as: shapes.input, for: operation, wire) } catch {
+        await auditor?.end(AWSCall(caller: caller, service: service, name: name, region: region, input: [:]), error: error)
+        throw error
+      }
+      let output = try await run(operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
       do {
         let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
         return wire.response(checked, of: name, as: shapes.output, in: service.model)
@@ -103,6 +114,18 @@
       }
     }
 
+    private func run(_ operation: AWSOperation, _ request: AWSRequest, waits: Bool, caller: String) async throws(AWSError) -> AWSValue {
+      let call = AWSCall(caller: caller, service: operation.service, name: operation.name, region: request.region, input: request.input)
+      await auditor?.begin(call)
+      do {
+        let output = try await run(operation, request, waits: waits)
+        await auditor?.end(call, error: nil)
+        return output
+      } catch {
+        await auditor?.end(call, error: error)
+        throw error
+      }
+    }
     private func run(_ operation: AWSOperation, _ request: AWSRequest, waits: Bool) async throws(AWSError) -> AWSValue {
       let deadline = ContinuousClock.now + waiterTimeout
       do {

@@ -16,6 +16,8 @@
     public let waitMilliseconds: UInt64
     /// How a client is refused; if it is nil, the connection is closed.
     package var refusal: Refusal?
+    /// Decides by its IP address whether a client is relayed, and returns the refusal of one that is not.
+    package var admission: (@Sendable (_ address: String) -> Refusal?)?
 
     /// Creates a route, which by default listens on a free port of the loopback address.
     public init(
@@ -32,7 +34,7 @@
     func leading(to endpoint: ClusterEndpoint) -> Route { copy(endpoint, port: port) }
     private func copy(_ endpoint: ClusterEndpoint, port: UInt16) -> Route {
       var route = Route(endpoint, host: host, port: port, waitMilliseconds: waitMilliseconds)
-      route.refusal = refusal
+      (route.refusal, route.admission) = (refusal, admission)
       return route
     }
   }

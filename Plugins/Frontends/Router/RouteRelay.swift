@@ -81,10 +81,13 @@
         // Not before: a connection that is not active yet looks like one that has ended.
         relay.onActive = { relay in
           let wait = Int64(clamping: self.route.waitMilliseconds)
-          self.find(
-            Arrival(
-              client: client, relay: NIOLoopBound(relay, eventLoop: client.eventLoop),
-              deadline: .now() + .milliseconds(wait)))
+          let arrival = Arrival(
+            client: client, relay: NIOLoopBound(relay, eventLoop: client.eventLoop),
+            deadline: .now() + .milliseconds(wait))
+          guard let refusal = self.route.admission?(client.remoteAddress?.ipAddress ?? "") else {
+            return self.find(arrival)
+          }
+          self.refuse(arrival, with: refusal)
         }
         try client.pipeline.syncOperations.addHandler(relay)
       }
@@ -146,7 +149,7 @@
       if route.endpoint.isWaking {
         next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
       }
-      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else { return refuse(arrival) }
+      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else { return refuse(arrival, with: route.refusal) }
       next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
       let later = next
       let ready = arrival.client.eventLoop.makePromise(of: Void.self)
@@ -184,9 +187,9 @@
         return state.emptySince
       }
     }
-    private func refuse(_ arrival: Arrival) {
+    private func refuse(_ arrival: Arrival, with refusal: Route.Refusal?) {
       state.withLock { $0.statistics.refused += 1 }
-      guard let refusal = route.refusal else { return arrival.client.close(promise: nil) }
+      guard let refusal else { return arrival.client.close(promise: nil) }
       Task {
         guard let dialogue = await refusal.dialogue() else { return arrival.client.close(promise: nil) }
         arrival.client.eventLoop.execute { arrival.relay.value.refuse(with: dialogue) }

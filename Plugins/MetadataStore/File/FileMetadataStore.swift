@@ -7,7 +7,7 @@ import BorealisSystem
 ///
 /// The file is replaced atomically and durably under a lock file. It consists of `name value` lines; the last line is
 /// `crc32c`, with the hexadecimal checksum of all preceding bytes.
-public final class FileMetadataStore: MetadataStore {
+public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
   private let directory: String
   private var path: String { directory + "/volume.meta" }
   /// What was read or written last: to write it anew where somebody has deleted it.
@@ -42,7 +42,7 @@ public final class FileMetadataStore: MetadataStore {
     try change(.advance(from: from, atLeast: atLeast)).epoch
   }
 
-  private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+  package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
     try locked { () throws(MetadataStoreError) in
       let new = try change.applied(to: try load(), in: path)
       try replace(new)

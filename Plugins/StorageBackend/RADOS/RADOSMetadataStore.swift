@@ -8,7 +8,7 @@
   ///
   /// Every call blocks for at most `RADOSOptions.answerLimit`, and a successful change is durable. After
   /// `.unavailable`, a change may or may not have been applied.
-  public final class RADOSMetadataStore: MetadataStore {
+  public final class RADOSMetadataStore: MetadataStore, UpgradableMetadataStore {
     private let objects: RADOSObjects
     static let object = "volume.meta"
     /// How often a change is tried that others keep overtaking.
@@ -55,7 +55,7 @@
     }
 
     /// Makes the change, and begins again where somebody else was first.
-    private func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
+    package func change(_ change: MetadataChange) throws(MetadataStoreError) -> VolumeMetadata {
       for _ in 0..<Self.attemptsMax {
         let (bytes, found) = try read()
         let new = try change.applied(to: found, in: place)

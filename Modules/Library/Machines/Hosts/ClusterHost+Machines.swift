@@ -16,6 +16,8 @@ extension ClusterHost {
   /// Has another client of the cluster store follow etcd members that move.
   package func relocate(_ store: any ClusterStore) { link.relocate(store) }
 
+  /// Copies the writer's secrets without waiting for the next regular copy.
+  package func copySecretsNow() async { await driver.copySecretsNow() }
   /// Returns the names of the other hosts that do not respond, or whose copy of the secrets differs from this one's.
   package func hostsWithOtherSecrets() async -> [String] {
     guard let own = await onThread({ [secrets] in secrets?.read() }) else { return [] }
@@ -44,5 +46,15 @@ extension NodeLink {
     else { return false }
     let there = machines.filter { (try? TCPAddress($0.address))?.host == host }
     return there.contains { $0.state == .removed } && !there.contains(where: \.isMember)
+  }
+}
+
+extension ClusterStatus {
+  mutating func addSecurityProblems(of other: ClusterStatus, on host: String) {
+    let problems = [other.security?.keyProblem].compactMap(\.self) + (other.security?.problems ?? [])
+    guard !problems.isEmpty else { return }
+    var merged = security ?? Security()
+    merged.problems = (merged.problems ?? []) + problems.map { "host \(host): \($0)" }
+    security = merged
   }
 }

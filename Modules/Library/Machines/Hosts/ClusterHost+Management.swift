@@ -46,6 +46,7 @@ extension ClusterHost {
       if let problems = theirs.definitionProblems {
         status.definitionProblems = (status.definitionProblems ?? []) + problems.map { "host \(host): \($0)" }
       }
+      status.addSecurityProblems(of: theirs, on: host)
       guard host == appointment?.host else { continue }
       (status.epoch, status.vdl, status.groups, status.backup) = (
         theirs.epoch, theirs.vdl, theirs.groups, theirs.backup

@@ -190,7 +190,7 @@ public final class ClusterHost: Sendable {
     configuration.storage.place = StorageLocation(options.nodes.joined(separator: ",")) {
       storage throws(StorageBackendError) in
       do throws(MachinesError) {
-        let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil)
+        let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil, isOnlyReading: keys == nil && storage.owner?.engine == SQLiteEngine().name)
         options.onStorage(fleet)
         return fleet
       } catch { throw StorageBackendError(error) }
@@ -202,9 +202,9 @@ public final class ClusterHost: Sendable {
   private func begin() async throws(ClusterError) {
     let desk = link.desk
     desk.serve(.sql) { [sql] caller, bytes in await sql.answer(bytes, of: caller) }
-    desk.serve(.host) { [self] (request: HostRequest) in await answer(request) }
+    desk.serve(.host) { [self] (request: HostRequest) in await audited(request) }
     desk.listen(to: .controlReport) { [self] (sender, report: ControlReport) in hear(report, from: sender) }
-    desk.acceptApplications(with: .host(cluster, sql))
+    desk.acceptApplications(with: .host(cluster, sql) { [self] in await auditRefusal(of: $0, from: $1) })
     // Those who run tell of themselves within a moment, and the name must not be one of theirs.
     for _ in 0..<(link.hosts.isEmpty ? 1 : 10) {
       state.withLock { watch.feed(&$0.roll, except: name, now: SystemClock.now) }

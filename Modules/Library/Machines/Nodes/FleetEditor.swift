@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisSystem
 import BorealisTCP
@@ -23,9 +24,11 @@ package final class FleetEditor: Sendable {
   /// How long a step waits for the machines, in milliseconds.
   private static let patience: UInt64 = 30_000
   private let link: NodeLink
+  private let keyProvider: NodeKeys.Resolver
 
   /// Connects, and waits until a majority of the machines have responded.
-  package init(cluster: String, nodes: [String], security: TCPOptions.Security) throws(MachinesError) {
+  package init(cluster: String, nodes: [String], security: TCPOptions.Security, keyProvider: @escaping @Sendable (String) -> (any KeyProvider)? = { FileKey.named($0) }) throws(MachinesError) {
+    self.keyProvider = keyProvider
     link = try NodeLink(cluster: cluster, nodes, security)
     let begin = SystemClock.now
     try retrying { () throws(MachinesError) in
@@ -170,7 +173,8 @@ package final class FleetEditor: Sendable {
     try retrying { () throws(MachinesError) in try store(own.roster) }
   }
   private func emptyDirectory(_ path: String) throws(MachinesError) -> NodeDirectory {
-    let directory = try NodeDirectory(path)
+    let directory = try NodeDirectory(path, keyProvider: keyProvider)
+    _ = try directory.keys.open(roster)
     guard try directory.load() == nil else { throw MachinesError(.directory, "\(path) already contains storage nodes") }
     return directory
   }

@@ -3,7 +3,7 @@ import BorealisTCP
 
 /// The storage nodes behind a link, for the `StorageFleet` that stands for them.
 struct LinkedNodes: RemoteNodes, ProcessReporting {
-  private let link: NodeLink
+  let link: NodeLink
   private(set) var access: VolumeAccess
 
   init(_ link: NodeLink, _ roster: Roster, _ store: any MetadataStore) {

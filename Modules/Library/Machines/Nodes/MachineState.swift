@@ -60,6 +60,9 @@ struct MachineState: Sendable, Codable {
   @Defaulted var hosts: [String] = []
   var process: ProcessReport?
   var alerts: [StorageAlert]?
+  /// The probe of the key that wraps the nodes' data keys, and the failure of its last check.
+  var keyProbe: String?
+  var keyProblem: String?
 }
 
 /// What the process of a machine's storage nodes is asked for.
@@ -76,6 +79,8 @@ enum MachineRequest: Sendable, Codable {
   case run(node: UInt32, isRunning: Bool)
   /// It raises the active format level of its volume. Release 0.2.0 sends an empty reply.
   case raiseFormatLevel(Int, volume: String)
+  /// It checks that it has a key, and changes nothing. Release 0.2.0 sends an empty reply.
+  case checkKey(VolumeKey)
 }
 
 /// Its state afterwards, which is durable.

@@ -1,3 +1,4 @@
+import BorealisEncryption
 import Borealis
 import BorealisSystem
 
@@ -6,12 +7,13 @@ import BorealisSystem
 /// All calls block.
 final class NodeDirectory: Sendable {
   let path: String
+  let keys: NodeKeys
   private let lock: Guarded<Int32?>
   private var file: String { path + "/node.json" }
 
   /// Makes the directory where there is none, and takes it.
-  init(_ path: String) throws(MachinesError) {
-    self.path = path
+  init(_ path: String, keyProvider: @escaping NodeKeys.Resolver = { FileKey.named($0) }) throws(MachinesError) {
+    (self.path, keys) = (path, NodeKeys(keyProvider))
     do throws(SystemError) {
       if !Files.exists(path) {
         try Files.makeDirectory(path, mode: 0o700)
@@ -74,6 +76,7 @@ final class NodeDirectory: Sendable {
   func format(_ membership: Membership) throws(MachinesError) -> Membership {
     guard !membership.isFormatted else { return membership }
     var formatted = membership
+    _ = try keys.open(membership.roster)
     try save(membership)
     // A node must not answer anything while the next start would format it again.
     try start(membership, on: InProcessTransport()).stop()
@@ -93,8 +96,9 @@ final class NodeDirectory: Sendable {
           policy: roster.policy, allocationLimit: 0))
     }
     let formatted = Guarded<Set<NodeID>>([])
+    let keyring = try keys.open(roster)
     do throws(StorageBackendError) {
-      return try StorageFleet(
+      return try StorageFleet.encrypted(with: keyring) { () throws(StorageBackendError) in try StorageFleet(
         volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
         metadataStore: known, configuration: roster.configuration, network: network
       ) { [path] place throws(StorageBackendError) in
@@ -102,7 +106,7 @@ final class NodeDirectory: Sendable {
         return try FileStorageBackend(
           directory: "\(path)/node-\(place.node.value)",
           options: FileStorageOptions(creation: isNew ? .createIfMissing : .mustExist))
-      }
+      } }
     } catch { throw MachinesError(error.code == .locked ? .taken : .directory, error.detail, advice: error.hint) }
   }
 }

@@ -14,7 +14,8 @@ extension NodeLink {
   /// - Parameters:
   ///   - store: keeps the volume's metadata; what it lacks is taken from the machines.
   ///   - mayCreate: whether empty machines are given a volume.
-  func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool) throws(MachinesError) -> StorageFleet {
+  ///   - isOnlyReading: whether the process never runs the writer.
+  func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool, isOnlyReading: Bool = false) throws(MachinesError) -> StorageFleet {
     let roster = try find(storage, store, mayCreate: mayCreate)
     let engine = storage.owner?.engine ?? ""
     guard roster.policy == storage.replication.name, engine.isEmpty || roster.engine.isEmpty || roster.engine == engine
@@ -25,6 +26,7 @@ extension NodeLink {
         advice: "use the same engine and replication policy")
     }
     adopt(roster)
+    try checkKey(of: storage, against: roster, isOnlyReading: isOnlyReading)
     let nodes = LinkedNodes(self, roster, NodeBackedMetadataStore(store, link: self))
     return StorageFleet(nodes, configuration: roster.configuration)
   }
@@ -118,6 +120,7 @@ extension NodeLink {
     let ordered = addresses.sorted { $0.description < $1.description }
     let zones = ordered.map { ($0.description, heard[$0]?.state.zone ?? "") }
     var roster = if let begun { begun } else { try Roster(storage, over: zones) }
+    if begun == nil { roster.keys = try keysOfNewVolume(storage) }
     let proposed = begun == nil ? roster.volume : nil
     for (machine, address) in ordered.enumerated() {
       guard let membership = try ask(address, .assign(roster, machine: machine)).membership,

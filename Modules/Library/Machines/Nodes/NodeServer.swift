@@ -1,3 +1,4 @@
+import BorealisEncryption
 public import Borealis
 public import BorealisTCP
 import BorealisSystem
@@ -31,6 +32,12 @@ public final class NodeServer: Sendable {
     ///
     /// It is called on any thread and must not block.
     public var onEvent: @Sendable (LogLevel, String) -> Void = { _, _ in }
+    /// Returns the provider of the key with a name that an encrypted cluster has specified.
+    ///
+    /// The default knows key files and systemd credentials.
+    public var keyProvider: @Sendable (_ name: String) -> (any KeyProvider)? = { FileKey.named($0) }
+    /// Is called after the server has stopped because its key was revoked.
+    package var onRevoked: @Sendable (KeyProviderError) -> Void = { _ in }
 
     /// Creates server options.
     public init(_ directory: String, listening: String, zone: String, security: TCPOptions.Security = .loopback) {
@@ -70,7 +77,7 @@ public final class NodeServer: Sendable {
       throw MachinesError(.invalidArgument, "'\(options.zone)' is not a valid zone name: it \(problem)")
     }
     self.options = options
-    directory = try NodeDirectory(options.directory)
+    directory = try NodeDirectory(options.directory, keyProvider: options.keyProvider)
     rollbacks = RollbackWatch(directory: options.directory)
     let membership = try directory.load()
     if let zone = membership.map({ $0.roster.machines[$0.machine].zone }), zone != options.zone {
@@ -105,6 +112,7 @@ public final class NodeServer: Sendable {
   /// No acknowledged record is lost. The call blocks.
   public func stop() {
     desk.close()
+    directory.keys.stop()
     turn.withLock { _ in state.withLock { $0.fleet.take() }?.stop() }
     directory.release()
   }
@@ -151,12 +159,21 @@ public final class NodeServer: Sendable {
       fleet.saveLostCommits(in: options.directory) { [options] in options.onEvent(.error, $0.message) }
       fleet.onEvent { [options] in options.onEvent(.warning, "\($0)") }
       dialMembers(of: new)
+      if new.roster.keys != nil { watchKeys() }
       let names = fleet.topology.map(\.node.description).joined(separator: ", ")
       options.onEvent(.info, "running storage nodes \(names) of cluster '\(new.roster.cluster)'")
       for place in fleet.topology {
         if let trouble = trouble(of: place.node, in: fleet) { options.onEvent(.warning, "\(place.node): \(trouble)") }
       }
     }
+  }
+  private func watchKeys() {
+    directory.keys.watch(onEvent: options.onEvent) { [self] error in
+      options.onEvent(.error, "the storage nodes stop, because their key has been denied for ten minutes: \(error)")
+      stop()
+      options.onRevoked(error)
+    }
+    every("machine keys") { [self] in directory.keys.follow(membership?.roster) }
   }
   /// Changes the roster that it keeps; durable on return.
   private func change(_ body: (inout Roster) throws(MachinesError) -> Void) throws(MachinesError) {
@@ -167,7 +184,7 @@ public final class NodeServer: Sendable {
       try body(&new.roster)
       guard new != membership || directory.hasLostFile else { return }
       // A machine that has missed the raising of the level must not leave a file that release 0.2.0 would misread.
-      if new.roster.hasChanged { new.format = max(new.format, Roster.changeLevel) }
+      if new.roster.needsChangeLevel { new.format = max(new.format, Roster.changeLevel) }
       try directory.save(new)
       state.withLock { [new] in $0.membership = new }
       desk.transport.raiseFormatLevel(to: new.format)
@@ -232,14 +249,18 @@ public final class NodeServer: Sendable {
     do throws(MachinesError) {
       switch request {
       case .assign(let roster, let machine):
-        let new = Membership(roster: roster, machine: machine, generation: 0)
+        let level = roster.needsChangeLevel ? Roster.changeLevel : FormatLevel.first
+        let new = Membership(format: level, roster: roster, machine: machine, generation: 0)
         guard new.isSound, roster.metadata == nil, roster.machines[machine].zone == options.zone else {
           throw MachinesError(
             .invalidArgument, "\(address) cannot accept the assigned nodes: the zone or the layout does not match")
         }
         try become(new)
       case .listGroups: groups = state.withLock { $0.fleet }.flatMap(Self.groups)
-      case .learn(let other): try change { $0.merge(other) }
+      case .learn(let other):
+        try change { $0.merge(other) }
+        directory.keys.follow(membership?.roster)
+      case .checkKey(let key): try directory.keys.check(key)
       case .grant(let volume, let machine, let generation):
         try change { roster throws(MachinesError) in try roster.grant(generation, to: machine, of: volume) }
       case .run(let number, let isRunning): try run(NodeID(number), isRunning)
@@ -277,6 +298,7 @@ public final class NodeServer: Sendable {
     var report = MachineState(zone: options.zone, membership: membership, hasWriter: hasWriter, hosts: hosts)
     report.process = desk.processReport
     guard let fleet else { return report }
+    (report.keyProbe, report.keyProblem) = directory.keys.report
     let alerts = fleet.alerts + rollbacks.alerts
     report.alerts = alerts.isEmpty ? nil : alerts
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)

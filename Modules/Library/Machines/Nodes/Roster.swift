@@ -68,6 +68,8 @@ struct Roster: Hashable, Sendable, Codable {
   /// The text of the volume's metadata as it was created; nil until then.
   var metadata: String?
   var etcd: Etcd?
+  /// The keys of an encrypted volume in the order of their rotations; nil if it is not encrypted.
+  var keys: [VolumeKey]?
 
   var volumeID: VolumeID { VolumeID(UInt64(volume, radix: 16) ?? 0) }
   private var founders: ArraySlice<Machine> { machines.prefix { $0.claim == nil } }
@@ -77,6 +79,8 @@ struct Roster: Hashable, Sendable, Codable {
   /// The number of members that must approve a new machine or a new generation.
   var majority: Int { members.count / 2 + 1 }
   /// Whether it has anything that release 0.2.0 does not know.
+  var needsChangeLevel: Bool { hasChanged || keys != nil }
+  /// Whether a machine or an etcd member was added, drained or removed.
   var hasChanged: Bool { etcd != nil || machines.contains { $0.claim != nil || $0.revision != nil } }
   /// Whether numbers can be made of it.
   var isSound: Bool {
@@ -128,6 +132,7 @@ struct Roster: Hashable, Sendable, Codable {
   mutating func merge(_ other: Roster) {
     guard other.volume == volume, other.founders.count == founders.count, other.isSound else { return }
     metadata = metadata ?? other.metadata
+    merge(keys: other.keys)
     if let theirs = other.etcd,
       (theirs.revision, "\(theirs.endpoints)") > (etcd?.revision ?? 0, "\(etcd?.endpoints ?? [])")
     {

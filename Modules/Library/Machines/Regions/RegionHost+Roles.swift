@@ -132,7 +132,12 @@ extension RegionHost {
     case .carryOut(let request):
       // A caller that goes away must not end a change halfway.
       return await Task { [self] in
-        do throws(ManagementError) { return .managed(try await carryOut(request)) } catch { return .failed(error) }
+        do throws(ManagementError) {
+          return .managed(
+            try await audit.withLock { $0 }.run(.request(.global(request))) { () async throws(ManagementError) in
+              try await carryOut(request)
+            })
+        } catch { return .failed(error) }
       }.value
     }
   }

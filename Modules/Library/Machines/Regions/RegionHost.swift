@@ -79,6 +79,8 @@ public final class RegionHost: Sendable {
   let secrets: SecretReplica?
   /// Answers the peers that send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
+  /// Records the requests of other Regions.
+  package let audit = Guarded(ManagementAudit())
   let state: Guarded<State>
   let driver: RoleDriver
   /// Has the next report go out at once.
@@ -90,9 +92,10 @@ public final class RegionHost: Sendable {
     (self.cluster, self.driver, self.options, self.desk, self.gate) = (cluster, driver, options, desk, gate)
     let engine = cluster.configuration.engine ?? SQLiteEngine()
     secrets = SecretReplica(of: cluster)
-    let report = RegionReport(
+    var report = RegionReport(
       name: options.name, address: desk.transport.address?.description ?? "", cluster: cluster.identifier,
       engine: engine.name, pageSize: cluster.configuration.storage.nodes.pageSize)
+    report.isEncrypted = cluster.configuration.encryption?.keyName == nil ? nil : true
     state = Guarded(State(report: report, isHolder: !hasOtherHosts))
     sql = SQLService(cluster)
     watch = RegionWatch(desk) { [sql] sender, report, isNews in

@@ -22,6 +22,8 @@ struct RegionReport: Sendable, Codable {
   let engine: String
   let pageSize: Int
   var extentPages: [Int]?
+  /// Whether the Region is encrypted at rest; nil for no.
+  var isEncrypted: Bool?
   /// Counted up, since reports may overtake each other.
   var number: UInt64 = 0
   /// What its volume says; nil until it has joined.

@@ -176,6 +176,9 @@ extension RoleDriver {
       return
         "\(other.name) uses \(other.engine) with pages of \(other.pageSize) bytes; use the same settings in this Region"
     }
+    guard other.isEncrypted != true || own.isEncrypted == true else {
+      return "\(other.name) is encrypted, so this Region needs a key too; create it in a new directory with --key"
+    }
     if let pages = other.extentPages, pages != view.extentPages, let first = pages.first, let full = pages.last {
       return
         "\(other.name) has firstExtentPages \(first) and extentPages \(full); recreate this Region with the same values"
@@ -199,7 +202,7 @@ extension RoleDriver {
     for other in [own] + asking where asking.count(where: { $0.name == other.name }) <= 1 {
       if let i = members.firstIndex(where: { $0.name == other.name }) {
         members[i].address = other.address
-      } else if members.count < GlobalRecord.membersMax {
+      } else if members.count < GlobalRecord.membersMax, own.isEncrypted != true || other.isEncrypted == true {
         members.append(GlobalRecord.Member(name: other.name, address: other.address))
       }
     }

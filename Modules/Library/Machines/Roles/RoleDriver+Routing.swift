@@ -159,6 +159,10 @@ extension RoleDriver {
     }
     return routing.copied?.source == source
   }
+  func copySecretsNow() {
+    routing.copied?.until = .zero
+    wake()
+  }
   /// Copies the secrets of another host or Region, and returns false if it does not reply or has none.
   private func fetchSecrets(from peer: PeerID, _ desk: RPCEndpoint, _ topic: RPCMessage.Topic, writer: EngineAddress?)
     async -> Bool

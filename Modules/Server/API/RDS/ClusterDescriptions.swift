@@ -41,7 +41,8 @@
         ]
       }
       if let secret = catalog.masterSecret(of: cluster) {
-        value["MasterUserSecret"] = ["SecretArn": .string(secret), "SecretStatus": "active"]
+        let isRotating = catalog.managedSecret(of: cluster)?.version(labeled: Secret.pending) != nil
+        value["MasterUserSecret"] = ["SecretArn": .string(secret), "SecretStatus": isRotating ? "rotating" : "active"]
       }
       for member in ["AssociatedRoles", "ReadReplicaIdentifiers", "DomainMemberships"] { value[member] = [] }
       addStoredMembers(stored, to: &value)
@@ -100,7 +101,9 @@
       members["BackupRetentionPeriod"] = AWSValue(cluster.backupRetentionDays)
       members["VpcSecurityGroups"] = .list(groups.map { ["VpcSecurityGroupId": $0, "Status": "active"] })
       members["AllocatedStorage"] = 1
-      for name in ["StorageEncrypted", "IAMDatabaseAuthenticationEnabled"] { members[name] = false }
+      members["StorageEncrypted"] = .bool(cluster.keyName != nil)
+      members["KmsKeyId"] = cluster.keyName == nil ? nil : cluster.keyARN
+      members["IAMDatabaseAuthenticationEnabled"] = .bool(cluster.acceptsIAMTokens == true)
       members["CopyTagsToSnapshot"] = false
       value = .object(members)
     }

@@ -32,6 +32,7 @@
       var stored = try StoredSettings(request, context: context)
       if let isEnabled = request["EnableHttpEndpoint"].bool { stored.values["HttpEndpointEnabled"] = .bool(isEnabled) }
       if request["StorageType"] != .null { stored.values["StorageType"] = AWSValue(request.given("StorageType")) }
+      if let key = request.given("KmsKeyId") { stored.values["KmsKeyId"] = .string(String(key.prefix(2048))) }
       settings = ClusterSettings(
         engineVersion: request.given("EngineVersion"), port: request["Port"].int,
         parameterGroup: request.given("DBClusterParameterGroupName"),
@@ -40,12 +41,15 @@
         isIOOptimized: request["StorageType"].string.map { $0 == "aurora-iopt1" },
         serverless: try Self.range(request["ServerlessV2ScalingConfiguration"], current: current?.serverless),
         hasDeletionProtection: request["DeletionProtection"].bool, tags: current == nil ? try request.tags() : nil)
+      (settings.keyName, settings.securityGroups) = (try context.keyName(in: request), request["VpcSecurityGroupIds"].strings)
+      settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged
       let password = try Self.password(request, wasManaged: wasManaged, isManaged: isManaged)
       self.password = password
+      if wasManaged, isManaged { settings.passwordOverlapSeconds = APIContext.passwordOverlap }
       settings.edit = { [stored] catalog, cluster in
-        try catalog.update(cluster: cluster.id) { try stored.write(to: &$0.annotations, in: cluster) }
+        catalog.update(cluster: cluster.id) { stored.write(to: &$0.annotations) }
         guard let password else { return }
         if isManaged {
           catalog.putMasterSecret(of: cluster, password: password)
@@ -72,8 +76,7 @@
             + "to false.")
       }
       guard rotates || !wasManaged else { return nil }
-      let alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-      return String((0..<28).compactMap { _ in alphabet.randomElement() })
+      return APIContext.randomPassword()
     }
 
     private static func range(_ value: AWSValue, current: ClusterRecord.ServerlessRange?) throws

@@ -63,10 +63,14 @@
       let global = request.given("GlobalClusterIdentifier").map {
         Self.resource($0, type: "global-cluster", region: "").name
       }
+      var settings = input.settings
+      if service.catalog.globalClusters.first(where: { $0.identifier == global })?.annotations[attribute: "StorageEncrypted"] == true {
+        settings.keyName = settings.keyName ?? LifecycleService.Options.defaultKey
+      }
       return try await service.createCluster(
         request.requiredText("DBClusterIdentifier"), in: request.region, engine: request.requiredText("Engine"),
         masterUsername: request.given("MasterUsername"), password: input.password,
-        databaseName: request.given("DatabaseName"), globalCluster: global, settings: input.settings)
+        databaseName: request.given("DatabaseName"), globalCluster: global, settings: settings)
     }
 
     private func deleteCluster(_ request: AWSRequest) async throws -> ClusterRecord {

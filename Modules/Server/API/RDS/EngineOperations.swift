@@ -83,9 +83,9 @@
             "DBInstanceClass": .string(option.instanceClass), "StorageType": .string(option.storage),
             "AvailabilityZones": zones, "Vpc": true, "MultiAZCapable": false, "ReadReplicaCapable": false,
             "SupportsClusters": true, "SupportsGlobalDatabases": true, "SupportedEngineModes": ["provisioned"],
-            "SupportedNetworkTypes": ["IPV4"], "SupportsStorageEncryption": false, "SupportsIops": false,
+            "SupportedNetworkTypes": ["IPV4"], "SupportsStorageEncryption": true, "SupportsIops": false,
             "SupportsEnhancedMonitoring": true, "SupportsPerformanceInsights": true,
-            "SupportsIAMDatabaseAuthentication": false, "SupportsKerberosAuthentication": false,
+            "SupportsIAMDatabaseAuthentication": true, "SupportsKerberosAuthentication": false,
           ]
         })
     }

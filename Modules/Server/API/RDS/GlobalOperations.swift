@@ -18,7 +18,7 @@
       }
       let creation = [
         "SourceDBClusterIdentifier", "Engine", "EngineVersion", "EngineLifecycleSupport", "DeletionProtection",
-        "DatabaseName", "Tags",
+        "DatabaseName", "Tags", "StorageEncrypted",
       ]
       let changes = ["NewGlobalClusterIdentifier", "DeletionProtection", "EngineVersion", "AllowMajorVersionUpgrade"]
       return [
@@ -44,6 +44,7 @@
     private func createGlobalCluster(_ request: AWSRequest) async throws -> GlobalClusterRecord {
       var annotations = Annotations(tags: try request.tags())
       annotations[attribute: "EngineLifecycleSupport"] = request["EngineLifecycleSupport"]
+      if try keyName(in: request) != nil { annotations[attribute: "StorageEncrypted"] = true }
       let isProtected = request["DeletionProtection"] == true
       if request["SourceDBClusterIdentifier"] == .null, let engine = request["Engine"].string {
         return try await service.createGlobalCluster(
@@ -101,12 +102,13 @@
           "GlobalWriteForwardingStatus": index == 0 ? .null : "disabled",
         ]
       }
+      let primary = global.members.first.flatMap(catalog.cluster(id:))
       var description: AWSValue = [
         "GlobalClusterIdentifier": .string(global.identifier), "GlobalClusterResourceId": .string(global.id),
         "GlobalClusterArn": .string(Self.arn("global-cluster", global.identifier, region: "")), "Status": "available",
         "Engine": .string(InstalledEngine.rdsName(of: global.engine)), "EngineVersion": .string(global.engineVersion),
         "EngineLifecycleSupport": global.annotations[attribute: "EngineLifecycleSupport"],
-        "DatabaseName": AWSValue(global.databaseName), "StorageEncrypted": false,
+        "DatabaseName": AWSValue(global.databaseName), "StorageEncrypted": .bool(primary.map { $0.keyName != nil } ?? (global.annotations[attribute: "StorageEncrypted"] == true)),
         "DeletionProtection": .bool(global.hasDeletionProtection), "GlobalClusterMembers": .list(members),
         "TagList": global.annotations.tagList,
       ]

@@ -62,7 +62,8 @@
 
     private func instanceSettings(_ request: AWSRequest, in cluster: ClusterRecord) throws -> InstanceSettings {
       var annotations = Annotations()
-      try StoredSettings(request, context: self).write(to: &annotations, in: cluster)
+      try StoredSettings(request, context: self).write(to: &annotations)
+      try checkSecurity(of: cluster, agreesWith: request)
       try cluster.checkAgrees(with: request, in: ["Engine", "EngineVersion", "DBSubnetGroupName"])
       var settings = InstanceSettings(
         promotionTier: request["PromotionTier"].int, parameterGroup: request.given("DBParameterGroupName"))

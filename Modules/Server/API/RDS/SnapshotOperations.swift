@@ -52,8 +52,8 @@
     }
 
     private func copySnapshot(_ request: AWSRequest) async throws -> AWSValue {
-      _ = try StoredSettings(request, context: self)
       let original = try namedSnapshot(request, "SourceDBClusterSnapshotIdentifier")
+      try checkSecurity(of: original.source, agreesWith: request)
       var annotations = Annotations(tags: request["CopyTags"] == true ? original.annotations.tags : [:])
       try annotations.add(tags: request.tags())
       annotations[attribute: "SourceDBClusterSnapshotArn"] = .string(original.rdsARN("cluster-snapshot"))
@@ -160,7 +160,7 @@
       value["ClusterCreateTime"] = AWSValue(nanoseconds: snapshot.source.created)
       value["AvailabilityZones"] = AWSValue(["a", "b", "c"].map { snapshot.region + $0 })
       value["EngineMode"] = "provisioned"
-      value["StorageEncrypted"] = false
+      value["StorageEncrypted"] = .bool(snapshot.source.keyName != nil)
       return value
     }
 
@@ -169,7 +169,7 @@
       value["DBSnapshotIdentifier"] = .string(snapshot.identifier)
       value["DBSnapshotArn"] = .string(snapshot.rdsARN("snapshot"))
       for name in ["DBInstanceIdentifier", "DbiResourceId"] { value[name] = snapshot.annotations[attribute: name] }
-      value["Encrypted"] = false
+      value["Encrypted"] = .bool(snapshot.source.keyName != nil)
       return value
     }
   }
@@ -185,7 +185,7 @@
         "SnapshotCreateTime": AWSValue(nanoseconds: created), "PercentProgress": status == .creating ? 0 : 100,
         "Engine": .string(InstalledEngine.rdsName(of: source.engine)), "EngineVersion": .string(source.engineVersion),
         "MasterUsername": .string(source.masterUsername), "Port": AWSValue(Int(source.port)), "AllocatedStorage": 1,
-        "IAMDatabaseAuthenticationEnabled": false,
+        "IAMDatabaseAuthenticationEnabled": .bool(source.acceptsIAMTokens == true), "KmsKeyId": source.keyARN,
       ]
     }
   }

@@ -14,11 +14,6 @@
     static let monitoringMembers = [
       "MonitoringInterval", "MonitoringRoleArn", "EnablePerformanceInsights", "PerformanceInsightsRetentionPeriod",
     ]
-    /// The members that would enable a feature that does not exist, with the name of the feature.
-    private static let missingFeatures: KeyValuePairs = [
-      "StorageEncrypted": "Storage encryption", "KmsKeyId": "Storage encryption",
-      "EnableIAMDatabaseAuthentication": "IAM database authentication", "EnableCloudwatchLogsExports": "Log export",
-    ]
     private static let choices: KeyValuePairs = [
       "NetworkType": ["IPV4", "DUAL"], "DatabaseInsightsMode": ["standard"], "EngineMode": ["provisioned"],
       "StorageType": ["aurora", "aurora-iopt1"],
@@ -44,25 +39,12 @@
       }
     }
 
-    /// Writes the values, unless they promise a protection that the cluster's network does not give.
-    func write(to annotations: inout Annotations, in cluster: ClusterRecord) throws {
-      let hasGroups = values["VpcSecurityGroupIds"]?.list?.isEmpty == false
-      guard cluster.isOnLoopback || (!hasGroups && values["PubliclyAccessible"] != false) else {
-        throw AWSError.rdsCombination(
-          "Other machines can reach this cluster's addresses, and the service has no firewall, so security groups "
-            + "and PubliclyAccessible=false would have no effect. Omit the groups, set PubliclyAccessible to true, "
-            + "and protect the network yourself.")
-      }
-      for (name, value) in values { annotations[attribute: name] = value }
-    }
+    func write(to annotations: inout Annotations) { for (name, value) in values { annotations[attribute: name] = value } }
 
     private static func refuseMissingFeatures(_ request: AWSRequest) throws {
-      let disabled: [AWSValue] = [.null, false, 0, "", []]
-      for (member, feature) in missingFeatures where !disabled.contains(request[member]) {
-        throw AWSError.rdsCombination("\(feature) is not supported. Omit \(member).")
-      }
-      guard disabled.contains(request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"]) else {
-        throw AWSError.rdsCombination("Log export is not supported. Omit EnableLogTypes.")
+      let exports = [request["EnableCloudwatchLogsExports"], request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"]]
+      guard exports.allSatisfy({ $0.list?.isEmpty != false }) else {
+        throw AWSError.rdsCombination("Log export is not supported. Omit EnableCloudwatchLogsExports and EnableLogTypes.")
       }
     }
 
@@ -113,10 +95,5 @@
       }
       return letter
     }
-  }
-
-  extension ClusterRecord {
-    /// Whether only programs on this machine can reach the cluster.
-    var isOnLoopback: Bool { writerAddress.hasPrefix("127.") }
   }
 #endif

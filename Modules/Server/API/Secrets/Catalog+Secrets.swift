@@ -18,12 +18,12 @@
     }
 
     func secrets(in region: String) -> [Secret] {
-      secretDocuments.filter { $0.key.hasPrefix("\(region):") }.values.compactMap(Self.decode(secret:))
+      secretDocuments.filter { $0.key.hasPrefix("\(region):") }.values.compactMap(Self.decode(secret:)).map(settled)
     }
 
     /// Returns the secret with a name, an ARN, or an ARN without its random suffix.
     func secret(_ id: String, in region: String) -> Secret? {
-      func named(_ name: Substring) -> Secret? { secretDocuments["\(region):\(name)"].flatMap(Self.decode(secret:)) }
+      func named(_ name: Substring) -> Secret? { secretDocuments["\(region):\(name)"].flatMap(Self.decode(secret:)).map(settled) }
       let prefix = "arn:aws:secretsmanager:\(region):\(APIContext.account):secret:"
       guard id.hasPrefix(prefix) else { return named(id[...]) }
       let name = id.dropFirst(prefix.count)
@@ -51,7 +51,7 @@
     }
     mutating func remove(_ secret: Secret) { secretDocuments["\(secret.region):\(secret.name)"] = nil }
 
-    private mutating func store(_ secret: Secret) {
+    mutating func store(_ secret: Secret) {
       var secret = secret
       secret.changed = SystemClock.wallClock
       guard let data = try? JSONEncoder().encode(secret) else { preconditionFailure("a secret can always be encoded") }
@@ -61,8 +61,35 @@
     // MARK: Master secrets
 
     private static func masterSecretName(of cluster: ClusterRecord) -> String { "rds!cluster-\(cluster.id)" }
-    private func managedSecret(of cluster: ClusterRecord) -> Secret? {
+    func managedSecret(of cluster: ClusterRecord) -> Secret? {
       secret(Self.masterSecretName(of: cluster), in: cluster.region)
+    }
+
+    /// Returns the cluster whose master password a secret holds.
+    func owner(of secret: Secret) -> ClusterRecord? { clusters.first { Self.masterSecretName(of: $0) == secret.name } }
+    /// Returns whether the master secret has a schedule, without decoding it.
+    func hasRotationSchedule(_ cluster: ClusterRecord) -> Bool {
+      secretDocuments["\(cluster.region):\(Self.masterSecretName(of: cluster))"]?.contains("\"schedule\":") == true
+    }
+    /// Returns a secret in which the pending version has become current if the database has its password.
+    ///
+    /// A client therefore never reads a password that does not work yet.
+    private func settled(_ stored: Secret) -> Secret {
+      guard stored.isManaged, let pending = stored.version(labeled: Secret.pending),
+        owner(of: stored)?.pendingPassword != pending.password
+      else { return stored }
+      var secret = stored
+      try? secret.move(Secret.current, to: pending.id)
+      try? secret.move(Secret.pending, to: nil)
+      return secret
+    }
+    /// Has the database get the current password, which a backtrack may have undone.
+    mutating func reapplyMasterSecret(of cluster: ClusterRecord, after backtrack: String?) {
+      guard var secret = managedSecret(of: cluster), let password = secret.version(labeled: Secret.current)?.password
+      else { return }
+      secret.lastBacktrack = backtrack
+      store(secret)
+      if backtrack != nil { reapply(password: password, toCluster: cluster.id) }
     }
 
     /// Returns the ARN of the secret that holds a cluster's master password, if the service manages that password.
@@ -70,15 +97,17 @@
 
     /// Creates the master secret of a cluster or adds a version to it, and returns its ARN.
     @discardableResult
-    mutating func putMasterSecret(of cluster: ClusterRecord, password: String) -> String {
+    mutating func putMasterSecret(of cluster: ClusterRecord, password: String, versionID: String? = nil) -> String {
       var secret =
         managedSecret(of: cluster) ?? Secret(region: cluster.region, name: Self.masterSecretName(of: cluster))
       let owner = APIContext.arn("cluster", cluster.identifier, region: cluster.region)
       secret.description = "The secret associated with the primary RDS DB cluster: \(owner)"
       secret.tags = ["aws:rds:primaryDBClusterArn": owner, "aws:secretsmanager:owningService": "rds"]
       let value = JSONText.object([("username", .string(cluster.masterUsername)), ("password", .string(password))])
-      // This cannot fail, because the version's ID is new and the secret has only the two standard labels.
-      try? secret.add(Secret.Version(string: value))
+      // This cannot fail, because the version's ID is new and the secret has only the standard labels.
+      var version = Secret.Version(string: value)
+      version.id = versionID ?? version.id
+      try? secret.add(version, stages: [secret.versions.isEmpty ? Secret.current : Secret.pending])
       store(secret)
       return secret.arn
     }

@@ -12,9 +12,14 @@
       var string: String?
       var binary: Data?
       var stages: [String] = []
+
+      /// The password in a version of a master secret.
+      var password: String? {
+        string.flatMap { try? JSONDecoder().decode([String: String].self, from: Data($0.utf8)) }?["password"]
+      }
     }
 
-    static let (current, previous) = ("AWSCURRENT", "AWSPREVIOUS")
+    static let (current, previous, pending) = ("AWSCURRENT", "AWSPREVIOUS", "AWSPENDING")
     private static let (maximumStages, maximumUnlabeledVersions) = (20, 10)
 
     let region: String
@@ -30,6 +35,10 @@
     var deleted: UInt64?
     /// The end of the recovery window of a deleted secret.
     var expires: UInt64?
+    /// The rotation schedule of a master secret.
+    var schedule: Schedule?
+    /// The last backtrack of the cluster after which the current password was set again.
+    var lastBacktrack: String?
 
     init(region: String, name: String) {
       let suffix = String(

@@ -88,10 +88,18 @@ struct SourceOptions: ParsableArguments {
       "The cluster name or backup identifier to use if the destination contains several backups.", valueName: "name"))
   var backup: String?
   @OptionGroup var moved: MovedSourceOptions
+  @OptionGroup var keys: SourceKeyOptions
+
+  /// Also tries the key of a copy on its source, so that one option suffices if both have the same.
+  func trying(_ key: String?) -> SourceOptions {
+    var options = self
+    if let key, key != "none" { options.keys.sourceKey.insert(key, at: 0) }
+    return options
+  }
 
   /// Opens the backup, after a running cluster has archived what `point` needs.
   func open(for point: PointInTime? = nil) throws -> BackupSource {
-    try BackupSource(source, named: backup, for: point, sources: try moved.destinations()) { tell($0) }
+    try BackupSource(source, named: backup, for: point, sources: try moved.destinations(), keys: try keys.names()) { tell($0) }
   }
 }
 

@@ -1,3 +1,4 @@
+import BorealisEncryption
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
@@ -27,7 +28,7 @@ struct BackupsCommand: ParsableCommand {
 
     func run() throws {
       let moved = try source.moved.destinations()
-      for opened in try BackupSource.all(source.source, named: source.backup, sources: moved, onNote: { tell($0) }) {
+      for opened in try BackupSource.all(source.source, named: source.backup, sources: moved, keys: try source.keys.names(), onNote: { tell($0) }) {
         let summary = try opened.summary()
         if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
       }
@@ -202,9 +203,15 @@ struct SnapshotCommand: ParsableCommand {
     @Argument(help: "The name of the snapshot.") var name: String
     @Option(help: ArgumentHelp("The destination: a directory or s3://bucket/prefix.", valueName: "destination")) var to:
       String
+    @Option(help: KeyName.helpForCopies) var key: String?
 
     func run() throws {
-      let (target, opened, name) = (try BackupDestination(written: to), try source.open(), name)
+      let (plain, opened, name) = (try BackupDestination(written: to), try source.trying(key).open(), name)
+      let key = try KeyName.ofCopy(key, of: opened)
+      if let key { try KeyName.check(key, isOutside: [plain.address]) }
+      let keyring = try key.map { try KeyName.keyring($0, others: []) }
+      try keyring?.prepare()
+      let target = plain.using(keyring)
       let progress = ByteProgress("copied")
       let copy = try wait {
         let copy = try await opened.history.copySnapshot(name, to: target, sources: opened.places.places) {
@@ -214,7 +221,7 @@ struct SnapshotCommand: ParsableCommand {
         return copy
       }
       progress.end()
-      print("snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)")
+      print("snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)" + (key.map { ", encrypted with \($0)" } ?? ""))
     }
   }
   /// `borealis snapshot delete`.

@@ -75,6 +75,7 @@ struct NewClusterOptions: ParsableArguments {
       "A comma-separated list of unreplicated Ceph pools, one for each zone. Requires --storage.", valueName: "pools"))
   var zonePools: String?
   @OptionGroup var machines: NodesOptions
+  @Option(help: KeyName.helpForCopies) var key: String?
 
   /// The equivalent options of `borealis up`, which have the same rules.
   private func asFirstStart() throws -> FirstStartOptions {

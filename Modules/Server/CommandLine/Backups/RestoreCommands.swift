@@ -66,8 +66,10 @@ struct RestoreCommand: ParsableCommand {
   }
 
   func run() throws {
+    var source = source.trying(options.key)
+    // The keys of the backup also open the files of its storage nodes.
+    if !target.lostCommits.isEmpty { _ = try BackupSource.destination(source.source, keys: source.keys.names()) }
     let lost = try target.lostCommits.isEmpty ? nil : LostCommitFiles(target.lostCommits)
-    var source = source
     if let lost, source.backup == nil { source.backup = try source.open().earlierBackup(for: lost) }
     var new = try NewCluster(in: directory, from: source, at: lost.map { "lsn:\($0.after.value)" } ?? target.to)
     new.lost = lost
@@ -139,7 +141,7 @@ struct CloneCommand: ParsableCommand {
   }
 
   func run() throws {
-    try NewCluster(in: directory, from: source, at: target.at).create(
+    try NewCluster(in: directory, from: source.trying(options.key), at: target.at).create(
       nil, options, backup, isCopied: target.independent)
   }
 }
@@ -171,7 +173,7 @@ private struct NewCluster {
     let name = options.name ?? card.cluster
     var file = derived ?? ClusterFile(identifier: name, readers: 1, size: InstanceClass.localSmall.name)
     if derived == nil, let definition { file.adoptServerSettings(of: definition) }
-    file.engine = card.engine
+    (file.engine, file.key) = (card.engine, try KeyName.ofCopy(options.key, of: source))
     file = try backup.applied(to: file, in: directory)
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)
     if isReplacement { try source.checkOriginalIsStopped(before: file) }

@@ -97,7 +97,7 @@ struct FirstStartOptions: ParsableArguments {
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")
     file.spares = spares ?? 0
     (file.nodes, file.bundle, file.insecure) = (known?.nodes, known?.bundle, known?.insecure)
-    file.region = known?.region
+    (file.region, file.key) = (known?.region, known?.key)
     file.engine = kind.name
     file.isBegun = true
     if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }

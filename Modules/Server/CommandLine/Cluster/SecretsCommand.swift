@@ -4,6 +4,7 @@ import BorealisClusterDirectory
 import BorealisControl
 import BorealisMachines
 import BorealisDatabaseServer
+import BorealisParsing
 import BorealisService
 import BorealisSystem
 import Foundation
@@ -17,8 +18,8 @@ struct SecretsCommand: ParsableCommand {
       Run it on any host. The other hosts and Regions and the backup receive a change. For the certificates that the \
       machines use among themselves, see `borealis certs`.
       """,
-    subcommands: [Show.self, RotatePassword.self, RotateAuthority.self, NoCommand<SecretsCommand>.self],
-    defaultSubcommand: NoCommand<SecretsCommand>.self)
+    subcommands: [Show.self, Password.self, Rotate.self, RotatePassword.self, RotateAuthority.self, NoCommand<SecretsCommand>.self],
+    defaultSubcommand: NoCommand<SecretsCommand>.self, aliases: ["secret"])
 
   struct Show: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -26,7 +27,7 @@ struct SecretsCommand: ParsableCommand {
     @Argument(help: "The cluster directory.") var directory: String
 
     func run() throws {
-      let file = try load(directory)
+      let file = try ClusterFile.existing(in: directory)
       var rows: [[String]] = []
       func add(_ path: String, _ first: String, _ others: String) throws {
         let all = Certificate.all(in: Files.text(of: path) ?? "")
@@ -45,6 +46,60 @@ struct SecretsCommand: ParsableCommand {
     }
   }
 
+  struct Password: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "password", abstract: "Print the password of the superuser or master user.")
+    @Argument(help: "The cluster directory.") var directory: String
+
+    func run() throws {
+      let file = try ClusterFile.existing(in: directory)
+      guard let engine = try ServerEngine(file, in: directory) else { throw ControlError("a SQLite cluster has no password") }
+      print(try engine.password())
+    }
+  }
+
+  struct Rotate: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "rotate", abstract: "Rotate the superuser's or master user's password without failed logins.",
+      discussion: """
+        The previous password stays valid during the overlap, or until the next rotation if that comes first. \
+        `borealis secrets password` prints the current one on any host. To lock out a leaked password at once, use \
+        --overlap 0.
+
+        Examples:
+          borealis secrets rotate /srv/shop
+          borealis secrets rotate /srv/shop --every 30d --overlap 1d
+        """)
+    @Argument(help: "The directory of the running cluster.") var directory: String
+    @Option(
+      help: ArgumentHelp(
+        "For how long the previous password stays valid. Default: that of the schedule, or 1h.", valueName: "duration"))
+    var overlap: String?
+    @Option(
+      help: ArgumentHelp(
+        "Rotate now and then at this interval, such as 30d; off only removes the schedule.", valueName: "duration"))
+    var every: String?
+
+    func run() throws {
+      try ControlClient.checkIsNotManaged(directory, insteadUse: "modify-db-cluster --rotate-master-user-password")
+      func seconds(_ text: String, _ option: String, least: Int64) throws -> Int {
+        guard let time = text == "0" ? .zero : DurationParser.duration(text), time.components.seconds >= least else {
+          throw ValidationError("invalid value '\(text)' for \(option): specify a duration such as 1h or 30d")
+        }
+        return Int(time.components.seconds)
+      }
+      let operation = SecurityOperation.rotateSecret(
+        overlapSeconds: try overlap.map { try seconds($0, "--overlap", least: 0) },
+        intervalSeconds: try every.map { $0 == "off" ? 0 : try seconds($0, "--every", least: 1) })
+      let results = try perform(operation, in: directory)
+      guard every != "off" else { return print("The password is no longer rotated on a schedule.") }
+      print("The password has been rotated; `borealis secrets password \(ShellWord.quoted(directory))` prints it.")
+      if let end = results["overlapEnds"] { print("The previous password stays valid until \(end).") }
+      if let next = results["next"] { print("The next rotation is at \(next).") }
+      print("Keep a copy outside the cluster, because a restore needs it to recover the secrets from the backup.")
+    }
+  }
+
   struct RotatePassword: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "rotate-password", abstract: "Give the superuser or master user a new password.",
@@ -57,11 +112,15 @@ struct SecretsCommand: ParsableCommand {
     var stdin = false
 
     func run() throws {
-      let file = try load(directory)
+      let file = try ClusterFile.existing(in: directory)
       try perform(SecretOperation.rotate(password: stdin ? readLine() ?? "" : nil), in: directory)
+      let place =
+        file.key == nil
+        ? "is in \(file.serverFolder(in: directory))/secrets/superuser-password"
+        : "`borealis secrets password \(ShellWord.quoted(directory))` prints"
       print(
         """
-        The superuser has a new password, which is in \(file.serverFolder(in: directory))/secrets/superuser-password.
+        The superuser has a new password, which \(place).
         Keep a copy outside the cluster, because a restore needs it to recover the secrets from the backup.
         """)
     }
@@ -82,7 +141,7 @@ struct SecretsCommand: ParsableCommand {
       guard !ControlClient.isManaged(directory) else {
         throw ControlError("the clusters of `borealis serve` share a certificate authority, which cannot be rotated")
       }
-      let path = try load(directory).serverFolder(in: directory) + "/secrets/ca.crt"
+      let path = try ClusterFile.existing(in: directory).serverFolder(in: directory) + "/secrets/ca.crt"
       try perform(SecretOperation.rotate(authority: step.rawValue), in: directory)
       switch step {
       case .start: print("\(path) has both authorities. Give it to all clients, and then run the step switch.")
@@ -92,16 +151,12 @@ struct SecretsCommand: ParsableCommand {
     }
   }
 
-  private static func load(_ directory: String) throws -> ClusterFile {
-    guard let file = try ClusterFile.load(from: directory) else {
-      throw ControlError("\(directory) contains no cluster; create one with `borealis up`")
+  @discardableResult
+  private static func perform(_ operation: ManagementOperation, in directory: String) throws -> [String: String] {
+    let results = try ControlClient(directory: directory).perform(operation)
+    if let behind = results["behind"], !behind.isEmpty {
+      tell("warning: these hosts have not received the change yet, and get it when they reach the writer: \(behind)")
     }
-    return file
-  }
-  private static func perform(_ operation: ManagementOperation, in directory: String) throws {
-    guard let behind = try ControlClient(directory: directory).perform(operation)["behind"], !behind.isEmpty else {
-      return
-    }
-    tell("warning: these hosts have not received the change yet, and get it when they reach the writer: \(behind)")
+    return results
   }
 }

@@ -58,6 +58,15 @@ struct ServeCommand: AsyncParsableCommand {
   var backupTo: String?
   @Option(help: ArgumentHelp("The replication policy of new clusters. Default: aurora.", valueName: "policy"))
   var replication: String?
+  @Option(
+    help: ArgumentHelp(
+      """
+      A key for StorageEncrypted: \(KeyName.forms). The key without a name is the default, and also encrypts the \
+      catalog. KmsKeyId selects another one as alias/NAME. You can repeat this option.
+      """, valueName: "[name=]key"))
+  var key: [String] = []
+  @Option(help: ArgumentHelp("The former default key, for the first run with a new one.", valueName: "key"))
+  var otherKey: [String] = []
   @Flag(help: "Stop all clusters when this command exits. The next run starts them again.") var stopClusters = false
 
   #if API
@@ -100,6 +109,14 @@ struct ServeCommand: AsyncParsableCommand {
       options.program = SystemInfo.executable
       options.addresses = addresses
       options.backupDestination = backupTo.map { $0.contains("://") || $0 == "none" ? $0 : Self.absolute($0) }
+      for written in key {
+        let named = written.wholeMatch(of: /([A-Za-z0-9_-]+)=(.+)/)
+        let (name, key) = named.map { (String($0.1), String($0.2)) } ?? (LifecycleService.Options.defaultKey, written)
+        guard options.keys.updateValue(try KeyName.normalized(key), forKey: name) == nil else {
+          throw ValidationError("--key is specified twice for the name '\(name)'; give the other keys names, as in orders=KEY")
+        }
+      }
+      options.otherKeys = try otherKey.map(KeyName.normalized)
       if let replication { options.replication = replication }
       if let memory {
         guard let bytes = SizeParser.bytes(memory), bytes > 0 else {

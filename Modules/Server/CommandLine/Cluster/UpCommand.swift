@@ -15,8 +15,8 @@ struct UpCommand: AsyncParsableCommand {
     discussion: """
       The first run creates the cluster in the given directory, by default with one writer, one reader and six \
       storage nodes in three zones. Later runs start the cluster that cluster.json in that directory describes. \
-      Options that define the cluster apply only when it is created. The backup options, --reader-scaling and \
-      --tier apply whenever you specify them, and are saved.
+      Options that define the cluster apply only when it is created. The backup options, the security options \
+      other than --key, --reader-scaling and --tier apply whenever you specify them, and are saved.
 
       With --engine postgresql, mysql or mariadb, each instance is a process of the installed database server that \
       runs on a mount of the volume.
@@ -73,6 +73,7 @@ struct ServiceOptions: ParsableArguments {
         """) var forwarding: Forwarding?
   #endif
   @OptionGroup(title: "Cluster options") var names: ServerNamesOption
+  @OptionGroup(title: "Security options") var protection: ProtectionOptions
   @OptionGroup(title: "Backup options") var backup: BackupOptions
   @OptionGroup(title: "Backup options") var moved: MovedSourceOptions
   @OptionGroup(title: "Scaling and cost options") var capacity: CapacityOptions
@@ -93,6 +94,7 @@ struct ServiceOptions: ParsableArguments {
       "class": first.size != nil, "readers": first.readers != nil, "storageTier": capacity.tier != nil,
       "readerScaling": capacity.readerScaling != nil, "backupTo": backup.backupTo != nil,
       "backupDays": backup.backupWindow != nil, "backupSpool": backup.backupSpool != nil,
+      "allow": protection.allow != nil, "iamCredentials": protection.iamCredentials != nil,
     ]
     return Set(options.filter(\.value).keys)
   }
@@ -126,6 +128,7 @@ struct ServiceOptions: ParsableArguments {
         try regions?.apply(to: &file, in: directory)
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)
+        try protection.apply(to: &file, in: directory)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if !file.engineKind.isServer { tellUnused(forServers, file, in: directory) }
         return file

@@ -25,6 +25,8 @@ struct Invitation: Codable, Equatable {
   var cluster: String
   var engine: String
   var backupTo: String?
+  /// The name of the key that encrypts the cluster at rest.
+  var key: String?
   /// Further names for the certificates of the database servers.
   var serverNames: [String]?
   var machines: [Machine]
@@ -65,6 +67,12 @@ struct Invitation: Codable, Equatable {
           + "a further machine needs --zone with the name of one of the first three")
     }
     _ = try EngineKind.named(engine)
+    if let key {
+      _ = try KeyName.provider(key)
+      guard key.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-".contains($0)) }) else {
+        throw ControlError("the name of the key may contain only letters, digits and / : . _ -")
+      }
+    }
     guard (backupTo ?? "").allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || "/:._-?=&+".contains($0)) }) else {
       throw ControlError("the backup destination may contain only letters, digits and / : . _ - ? = & +")
     }
@@ -91,7 +99,7 @@ struct Invitation: Codable, Equatable {
         "--host-name": own.name, "--zone": own.zone, "--listen": own.at(Self.host),
         "--engine": port == nil ? nil : engine,
         "--port": port,
-        "--backup-to": backupTo, "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
+        "--backup-to": backupTo, "--key": key, "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
       ], in: "HOST_OPTIONS")
     applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations)
   }

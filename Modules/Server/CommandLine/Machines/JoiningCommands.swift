@@ -42,6 +42,8 @@ struct CertsCommand: ParsableCommand {
     help: ArgumentHelp(
       "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
   var backupTo: String?
+  @Option(help: ArgumentHelp("Encrypt a new cluster at rest with this key, which every machine must have: \(KeyName.forms).", valueName: "key"))
+  var key: String?
   @OptionGroup var names: ServerNamesOption
   @Option(
     help: ArgumentHelp(
@@ -63,7 +65,7 @@ struct CertsCommand: ParsableCommand {
   var rotateAuthority: RotationStep?
 
   private var changesTrust: Bool { !revoke.isEmpty || !remove.isEmpty || rotateAuthority != nil }
-  private var changesOptions: Bool { engine != nil || backupTo != nil || names.list != nil }
+  private var changesOptions: Bool { engine != nil || backupTo != nil || key != nil || names.list != nil }
   private var creates: Bool { !machines.isEmpty || !host.isEmpty || !application.isEmpty }
 
   func validate() throws {
@@ -177,6 +179,7 @@ struct CertsCommand: ParsableCommand {
       throw ControlError("\(directory) belongs to cluster '\(cluster.cluster)'; omit --name, or use another directory")
     }
     (cluster.engine, cluster.backupTo) = (engine ?? cluster.engine, backupTo ?? cluster.backupTo)
+    cluster.key = try key.map(KeyName.normalized) ?? cluster.key
     cluster.serverNames = names.list ?? cluster.serverNames
     for machine in given {
       guard let i = cluster.machines.firstIndex(where: { $0.name == machine.name }) else {

@@ -157,7 +157,7 @@ struct KeyDirectory {
     let lists =
       try revoked.isEmpty ? [] : authorities.map { try ClusterAuthority(at: $0.path).revocationList(of: revoked) }
     if let known = invitation {
-      let isPlain = known.serverNames == nil && known.machines.allSatisfy { $0.zone == nil }
+      let isPlain = known.serverNames == nil && known.key == nil && known.machines.allSatisfy { $0.zone == nil }
       invitation?.format = isPlain && lists.isEmpty && authorities.count == 1 ? 1 : 2
     }
     var blocks = ["PRIVATE KEY", "CERTIFICATE"].compactMap { PEM.blocks($0, in: text).first }

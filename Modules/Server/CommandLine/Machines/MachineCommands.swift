@@ -37,15 +37,22 @@ struct NodeCommand: AsyncParsableCommand {
     OpenFileLimit.raise()
     if let addTo, !Files.exists(directory + "/node.json") {
       try await onThread(throwing: { [directory, listen, zone, security = security.security] in
-        let editor = try FleetEditor(cluster: "", nodes: listed(addTo), security: security)
+        let editor = try FleetEditor(cluster: "", nodes: listed(addTo), security: security, keyProvider: { try? KeyName.provider($0) })
         try editor.add(nil, at: TCPAddress(listen).description, zone: zone, in: directory)
         try editor.announce(directory)
       })
     }
     var options = NodeServer.Options(directory, listening: listen, zone: zone, security: security.security)
     (options.replacesLostDisk, options.onEvent) = (replace, tellEvent)
+    let revocation = Guarded<(error: KeyProviderError?, stopping: StopSignal?)>((nil, nil))
+    options.keyProvider = { try? KeyName.provider($0) }
+    options.onRevoked = { error in
+      revocation.withLock { $0.error = error }
+      revocation.withLock { $0.stopping }?.raise()
+    }
     let server = try await onThread(throwing: { [options] () throws(MachinesError) in try NodeServer(options) })
     let stopping = StopSignal()
+    revocation.withLock { $0.stopping = stopping }
     try await metrics.serve(.nodes(server))
     let role = server.cluster == nil ? " and is waiting for a cluster" : ""
     var bound = ""
@@ -56,6 +63,7 @@ struct NodeCommand: AsyncParsableCommand {
     await stopping.wait()
     await onThread { server.stop() }
     await LineWriter.output.finish()
+    if let error = revocation.withLock({ $0.error }) { throw error }
   }
 }
 

@@ -12,10 +12,18 @@ public struct Catalog: Codable, Equatable, Sendable {
   public internal(set) var parameterGroups: [ParameterGroupRecord] = []
   /// The global clusters.
   public internal(set) var globalClusters: [GlobalClusterRecord] = []
+  /// The security groups that users have created or changed.
+  var storedSecurityGroups: [SecurityGroupRecord]?
+  /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
+  var keys: [String: String]?
+  var formerKeys: [String]?
   /// The backups of deleted clusters that still exist.
   var retainedBackups: [RetainedBackup] = []
   /// The resources that only a front end interprets, such as subnet groups, by kind and key.
   package var documents: [String: [String: String]] = [:]
+
+  /// All keys that may open a backup.
+  var allKeys: [String] { (formerKeys ?? []) + (keys ?? [:]).values.sorted() }
 
   /// Returns the cluster with a resource ID.
   public func cluster(id: String) -> ClusterRecord? { clusters.first { $0.id == id } }
@@ -50,4 +58,11 @@ struct RetainedBackup: Codable, Equatable, Sendable {
   /// The location of the backup in which the cluster has a hold, if it was a clone or a restore.
   var sourceLocation: String?
   var expires: UInt64
+}
+
+extension Catalog {
+  /// Has the database get a master password that it has had before, unless another one is pending.
+  package mutating func reapply(password: String, toCluster id: String) {
+    update(cluster: id) { if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) } }
+  }
 }

@@ -64,7 +64,15 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The name of the database that is created with the cluster.
   public internal(set) var databaseName: String?
   /// A password of the master user that the database does not have yet.
-  var pendingPassword: String?
+  package internal(set) var pendingPassword: String?
+  /// For how long the previous password stays valid after `pendingPassword` has been set, in seconds.
+  var pendingOverlapSeconds: Int?
+  /// The name in `LifecycleService.Options.keys` of the key that encrypts the cluster; nil if it is not encrypted.
+  public internal(set) var keyName: String?
+  /// Whether IAM database authentication is enabled; nil for no.
+  public internal(set) var acceptsIAMTokens: Bool?
+  /// The names of the security groups, or nil for the default group.
+  public internal(set) var securityGroups: [String]?
   /// The instances, in the order of their creation.
   public internal(set) var instances: [InstanceRecord] = []
   /// The custom endpoints.
@@ -94,6 +102,7 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// The time at which the database first had its master user; no earlier time can be restored.
   var firstAvailable: UInt64?
   var deletion: Deletion?
+  package var isDeleting: Bool { deletion != nil }
   /// The one-time operations that have not finished, in the order of their requests.
   var commands: [ClusterCommand] = []
   /// The cluster's part in replication between Regions, which stays set after it has left its global cluster.

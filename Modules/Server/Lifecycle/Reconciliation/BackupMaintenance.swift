@@ -32,7 +32,7 @@ struct BackupMaintenance {
     var failure = original == nil || original?.status == .failed ? "the original is not available" : nil
     if let history = original?.history {
       do {
-        try BackupSource(snapshot.source.backupLocation, named: history).replaceSnapshot(snapshot.id, at: .snapshot(id))
+        try BackupSource(snapshot.source.backupLocation, named: history, keys: catalog.allKeys).replaceSnapshot(snapshot.id, at: .snapshot(id))
       } catch { failure = "\(error)" }
     }
     try supervisor.change { catalog in
@@ -52,7 +52,7 @@ struct BackupMaintenance {
       || catalog.snapshots.contains { $0.status == .creating && $0.original == snapshot.id }
     guard !isRead else { return }
     // An interrupted attempt may have stored the snapshot without recording its history.
-    for source in try BackupSource.existing(at: snapshot.source.backupLocation) {
+    for source in try BackupSource.existing(at: snapshot.source.backupLocation, keys: catalog.allKeys) {
       try source.removeSnapshot(snapshot.id)
     }
     try supervisor.change { $0.snapshots.removeAll { $0.id == snapshot.id } }
@@ -66,14 +66,14 @@ struct BackupMaintenance {
     else { return }
     func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
     // Operators can also create snapshots and clones with the command line.
-    for source in try BackupSource.existing(at: backup.location) {
+    for source in try BackupSource.existing(at: backup.location, keys: catalog.allKeys) {
       let summary = try source.summary()
       guard summary.snapshots.isEmpty, summary.holds.allSatisfy({ isOwn($0) || $0.expires ?? .max < now }) else {
         return
       }
     }
     for location in [backup.location, backup.sourceLocation].compactMap(\.self) {
-      for source in try BackupSource.existing(at: location) {
+      for source in try BackupSource.existing(at: location, keys: catalog.allKeys) {
         for name in Set(try source.summary().holds.filter(isOwn).map(\.name)).sorted() {
           try blocking { try await source.history.release(hold: name, sources: source.places.places) }
         }
@@ -92,11 +92,11 @@ extension Catalog {
 
 extension BackupSource {
   /// Opens all backups at a location, which need not exist.
-  fileprivate static func existing(at location: String) throws -> [BackupSource] {
+  fileprivate static func existing(at location: String, keys: [String]) throws -> [BackupSource] {
     guard location.contains("://") || Files.exists(location) else { return [] }
     let place = try BackupDestination(saved: location)
     return try blocking { try await BackupHistory.all(in: place) }.map {
-      try BackupSource(location, named: $0.history.identifier)
+      try BackupSource(location, named: $0.history.identifier, keys: keys)
     }
   }
   /// Deletes everything at a location, beginning with the list of its backups.

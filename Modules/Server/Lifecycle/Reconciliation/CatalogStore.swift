@@ -10,6 +10,7 @@ final class CatalogStore: Sendable {
   private static let bytesMax = 32 << 20
 
   private let path: String
+  private let folder: SecretFolder
   private let catalog: Guarded<Catalog>
   /// Held during a change; readers never wait for the disk.
   private let isOpen = Guarded(true)
@@ -17,14 +18,15 @@ final class CatalogStore: Sendable {
   /// Reads or creates the catalog; blocks.
   init(_ layout: ServiceDirectory) throws(LifecycleError) {
     let path = layout.path + "/catalog.json"
+    folder = SecretFolder(layout.path)
     var found = Catalog()
     do {
-      if let text = Files.text(of: path, bytesMax: 1 << 30) {
+      if let text = try folder.text(of: path, bytesMax: 1 << 30) {
         found = try StoredJSON.decode(text, at: path, advice: "restore it from a copy; the clusters are not affected")
       } else if Files.exists(path) || !Files.names(in: layout.path + "/clusters").isEmpty {
         throw ControlError("cannot read \(path), although the directory has clusters; restore that file")
       } else {
-        try Files.write(Self.text(of: found), to: path, mode: 0o600)
+        try folder.write(Self.text(of: found), to: path)
       }
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
     (self.path, catalog) = (path, Guarded(found))
@@ -53,7 +55,7 @@ final class CatalogStore: Sendable {
           .quotaExceeded, nil,
           "The catalog has reached its limit of \(Self.bytesMax >> 20) MiB. Delete resources first.")
       }
-      do { try Files.write(text, to: path, mode: 0o600) } catch {
+      do { try folder.write(text, to: path) } catch {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
       catalog.withLock { [after] in $0 = after }

@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// What a step is about; the steps of one subject share their delay after a failure.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, command
+    case directory, start, stop, masterUser, parameters, settings, key, command
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -18,6 +18,7 @@ enum ClusterStep: Equatable, Sendable {
   case setUpDatabase, setPassword
   case setParameters([String: String?])
   case setSettings
+  case rotateKey
   case addInstance(InstanceRecord)
   case modifyInstance(InstanceRecord, needsReboot: Bool)
   case removeInstance(String)
@@ -41,6 +42,7 @@ enum ClusterStep: Equatable, Sendable {
     case .setUpDatabase, .setPassword: .masterUser
     case .setParameters: .parameters
     case .setSettings: .settings
+    case .rotateKey: .key
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
     case .setEndpoint(let id, _, _), .removeEndpoint(let id), .forgetEndpoint(let id): .endpoint(id)
@@ -116,6 +118,7 @@ struct ClusterPlan {
     let parameters = parameterChanges
     if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
     if hasOtherSettings { steps.append(.setSettings) }
+    if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
     let (additions, removals) = instanceSteps(status)
     steps += additions + endpointSteps(status) + removals
     return steps + record.commands.prefix(1).map(ClusterStep.perform)
@@ -160,7 +163,10 @@ struct ClusterPlan {
   var hasOtherSettings: Bool {
     guard let file = seen.file else { return false }
     return file.readerScaling != record.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
-      || file.storageTier ?? "standard" != target.storageTier
+      || file.storageTier ?? "standard" != target.storageTier || hasOtherAccess
+  }
+  var hasOtherAccess: Bool {
+    seen.file.map { $0.allow != target.allow || $0.iamCredentials != target.iamCredentials } ?? false
   }
   /// The parameters that differ from the target, with nil for those that are to be reset.
   var parameterChanges: [String: String?] {

@@ -7,9 +7,17 @@ struct ClusterTarget: Equatable, Sendable {
   let record: ClusterRecord
   /// The server parameters, or nil for a secondary cluster, which receives those of its primary.
   let parameters: [String: String]?
+  /// The key, and for an encrypted copy those that may open its source.
+  let key: String?
+  let sourceKeys: [String]
+  let allow: [String]?
+  /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
+  var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
     self.record = record
+    (key, allow) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.allowedNetworks(of: record))
+    sourceKeys = record.keyName != nil && record.origin != nil ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
     let defaults = record.origin == nil ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
@@ -92,6 +100,8 @@ struct ClusterTarget: Equatable, Sendable {
     (file.storageTier, file.readerScaling) = (storageTier, shouldRun ? record.readerScaling : nil)
     if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
     file.region = old.region ?? region
+    file.setKey(key ?? old.key, reading: sourceKeys)
+    (file.allow, file.iamCredentials) = (allow, iamCredentials)
     return file
   }
   /// Returns the instance that is the writer at the next start.

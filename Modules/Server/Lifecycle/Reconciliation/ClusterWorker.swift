@@ -160,6 +160,7 @@ extension ClusterStep.Subject {
   fileprivate var title: String {
     switch self {
     case .directory: "The creation or removal of the cluster's directory"
+    case .key: "The rotation of the key"
     case .start: "The start of the cluster"
     case .stop: "The shutdown of the cluster"
     case .masterUser: "The setup of the master user"

@@ -1,3 +1,5 @@
+import BorealisService
+import BorealisEncryption
 import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
@@ -8,6 +10,8 @@ import Foundation
 ///
 ///     catalog.json      the desired state
 ///     events.log        the events, one JSON object on each line
+///     secrets/data-key  the wrapped key of the catalog and of the authority's key, if the service has a key
+///     audit.json        the settings of the audit trail; audit/ has its latest records
 ///     ca.crt            the certificate authority of all clusters; its key is in authority/
 ///     clusters/ID/      the directory of each cluster
 ///     backups/ID/       the backup of each cluster, unless another destination is configured
@@ -29,7 +33,7 @@ final class ServiceDirectory: Sendable {
           $0.contains("://") ? try BackupDestination(written: $0).location : URL(fileURLWithPath: $0).standardized.path
         } ?? absolute + "/backups"
       path = absolute
-      lock = Guarded(try Self.open(absolute))
+      lock = Guarded(try Self.open(absolute, options))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
   deinit { unlock() }
@@ -50,12 +54,16 @@ final class ServiceDirectory: Sendable {
     guard options.backupDestination != ClusterFile.noBackup else {
       throw ControlError("the clusters of a service need a backup for snapshots and restores; specify a destination")
     }
+    guard options.keys.isEmpty || options.keys[LifecycleService.Options.defaultKey] != nil else {
+      throw ControlError("the service has keys with names, but no default key; also specify --key without a name")
+    }
+    for key in options.keys.values { try KeyName.check(key, isOutside: [path] + [options.backupDestination].compactMap(\.self)) }
     guard Files.isExecutable(options.program) else {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }
   }
   /// Creates and locks the directory, and returns the descriptor of the lock.
-  private static func open(_ path: String) throws -> Int32 {
+  private static func open(_ path: String, _ options: LifecycleService.Options) throws -> Int32 {
     try ClusterDirectory.prepare(path)
     let lock = Foundation.open(path + "/serve.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard lock >= 0 else { throw ControlError("cannot write \(path)/serve.lock: \(Files.reason())") }
@@ -64,6 +72,7 @@ final class ServiceDirectory: Sendable {
       guard waitUntil(seconds: 2, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
         throw ControlError("another process serves \(path); stop it first")
       }
+      try protect(SecretFolder(path), options)
       try Files.makeDirectory(path + "/clusters", mode: 0o711)
       try Files.makeDirectory(path + "/authority", mode: 0o700)
       let made = try ServerCertificates.makeAuthority(in: path + "/authority", cluster: "service")
@@ -76,10 +85,38 @@ final class ServiceDirectory: Sendable {
     }
     return lock
   }
+  /// Checks all keys, and encrypts the catalog and the key of the certificate authority with the default one.
+  private static func protect(_ folder: SecretFolder, _ options: LifecycleService.Options) throws {
+    guard let key = options.keys[LifecycleService.Options.defaultKey] else {
+      guard folder.isEncrypted else { return }
+      throw ControlError("the service in \(folder.path) is encrypted; specify its key with --key")
+    }
+    for name in options.keys.values.sorted() { _ = try Keyring.probe(KeyName.provider(name)) }
+    try KeyName.keyring(key, others: options.otherKeys).protect(folder)
+    for name in ["catalog.json", "authority/ca.key"] { try folder.encryptInPlace("\(folder.path)/\(name)") }
+  }
+  /// Notes the keys of this run in the catalog, and opens the audit trail.
+  func openAudit(_ options: LifecycleService.Options, _ store: CatalogStore) throws(LifecycleError) -> AuditTrail {
+    do {
+      if let lost = store.current.clusters.first(where: { $0.keyName.map { options.keys[$0] == nil } == true }) {
+        throw ControlError("cluster \(lost.identifier) uses the key named \(lost.keyName ?? ""); specify it with --key NAME=KEY")
+      }
+      try store.change { catalog in
+        let former = Set(catalog.allKeys + options.otherKeys).subtracting(options.keys.values).sorted()
+        (catalog.keys, catalog.formerKeys) = (options.keys.isEmpty ? nil : options.keys, former.isEmpty ? nil : former)
+      }
+      let key = options.keys[LifecycleService.Options.defaultKey]
+      let others = store.current.allKeys.filter { $0 != key }
+      return try AuditTrail(
+        ofServiceIn: path, .init(name: "service", location: backupLocation(of: "service"), key: key, otherKeys: others))
+    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+  }
   /// Lets another service open the directory.
   func unlock() {
     lock.withLock { descriptor in
-      if descriptor >= 0 { close(descriptor) }
+      guard descriptor >= 0 else { return }
+      SecretFolder(path).release()
+      close(descriptor)
       descriptor = -1
     }
   }
@@ -92,14 +129,17 @@ final class ServiceDirectory: Sendable {
     return address + (address.hasSuffix("/") ? "" : "/") + cluster + backups.dropFirst(address.count)
   }
   /// Gives a cluster the service's certificate authority, unless it has one.
-  func installAuthority(in secrets: String) throws {
-    guard !Files.exists(secrets + "/ca.crt") else { return }
-    try Files.makeDirectory(secrets, mode: 0o711)
-    for (name, mode) in [("ca.key", mode_t(0o600)), ("ca.crt", 0o644)] {
-      guard let text = Files.text(of: "\(path)/authority/\(name)") else {
+  func installAuthority(for file: ClusterFile, in directory: String) throws {
+    let secrets = ServerSecrets(in: file.secretFolder(in: directory).path)
+    guard !Files.exists(secrets.folder.path + "/secrets/ca.crt") else { return }
+    try Files.makeDirectory(secrets.folder.path + "/secrets", mode: 0o711)
+    defer { secrets.folder.release() }
+    if file.key != nil { try file.keyring()?.protect(secrets.folder) }
+    for name in ["ca.key", "ca.crt"] {
+      guard let text = try SecretFolder(path).text(of: "\(path)/authority/\(name)") else {
         throw ControlError("cannot read \(path)/authority/\(name); restore that file")
       }
-      try Files.write(text, to: "\(secrets)/\(name)", mode: mode)
+      try secrets.write(text, as: name)
     }
   }
 

@@ -22,6 +22,9 @@ struct StepRunner {
     case .destroy: try destroy()
     case .setUpDatabase, .setPassword: try setUpMasterUser()
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
+    case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
+    case .setSettings where plan.hasOtherAccess:
+      try process.perform(SecurityOperation.access(allow: target.allow, iamCredentials: target.iamCredentials))
     case .setSettings:
       try process.perform(
         ManagedOperation.settings(
@@ -103,7 +106,7 @@ struct StepRunner {
       return try BackupSource(supervisor.layout.directory(of: origin.cluster), named: nil, for: origin.point)
     }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
-    return try BackupSource(origin.backupLocation, named: history)
+    return try BackupSource(origin.backupLocation, named: history, keys: target.sourceKeys)
   }
 
   private func start() throws {
@@ -119,7 +122,7 @@ struct StepRunner {
         try Files.makeDirectory(secrets, mode: 0o711)
         try Files.write("", to: "\(secrets)/\(ServerSecrets.unknownMark)", mode: 0o600)
       }
-      try supervisor.layout.installAuthority(in: secrets)
+      try supervisor.layout.installAuthority(for: file, in: directory)
       try target.network.save(in: directory)
       if file != old { try file.save(in: directory) }
     }
@@ -136,12 +139,12 @@ struct StepRunner {
     if !target.isSecondary {
       let database = isFirst && record.origin == nil ? record.databaseName : nil
       try process.perform(
-        ManagedOperation.masterUser(name: record.masterUsername, password: password, database: database))
+        ManagedOperation.masterUser(name: record.masterUsername, password: password, database: database, overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }
       // The password may have been changed again in the meantime.
-      if current.pendingPassword == password { current.pendingPassword = nil }
+      if current.pendingPassword == password { (current.pendingPassword, current.pendingOverlapSeconds) = (nil, nil) }
     }
     if !isFirst { post("Reset master credentials", "configuration change") }
   }

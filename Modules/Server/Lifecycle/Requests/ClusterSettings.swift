@@ -23,6 +23,14 @@ public struct ClusterSettings: Sendable {
   public var hasDeletionProtection: Bool?
   /// The tags, which replace all existing ones.
   public var tags: [String: String]?
+  /// The name in `LifecycleService.Options.keys` of the key that encrypts a new cluster.
+  public var keyName: String?
+  /// Whether users can log in with tokens that are signed with the service's access keys.
+  public var acceptsIAMTokens: Bool?
+  /// The names of the security groups; an empty list selects the default group.
+  public var securityGroups: [String]?
+  /// For how long the previous master password stays valid after a change, in seconds.
+  package var passwordOverlapSeconds: Int?
   /// A front end's own edit, which is part of the same atomic change and receives the changed cluster.
   package var edit: (@Sendable (inout Catalog, ClusterRecord) throws -> Void)?
 
@@ -60,6 +68,7 @@ public struct ClusterSettings: Sendable {
         parameterGroup, kind: .cluster, region: cluster.region, engine: cluster.engine)
       try catalog.checkParameters(of: cluster)
     }
+    try applySecurity(to: &cluster, in: catalog)
     if let serverless { cluster.serverless = try Self.checked(serverless) }
     cluster.backupRetentionDays = backupRetentionDays ?? cluster.backupRetentionDays
     cluster.backtrackWindowSeconds = backtrackWindowSeconds ?? cluster.backtrackWindowSeconds
@@ -71,6 +80,26 @@ public struct ClusterSettings: Sendable {
       cluster.backtrackWindowSeconds, in: 0...min(3, cluster.backupRetentionDays) * 86_400,
       as: "The backtrack window in seconds, which is limited to 72 hours and to the backup retention period,")
     try cluster.checkReplication()
+  }
+
+  private func applySecurity(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+    if let keyName, keyName != cluster.keyName {
+      guard catalog.cluster(id: cluster.id) == nil else {
+        throw LifecycleError(.invalidCombination, .cluster, "The key of a cluster cannot be changed. Restore it with another key.")
+      }
+      guard catalog.keys?[keyName] != nil else {
+        throw LifecycleError(.invalidValue, .cluster, "The service has no key named \(keyName.prefix(64)). Start it with --key.")
+      }
+      cluster.keyName = keyName
+    }
+    if let acceptsIAMTokens { cluster.acceptsIAMTokens = acceptsIAMTokens ? true : nil }
+    guard let securityGroups else { return }
+    // On the loopback interface, the names of another provider's groups do no harm.
+    for name in securityGroups where !cluster.isOnLoopback && (try? catalog.securityGroup(name, in: cluster.region)) == nil {
+      throw LifecycleError(
+        .invalidValue, .cluster, "Security group \(name.prefix(255)) was not found. Create it with CreateDBSecurityGroup.")
+    }
+    cluster.securityGroups = securityGroups.isEmpty ? nil : securityGroups.map { $0.lowercased() }
   }
 
   private static func check(port: UInt16, of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) {

@@ -63,7 +63,7 @@ extension Catalog {
       update(cluster: primary.id) { $0.replication = $0.replication ?? RegionReplication(databaseID: databaseID) }
       cluster.replication = RegionReplication(databaseID: databaseID, sourceAddress: primary.writerAddress)
       (cluster.masterUsername, cluster.databaseName) = (primary.masterUsername, primary.databaseName)
-      cluster.pendingPassword = nil
+      (cluster.pendingPassword, cluster.keyName) = (nil, cluster.keyName ?? primary.keyName)
     } else if cluster.phase == .new, cluster.origin == nil {
       cluster.databaseName = cluster.databaseName ?? global.databaseName
     }

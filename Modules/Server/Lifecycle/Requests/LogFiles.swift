@@ -20,17 +20,20 @@ public struct LogFile: Equatable, Sendable {
   public let lastWrittenSeconds: Int
   let inode: UInt64
   private let path: String
+  private let secrets: SecretFolder
 
   /// Returns the logs in the folder of an instance, each in front of its previous file; blocks.
   static func all(in folder: String, engine: String) -> [LogFile] {
+    let secrets = SecretFolder(Files.parent(of: folder))
     let logs =
       engine == "mysql" || engine == "mariadb"
-      ? [("error/mysql-error.log", "/log"), ("slowquery/mysql-slowquery.log", "/slow-log/slow.log")]
-      : [("error/\(engine).log", "/log")]
-    return logs.flatMap { name, file in ["", ".1"].compactMap { LogFile(name: name + $0, path: folder + file + $0) } }
+      ? [("error/mysql-error.log", folder + "/log"), ("slowquery/mysql-slowquery.log", secrets.plaintextPath(for: folder + "/slow-log") + "/slow.log")]
+      : [("error/\(engine).log", folder + "/log")]
+    return logs.flatMap { name, file in ["", ".1"].compactMap { LogFile(name: name + $0, path: file + $0, secrets) } }
   }
 
-  private init?(name: String, path: String) {
+  private init?(name: String, path: String, _ secrets: SecretFolder) {
+    self.secrets = secrets
     var status = stat()
     guard lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else { return nil }
     (self.name, self.path, size, inode) = (name, path, Int(status.st_size), UInt64(status.st_ino))
@@ -74,9 +77,15 @@ public struct LogFile: Equatable, Sendable {
     } else if ends.count >= lines || start + bytes.count < size {
       range = 0..<(ends.prefix(max(1, lines)).last ?? bytes.count)
     }
+    // An encrypted line that is still being written can be read only when it is complete.
+    if secrets.isEncrypted, let end = ends.last, end < range.upperBound { range = min(range.lowerBound, end)..<end }
     let next = start + range.upperBound
+    let text: String
+    do { text = try secrets.opened(lines: String(decoding: bytes[range], as: UTF8.self)) } catch {
+      throw LifecycleError(.unavailable, nil, "The log \(name) cannot be decrypted: \(error)")
+    }
     return Portion(
-      text: String(decoding: bytes[range], as: UTF8.self), marker: "\(status.st_ino):\(next)",
+      text: text, marker: "\(status.st_ino):\(next)",
       hasMore: next < size && !range.isEmpty)
   }
 }

@@ -57,7 +57,7 @@ extension LifecycleService {
       port: settings.checkedPort() ?? source.port, catalog: catalog)
     (cluster.masterUsername, cluster.pendingPassword) = (source.masterUsername, source.pendingPassword)
     (cluster.databaseName, cluster.backupRetentionDays) = (source.databaseName, source.backupRetentionDays)
-    cluster.origin = origin
+    (cluster.origin, cluster.keyName) = (origin, source.keyName)
     try settings.apply(to: &cluster, in: catalog)
     return try catalog.store(cluster, then: settings.edit)
   }

@@ -167,7 +167,8 @@ package struct RollingUpgrade {
   /// Raises the format level to the highest one of this release, and returns a summary.
   package static func finish(in directory: String, file: ClusterFile) throws -> String {
     guard file.nodes != nil else {
-      return "There is nothing to finish: a cluster without separate storage machines stays at format level 1."
+      _ = try ControlClient(directory: directory).perform(SecurityOperation.raiseFormatLevel)
+      return "The cluster runs at format level \(FormatLevel.supported). Earlier releases can no longer open it."
     }
     let (check, level) = (try MaintenanceCheck(observing: directory), FormatLevel.supported)
     let older = (check.status.processes ?? []).filter { $0.highestFormatLevel < level }

@@ -21,6 +21,7 @@ final class ActivitySampler: Sendable {
 
   private let directory: String
   private let logFolder: String
+  private let secrets: SecretFolder
   private let syntax: StatementDigest.Syntax
   private let slowQueryTime: Duration
   /// Only threads that may block take this lock.
@@ -29,6 +30,7 @@ final class ActivitySampler: Sendable {
 
   init(_ file: ClusterFile, in directory: String, slowQueryTime: Duration) {
     (self.directory, self.slowQueryTime, logFolder) = (directory, slowQueryTime, file.serverFolder(in: directory))
+    secrets = file.secretFolder(in: directory)
     let dialect = file.engineKind.dialect
     syntax = dialect == .postgresql ? .postgreSQL : dialect == .mysql ? .mySQL : .sqlite
     state = Guarded(State(history: ActivityHistory(ofClusterIn: directory)))
@@ -143,6 +145,6 @@ final class ActivitySampler: Sendable {
     }
     let folder = "\(logFolder)/\(instance)"
     for path in [Files.parent(of: logFolder), logFolder, folder] { mkdir(path, 0o700) }
-    Files.append(lines.joined(separator: "\n"), to: folder + "/log", bytesMax: Self.logBytesMax)
+    secrets.append(lines.joined(separator: "\n"), to: folder + "/log", bytesMax: Self.logBytesMax)
   }
 }

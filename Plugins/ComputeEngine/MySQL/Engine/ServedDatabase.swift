@@ -56,9 +56,10 @@
         let record = try order.prepare(data, in: path, account)
         let promised = PromisedRoom(pageSize: files.pageSize)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
+        let scratch = try order.temporaryFiles(in: files, on: path, account)
         let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)
         {
-          $0.alwaysGrows = data.isEssential
+          ($0.alwaysGrows, $0.scratch) = (data.isEssential, scratch)
         }
         (mounted, self.mount) = (mount, mount)
         server = try order.startServer(record, in: path, account)
@@ -147,6 +148,19 @@
       try data.write(record)
       return record
     }
+    /// Gives the server of an encrypted cluster a folder in the mount whose files stay local and are encrypted.
+    fileprivate func temporaryFiles(in files: VolumeFileSystem, on path: String, _ account: ServerAccount?) throws
+      -> ScratchFiles?
+    {
+      guard engine.directories.folder(of: start.cluster).isEncrypted else { return nil }
+      let name = FileName(ServerConfiguration.encryptedTemporaryFolder)
+      if (try? files.lookup(name, in: .root)) == nil {
+        let user = account?.named
+        _ = try files.makeDirectory(
+          name, in: .root, owner: FileOwner(mode: 0o700, uid: user?.user ?? geteuid(), gid: user?.group ?? getegid()))
+      }
+      return ScratchFiles(on: path, [ScratchFiles.Place([name, "**"])])
+    }
     private func create(_ data: DataDirectory, in path: String, _ account: ServerAccount?) throws -> DatabaseRecord {
       let installation = try MySQLInstallation.find(data.flavor, in: engine.options.places)
       try engine.checkRoom(of: start.cluster, mebibytes: Self.newDatabaseMebibytes)
@@ -173,7 +187,9 @@
         configuration.certificates = try engine.certificates(of: cluster, instance, at: address, account)
         configuration.requiresTLS = options.encryptsLocally || !address.host.hasPrefix("127.")
         (configuration.parameters, configuration.overrides) = (engine.parameters.current, options.overrides)
-        configuration.slowLogDirectory = engine.directories.home(cluster, instance) + "/slow-log"
+        let folder = engine.directories.folder(of: cluster)
+        (configuration.access, configuration.encryptedFolder) = (engine.access.current, folder.isEncrypted ? folder : nil)
+        configuration.slowLogDirectory = try folder.prepared(engine.directories.home(cluster, instance) + "/slow-log")
         configuration.onLog = start.log
         return try MySQLServer(
           configuration, timeoutMilliseconds: options.progressMilliseconds,

@@ -20,6 +20,7 @@
     /// Returns the statements that create the master user, or give it a new password.
     func masterStatements(password: String) -> [String] {
       create("'\(master)'@'%'", password: password, connections: 0) + grants(to: "'\(master)'@'%'")
+        + (flavor == .mysql ? ["ALTER USER '\(master)'@'%' DISCARD OLD PASSWORD"] : [])
     }
 
     /// Creates or resets an account; with 0 `connections`, `max_user_connections` applies to it.

@@ -22,6 +22,9 @@
     var capacity: InstanceCapacity
     var certificates: ServerCertificates?
     var requiresTLS = false
+    var access = AccessRules()
+    /// The folder of an encrypted cluster, whose servers must not write plaintext to the local disk.
+    var encryptedFolder: SecretFolder?
     var parameters: [String: String] = [:]
     /// The directory of the slow query log, or nil to keep that log with the temporary files.
     var slowLogDirectory: String?
@@ -30,6 +33,10 @@
     var onLog: @Sendable (String) -> Void = { _ in }
 
     var local: String { directory + "/local" }
+    /// The folder of the mount that holds the temporary files of an encrypted cluster.
+    static let encryptedTemporaryFolder = "temporary"
+    /// The directory of temporary files and of a reader's relay log, relative to the data directory.
+    var temporary: String { encryptedFolder == nil ? "../../local" : "../" + Self.encryptedTemporaryFolder }
     var slowLog: String { (slowLogDirectory ?? local) + "/slow.log" }
   }
 
@@ -38,6 +45,7 @@
     private struct Log: Sendable {
       var lastLines: [String] = []
       var isReady = false
+      var hasAccessControl = false
     }
     let configuration: ServerConfiguration
     /// The cluster's connection for brief statements.
@@ -52,6 +60,8 @@
     var pid: Int32 { process.pid }
     var isRunning: Bool { process.ending == nil }
     var flavor: MySQLFlavor { configuration.settings.flavor }
+    /// Whether the server has loaded the `AccessLibrary`.
+    var hasAccessControl: Bool { log.withLock { $0.hasAccessControl } }
     /// The end of the log, for an error.
     var lastWords: String {
       let lines = log.withLock { $0.lastLines }
@@ -76,8 +86,9 @@
       admin = KeptConnection(Self.target(socketDirectory, configuration, user: Accounts.clusterUser))
       let program = Program(
         path: configuration.installation.program, arguments: arguments, user: configuration.account?.user,
-        directory: configuration.local)
+        directory: configuration.local, environment: configuration.environment)
       process = try ChildProcess(program) { [log] line in
+        guard line != AccessLibrary.announcement else { return log.withLock { $0.hasAccessControl = true } }
         log.withLock { log in
           log.isReady = log.isReady || line.contains(": ready for connections.")
           log.lastLines = log.lastLines.suffix(11) + [line]
@@ -88,6 +99,10 @@
       }
       _ = process.whileThere(MemoryScore.expose)
       try waitForConnections(timeoutMilliseconds, onDelay, isWanted)
+      do throws(ServerError) { try checkLibrary(for: configuration.access) } catch {
+        terminate()
+        throw error
+      }
     }
     deinit { terminate() }
 

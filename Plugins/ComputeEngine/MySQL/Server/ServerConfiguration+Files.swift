@@ -5,7 +5,10 @@
 
   // The files and the command line of a server.
   extension ServerConfiguration {
-    var startupScript: String { directory + "/server/startup.sql" }
+    var startupScript: String {
+      let path = directory + "/server/startup.sql"
+      return encryptedFolder?.plaintextPath(for: path) ?? path
+    }
 
     /// Writes the configuration, empties the directory for temporary files, and returns the server's arguments.
     func writeFiles() throws(ServerError) -> [String] {
@@ -35,21 +38,23 @@
       // With this first argument, the server reads no configuration of the machine.
       return ["--defaults-file=\(file)"]
         + settings.fixed.merging(ownValues) { $1 }.merging(overrides) { $1 }.map { "--\($0.key)=\($0.value)" }.sorted()
+        + (try preparePlugins())
     }
 
     /// The values that depend on the instance; relative paths start at the data directory.
     private var ownValues: [String: String] {
+      let files = encryptedFolder == nil ? local : "\(directory)/data-mount/\(Self.encryptedTemporaryFolder)"
       var all = [
         "datadir": "\(directory)/data-mount/\(settings.flavor.name)", "bind_address": address.host,
-        "port": "\(address.port)", "socket": "../../local/socket", "pid_file": local + "/pid", "tmpdir": local,
-        "innodb_temp_data_file_path": "../../local/ibtmp1:12M:autoextend", "init_file": startupScript,
+        "port": "\(address.port)", "socket": "../../local/socket", "pid_file": local + "/pid", "tmpdir": files,
+        "innodb_temp_data_file_path": temporary + "/ibtmp1:12M:autoextend", "init_file": startupScript,
         "server_id": "\(serverID)", "slow_query_log_file": slowLog,
-        "relay_log": settings.isReader ? local + "/relay" : "relay",
+        "relay_log": settings.isReader ? files + "/relay" : "relay",
         "innodb_buffer_pool_size": "\(settings.bufferPoolBytes(for: capacity))",
-        "require_secure_transport": requiresTLS ? "ON" : "OFF",
+        "require_secure_transport": requiresTLS || access.acceptsTokens ? "ON" : "OFF",
       ]
       if settings.flavor == .mysql {
-        all["innodb_temp_tablespaces_dir"] = local
+        all["innodb_temp_tablespaces_dir"] = files
       } else {
         // Sequence numbers must not mix with those of an external source, or of another history.
         all["gtid_domain_id"] = "\(serverID)"

@@ -130,7 +130,8 @@
         require_secure_transport auto_generate_certs admin_* extra_port mysqlx* host_cache_size partial_revokes \
         innodb_directories innodb_data_home_dir innodb_log_group_home_dir innodb_undo_directory innodb_temp_data_* \
         innodb_temp_tablespaces_dir innodb_tmpdir innodb_buffer_pool_filename innodb_buffer_pool_instances aria_log_* \
-        mandatory_roles rewriter* defaults_* daemonize initialize* bootstrap upgrade help version* core_file
+        mandatory_roles rewriter* defaults_* daemonize initialize* bootstrap upgrade help version* core_file \
+        server_audit_file_* server_audit_output_type server_audit_excl_users
         """
       ),
       (

@@ -18,6 +18,7 @@ public struct PostgreSQLEngine: ComputeEngine {
   /// The parameters of the servers, which start as `options.parameters` and can change while they run.
   package let parameters: LiveParameters
   package let liveNames = LiveNames()
+  package let access = LiveAccess()
 
   /// Creates the engine without accessing the disk.
   ///
@@ -75,6 +76,10 @@ public struct PostgreSQLEngine: ComputeEngine {
   }
   /// Returns the path of the file with a cluster's superuser password, which only its owner can read.
   public func passwordFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/superuser-password" }
+  /// Returns the superuser's password, or nil before the first start; blocks.
+  ///
+  /// Unlike the contents of `passwordFile(of:)`, the result is never encrypted.
+  public func password(of cluster: String) throws(ServerError) -> String? { try storedPassword(of: cluster) }
   /// Returns the path of a cluster's CA certificate, for clients that use `sslmode=verify-full`.
   public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }
   /// Returns the path of a cluster's CA certificate, or nil if TLS is disabled.
@@ -118,7 +123,8 @@ extension PostgreSQLEngine: DatabaseServerEngine {
     // A server checks the password before the database, so one attempt is enough.
     target.otherDatabases = []
     do throws(SQLError) { try PQSession(target).close() } catch {
-      return error.state == "28P01" ? false : error.state == SQLState.noDatabase ? true : nil
+      let isRejected = error.state == "28P01" || error.message.contains("LDAP authentication failed")
+      return isRejected ? false : error.state == SQLState.noDatabase ? true : nil
     }
     return true
   }

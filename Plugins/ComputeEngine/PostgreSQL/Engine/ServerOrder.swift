@@ -137,6 +137,7 @@ struct ServerOrder: Sendable {
     configuration.superuser = options.superuser
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally
+    (configuration.access, configuration.secrets) = (engine.access.current, engine.directories.folder(of: cluster))
     configuration.parameters = engine.parameters.current
     if !isNew, case .writer = storage { configuration.requirements = try DataRequirements(files) }
     configuration.room = options.freeSpace?().total

@@ -76,7 +76,7 @@ package final class PostgreSQLServer: Sendable {
     let parameters = try Self.parameters(configuration, settings, files)
     promised = parameters.filter { $0.place == .commandLine }
     ServerFiles.removeLeftovers(notedIn: files.directory)
-    try files.write(parameters)
+    try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
     let log = LastLines(Self.linesKept)
     self.log = log
     let leftovers = LeftoversOnEnd()
@@ -131,6 +131,10 @@ package final class PostgreSQLServer: Sendable {
   /// Rewrites the configuration file and makes the server reload it.
   func reload(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
     try files.writeSettings(parameters)
+    process.signal(SIGHUP)
+  }
+  package func apply(_ rules: AccessRules) throws(PostgreSQLError) {
+    try files.writeClientRules(rules, hasLDAP: rules.loginPort != nil && installation.hasLDAP)
     process.signal(SIGHUP)
   }
   /// Has the server read its certificate again; open connections are not affected.

@@ -38,6 +38,9 @@ package struct ServerConfiguration: Sendable {
   package var certificates: ServerCertificates?
   /// Whether clients on this machine have to encrypt as others do.
   package var encryptsLocally = false
+  var access = AccessRules()
+  /// The cluster's folder, which decides where files with a secret in plaintext are kept.
+  var secrets: SecretFolder?
   /// Parameters of the user.
   package var parameters: [String: String] = [:]
   /// The lowest values with which a server starts on its data directory; they override `parameters`.

@@ -24,13 +24,14 @@ struct ServerFiles: Sendable {
   var settings: String { directory + "/postgresql.conf" }
   var clients: String { directory + "/pg_hba.conf" }
   var users: String { directory + "/pg_ident.conf" }
-  var passwords: String { directory + "/passwords" }
+  let passwords: String
   var leftovers: String { directory + Self.memoryNote }
 
   init(_ configuration: ServerConfiguration, owner: ServiceUser?) throws(PostgreSQLError) {
     self.configuration = configuration
     self.owner = owner
     directory = configuration.runDirectory + "/server"
+    passwords = try configuration.secrets?.prepared(directory + "/passwords") ?? directory + "/passwords"
     let own = configuration.runDirectory + "/socket"
     let socket = "\(own)/.s.PGSQL.\(configuration.address.port).lock"
     isElsewhere = socket.utf8.count > Self.socketPathMax
@@ -64,7 +65,7 @@ struct ServerFiles: Sendable {
   }
 
   /// Writes all of them.
-  func write(_ parameters: [ServerParameter]) throws(PostgreSQLError) {
+  func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
     // First: this process may be killed at any moment.
     if isElsewhere, symlink(socketDirectory, directory + Self.socketNote) != 0 {
@@ -79,7 +80,7 @@ struct ServerFiles: Sendable {
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)
     try writeSettings(parameters)
-    try put(clientRules, clients)
+    try writeClientRules(configuration.access, hasLDAP: hasLDAP)
     try put(userMap, users)
     // libpq takes it from nobody else.
     if case .standby(let primary, _) = configuration.role {
@@ -155,26 +156,22 @@ struct ServerFiles: Sendable {
     return parts.map { "\($0.0)=\(Self.quoted($0.1))" }.joined(separator: " ")
   }
 
-  private var clientRules: String {
-    let remote = configuration.certificates == nil ? "host   " : "hostssl"
-    let local = configuration.encryptsLocally ? remote : "host   "
+  /// Replaces `pg_hba.conf`, which a running server may read at any time.
+  func writeClientRules(_ access: AccessRules, hasLDAP: Bool) throws(PostgreSQLError) {
     // Peer authentication needs an account name, which a private user ID lacks. The socket's permissions admit the same
     // users that the map would.
     let method = configuration.account?.isPrivate == true ? "trust" : "peer map=borealis"
-    return """
+    let text = """
       # Written by Borealis. Only the server's user and root can access the socket, and they need no password for the
-      # two administrative roles. All other clients authenticate with a SCRAM password.
-      local    all          \(Self.name(configuration.superuser))  \(method)
-      local    all          \(ClusterRole.name)  \(method)
-      local    all          all           scram-sha-256
-      \(local)  all          all           127.0.0.0/8  scram-sha-256
-      \(local)  all          all           ::1/128      scram-sha-256
-      \(local)  replication  all           127.0.0.0/8  scram-sha-256
-      \(local)  replication  all           ::1/128      scram-sha-256
-      \(remote)  all          all           all          scram-sha-256
-      \(remote)  replication  all           all          scram-sha-256
+      # two administrative roles. The LDAP server is the cluster's process, which checks tokens and rotated passwords.
+      local  all  \(Self.name(configuration.superuser))  \(method)
+      local  all  \(ClusterRole.name)  \(method)
+      local  all  all  scram-sha-256
+      \(configuration.clientRules(access, hasLDAP: hasLDAP).joined(separator: "\n"))
 
       """
+    try put(text, clients + ".next")
+    try SystemFiles.move(clients + ".next", to: clients)
   }
   private var userMap: String {
     let names = Set(["root", ServiceUser.ownName] + (owner.map { [$0.name] } ?? [])).sorted()

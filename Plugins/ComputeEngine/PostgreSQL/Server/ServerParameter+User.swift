@@ -85,6 +85,10 @@ extension ServerParameter {
       chosen.place = all[i].place
       all[i] = chosen
     }
+    if user["pgaudit.log"] != nil, user["log_connections"] == nil {
+      all.append(
+        ServerParameter(name: "log_connections", value: "on", reason: "the lines of pgaudit do not name their user"))
+    }
     if settings.isTransient, settings.version >= 17 {
       // Log that was replayed is emptied, whether it was summarized or not.
       all.removeAll { $0.name == "summarize_wal" }

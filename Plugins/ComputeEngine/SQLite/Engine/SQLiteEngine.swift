@@ -1,6 +1,7 @@
 public import BorealisComputeEngine
 import BorealisClusterModel
 import BorealisFileSystem
+import BorealisSystem
 
 /// A compute engine that runs SQLite in this process.
 ///
@@ -10,6 +11,16 @@ public struct SQLiteEngine: ComputeEngine, Hashable {
   public let path: String
   /// The time in milliseconds that a transaction waits for the write lock.
   public let busyTimeoutMilliseconds: UInt64
+  /// Receives each statement that can change the database.
+  package var auditor: Auditor?
+
+  /// A function that is called with an instance and a statement, on the thread of the connection.
+  package final class Auditor: Hashable, Sendable {
+    let record: @Sendable (_ instance: String, _ statement: String) -> Void
+    package init(_ record: @escaping @Sendable (String, String) -> Void) { self.record = record }
+    package static func == (left: Auditor, right: Auditor) -> Bool { left === right }
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+  }
 
   /// Creates the engine for the database at `path` on the volume.
   public init(path: String = "/main.db", busyTimeoutMilliseconds: UInt64 = 5000) {
@@ -23,6 +34,7 @@ public struct SQLiteEngine: ComputeEngine, Hashable {
   /// The first writer creates the file system and the database.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     let instance = SQLiteEngineInstance(engine: self, start)
+    if let auditor { instance.log.audit.withLock { [name = start.instance.name] in $0 = { auditor.record(name, $0) } } }
     do throws(EngineError) { try await instance.attach(start.storage) } catch {
       instance.terminate()
       throw error

@@ -84,6 +84,7 @@
 
     private func begin(_ head: HTTPRequestHead) {
       request = HTTPRequest(head: head)
+      if let address = context?.remoteAddress?.ipAddress { request?.client = address }
       if state == .idle { enter(.body, for: transferTime) } else { state = .body }
       let size = head.headers.reduce(head.uri.utf8.count) { $0 + $1.name.utf8.count + $1.value.utf8.count + 4 }
       guard size <= shared.limits.headBytes else { return refuse(headTooLarge) }

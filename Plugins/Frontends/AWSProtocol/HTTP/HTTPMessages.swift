@@ -5,6 +5,8 @@
   package struct HTTPRequest: Sendable {
     var head: HTTPRequestHead
     package internal(set) var body: [UInt8] = []
+    /// The IP address of the client.
+    var client = "an unknown address"
 
     package var path: String { String(Substring(head.uri.utf8.prefix { $0 != UInt8(ascii: "?") })) }
     /// The query string without the question mark.

@@ -23,6 +23,7 @@ OPERATIONS = {
         | RestoreDBCluster(FromSnapshot|ToPointInTime) | (RemoveFrom|Switchover|Failover)GlobalCluster
         | (AddTagsTo|RemoveTagsFrom|ListTagsFor)Resource | (AddRoleTo|RemoveRoleFrom)DBCluster
         | Describe(DBEngineVersions|OrderableDBInstanceOptions|Events|EventCategories|PendingMaintenanceActions)
+        | (Create|Delete|Describe)DBSecurityGroups? | (Authorize|Revoke)DBSecurityGroupIngress
         | DescribeDBLogFiles | DownloadDBLogFilePortion | (Enable|Disable)HttpEndpoint | PromoteReadReplicaDBCluster""",
     ),
     "sts": ("sts", "GetCallerIdentity"),

@@ -1,0 +1,57 @@
+import BorealisBackup
+import BorealisComputeEngine
+import BorealisKeyProvider
+import BorealisMetadataStore
+import BorealisStorageBackend
+import BorealisStorageFleet
+import BorealisSystem
+import BorealisWire
+
+extension ClusterConfiguration {
+  /// Returns the secrets of the engine's servers if they are to be encrypted.
+  func secretFolder(of engine: any ComputeEngine) -> ServerSecrets? {
+    encryption?.keyName == nil ? nil : (engine as? any SecretKeepingEngine)?.secrets(of: identifier)
+  }
+  /// Gives a restore or a clone of an encrypted backup the keys with which it reads that backup.
+  mutating func inheritKeys(of source: BackupDestination) throws(BackupError) {
+    guard let keys = source.keys else { return }
+    if let encryption { return encryption.adoptKeys(of: keys) }
+    // A later start of a volume on disk would have no key.
+    guard storage.place.isPassing else {
+      throw BackupError(.refused, "the backup is encrypted, so the new cluster needs a key; add `Encryption(key:)`")
+    }
+    encryption = keys
+  }
+}
+
+extension Storage {
+  /// Opens the storage, and only then encrypts the secrets, so that a wrong key changes nothing; blocks.
+  func open(protecting secrets: ServerSecrets?) throws(StorageBackendError) -> StorageFleet {
+    let fleet = try open()
+    do {
+      if let secrets { try encryption?.protect(secrets.folder) }
+      try secrets?.encryptInPlace()
+    } catch {
+      fleet.stop()
+      secrets?.folder.release()
+      throw StorageBackendError(locked: "\(error)", advice: "no data was changed")
+    }
+    return fleet
+  }
+}
+
+extension Cluster {
+  /// The backup destination with the cluster's keys, or nil if the backup is turned off.
+  package nonisolated var backupDestination: BackupDestination? { archiving.isOn ? archiving.place : nil }
+  /// The format level that `raiseFormatLevel()` has stored.
+  nonisolated var raisedFormatLevel: Int { archiving.raisedFormatLevel.withLock { $0 } }
+
+  /// Raises the format level of a volume whose storage nodes run in this process; blocks.
+  package nonisolated func raiseFormatLevel() throws(MetadataStoreError) {
+    guard fleet.remote == nil, let store = fleet.metadataStore as? any UpgradableMetadataStore else {
+      throw MetadataStoreError(.notFound, "the format level of this volume is not kept in its metadata")
+    }
+    _ = try store.change(.raise(formatLevel: FormatLevel.supported))
+    archiving.raisedFormatLevel.withLock { $0 = FormatLevel.supported }
+  }
+}

@@ -1,0 +1,43 @@
+import BorealisSystem
+
+/// Which clients the servers of a cluster admit, and where they check passwords that they cannot check themselves.
+package struct AccessRules: Hashable, Sendable {
+  /// The networks besides the loopback from which clients may connect, or nil for all.
+  package var networks: [NetworkRange]?
+  /// The loopback port of a service that answers LDAP bind requests for `token:USER` and `password:INSTANCE:USER`.
+  package var loginPort: UInt16?
+  /// Whether the accounts for IAM database authentication can log in.
+  package var acceptsTokens = false
+
+  package init() {}
+}
+
+/// The access rules of an engine, which can change while its servers run.
+package final class LiveAccess: Sendable {
+  private let rules = Guarded(AccessRules())
+  /// The rules that were last applied, by process ID; the lock is held while they are applied.
+  private let applied = Guarded<[Int32: AccessRules]>([:])
+
+  package init() {}
+
+  /// The rules with which the next server starts.
+  package var current: AccessRules { rules.withLock { $0 } }
+
+  /// Sets the rules for future servers, and applies them to those of `servers` that have other ones; blocks.
+  ///
+  /// Call it repeatedly: a server that was starting during an earlier call gets the rules from a later one.
+  package func set(_ new: AccessRules, for servers: [any RunningServer]) throws(ServerError) {
+    try applied.withLock { applied throws(ServerError) in
+      rules.withLock { $0 = new }
+      applied = applied.filter { entry in servers.contains { $0.pid == entry.key } }
+      var failure: ServerError?
+      for server in servers where applied[server.pid] ?? server.startAccess != new {
+        do throws(ServerError) {
+          try server.apply(new)
+          applied[server.pid] = new
+        } catch { if server.isRunning { failure = error } }
+      }
+      if let failure { throw failure }
+    }
+  }
+}

@@ -1,0 +1,53 @@
+#if API
+  import BorealisAWSProtocol
+  import BorealisLifecycle
+
+  extension APIContext {
+    /// Returns the name of the key that a request selects, or nil if it asks for no encryption.
+    ///
+    /// `KmsKeyId` is a name of `borealis serve --key`, alone, as an alias or in an ARN, or the ID of such a key in KMS.
+    func keyName(in request: AWSRequest) throws -> String? {
+      let keys = service.options.keys
+      guard let id = request.given("KmsKeyId") else {
+        guard request["StorageEncrypted"] == true else { return nil }
+        guard !keys.isEmpty else {
+          throw AWSError(
+            "KMSKeyNotAccessibleFault", "The service has no key. Start it with `borealis serve --key`, or omit StorageEncrypted.")
+        }
+        return LifecycleService.Options.defaultKey
+      }
+      guard request["StorageEncrypted"] != false else {
+        throw AWSError.rdsCombination("KmsKeyId cannot be specified for a cluster without StorageEncrypted.")
+      }
+      let last = id.hasSuffix("alias/aws/rds") ? LifecycleService.Options.defaultKey : String(id.split(separator: "/").last ?? "")
+      guard let name = keys.sorted(by: { $0.key < $1.key }).first(where: { $0.value == "kms:" + id })?.key ?? keys[last].map({ _ in last }) else {
+        let known = keys.keys.sorted().map { "alias/" + $0 }.joined(separator: ", ")
+        throw AWSError(
+          "KMSKeyNotAccessibleFault",
+          "The service has no key \(id.prefix(256)). " + (known.isEmpty ? "Start it with --key." : "Specify one of \(known)."))
+      }
+      return name
+    }
+
+    /// Refuses a request for an instance or a snapshot that asks for more protection than its cluster has.
+    func checkSecurity(of cluster: ClusterRecord, agreesWith request: AWSRequest) throws {
+      let name = try keyName(in: request)
+      guard name == nil || name == cluster.keyName || request.given("KmsKeyId") == nil && cluster.keyName != nil else {
+        throw AWSError.rdsCombination(
+          "Instances and snapshots have the encryption of their cluster. Omit StorageEncrypted and KmsKeyId; to change "
+            + "the key, restore a snapshot with KmsKeyId.")
+      }
+      guard request["EnableIAMDatabaseAuthentication"] != true || cluster.acceptsIAMTokens == true else {
+        throw AWSError.rdsCombination("Set EnableIAMDatabaseAuthentication on the cluster instead of its instances.")
+      }
+    }
+  }
+
+  extension ClusterRecord {
+    /// The ARN of the cluster's key, which is the one in its request if that had one.
+    var keyARN: AWSValue {
+      let given = annotations[attribute: "KmsKeyId"].string.flatMap { $0.hasPrefix("arn:") ? $0 : nil }
+      return AWSValue(keyName.map { given ?? "arn:aws:kms:\(region):\(APIContext.account):key/\($0)" })
+    }
+  }
+#endif

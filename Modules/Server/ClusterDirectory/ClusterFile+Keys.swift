@@ -1,0 +1,100 @@
+import Borealis
+import BorealisEncryption
+import BorealisKeyServices
+import BorealisSystem
+import Foundation
+
+/// The names of keys on the command line and in `cluster.json`.
+package enum KeyName {
+  package static let forms = "file:PATH, credential:NAME, kms:KEY or vault:MOUNT/KEY"
+  /// The keyrings of this process by the names of their keys, so that each data key is unwrapped only once.
+  private static let keyrings = Guarded<[[String?]: Keyring]>([:])
+
+  /// Returns the provider of a key; nothing is read or contacted yet.
+  package static func provider(_ name: String) throws(ControlError) -> any KeyProvider {
+    let (kind, rest) = (name.prefix { $0 != ":" }, String(name.drop { $0 != ":" }.dropFirst()))
+    guard !rest.isEmpty, name.utf8.count <= 1024, ["file", "credential", "kms", "vault"].contains(kind),
+      name.unicodeScalars.allSatisfy({ $0.value >= 32 }), kind != "file" || rest.hasPrefix("/")
+    else { throw ControlError("the key is not valid; use \(forms), with an absolute path") }
+    if let key = FileKey.named(name) { return key }
+    #if KeyServices
+      return kind == "kms" ? KMSKey(rest) : VaultKey(rest)
+    #else
+      throw ControlError(
+        "cannot use \(name): this program was built without the trait KeyServices; build it with `make tool`")
+    #endif
+  }
+  /// Returns the name of a key that a user has specified, which may be a relative path or the ARN of a KMS key.
+  package static func normalized(_ written: String) throws(ControlError) -> String {
+    var name = written.hasPrefix("arn:") ? "kms:" + written : written
+    if name.hasPrefix("file:") || name.hasPrefix("/") || name.hasPrefix(".") || Files.exists(name) {
+      let path = String(name.trimmingPrefix("file:"))
+      if !path.isEmpty { name = "file:" + URL(fileURLWithPath: path).standardized.path }
+    }
+    return try provider(name).name
+  }
+  /// Returns the keyring that writes with `key`, and also reads with `others`.
+  package static func keyring(_ key: String?, others: [String]) throws(ControlError) -> Keyring {
+    let (provider, providers) = (try key.map(provider), try others.map(provider))
+    return keyrings.withLock { known in
+      // A keyring changes its key in a rotation.
+      if let found = known[[key] + others], found.keyName == key { return found }
+      let keyring = Keyring(key: provider, otherKeys: providers)
+      known[[key] + others] = keyring
+      return keyring
+    }
+  }
+  /// Refuses a key file that would be copied or lost together with the data in one of `directories`.
+  package static func check(_ name: String, isOutside directories: [String]) throws(ControlError) {
+    guard name.hasPrefix("file:") else { return }
+    func resolved(_ path: String) -> String { URL(fileURLWithPath: path).resolvingSymlinksInPath().path }
+    let path = resolved(String(name.dropFirst(5)))
+    for directory in directories where path.hasPrefix(resolved(directory) + "/") {
+      throw ControlError("the key \(name) is inside \(directory), whose data it is to protect; move it elsewhere")
+    }
+  }
+}
+
+extension ClusterFile {
+  /// The former keys and those of source backups, followed by the current key.
+  package var keyNames: [String] { (otherKeys ?? []) + [key].compactMap(\.self) }
+  /// Returns the cluster's keys, through which this process can then read its secrets and logs; nil if it has none.
+  @discardableResult
+  package func keyring() throws(ControlError) -> Keyring? {
+    keyNames.isEmpty ? nil : try KeyName.keyring(key, others: otherKeys ?? [])
+  }
+  /// The folder whose data key encrypts the cluster's secrets and logs.
+  package func secretFolder(in directory: String) -> SecretFolder {
+    SecretFolder(serverFolder(in: URL(fileURLWithPath: directory).standardizedFileURL.path))
+  }
+  /// Makes `name` the current key, and keeps the former one for whatever it still encrypts.
+  package mutating func setKey(_ name: String?, reading sources: [String] = []) {
+    var others: [String] = []
+    for other in keyNames + sources where other != name && !others.contains(other) { others.append(other) }
+    (key, otherKeys) = (name, others.isEmpty ? nil : others)
+  }
+  /// Throws an error that names the key unless the cluster's keys open its secrets; changes nothing, and blocks.
+  package func checkKey(in directory: String) throws(ControlError) {
+    let (folder, keyring) = (secretFolder(in: directory), try keyring())
+    guard key != nil || !folder.isEncrypted else {
+      throw ControlError(
+        "the cluster in \(directory) is encrypted, but cluster.json has no \"key\"; specify the key with --key")
+    }
+    do { try keyring?.verify(folder) } catch { throw ControlError("\(error). No data was changed") }
+  }
+  /// Refuses a key that is stored with the cluster's data or its backup.
+  package func checkKeyLocation(in directory: String) throws(ControlError) {
+    guard let key else { return }
+    try KeyName.check(key, isOutside: [directory] + [backupTo].compactMap(\.self).filter { $0.hasPrefix("/") })
+  }
+  /// Refuses an allow-list with an entry that is not a network.
+  package static func networks(_ texts: [String]) throws(ControlError) -> [NetworkRange] {
+    guard texts.count <= 1000 else { throw ControlError("an allow-list can have at most 1000 networks") }
+    return try texts.map { text throws(ControlError) in
+      guard let range = NetworkRange(text) else {
+        throw ControlError("'\(text.prefix(64))' is not a network; use an IP address or a form such as 10.0.1.0/24")
+      }
+      return range
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+/// Records a command that reaches a cluster's data without asking its process.
+struct CommandAudit {
+  private let trail: AuditTrail
+  private let caller = SystemInfo.describe(user: geteuid(), process: getpid())
+
+  /// Opens the trail, or returns nil if `directory` is not that of a cluster.
+  init?(in directory: String) {
+    guard !directory.contains("://"), let file = try? ClusterFile.load(from: directory),
+      let trail = try? AuditTrail(file, in: directory)
+    else { return nil }
+    self.trail = trail
+  }
+  /// Adds a record, and returns whether that was possible.
+  @discardableResult
+  func add(_ kind: String, _ text: String, error: String? = nil) -> Bool {
+    trail.add(AuditRecord(kind, caller: caller, text, error: error))
+    return trail.problem == nil
+  }
+}
+
+/// A command that is recorded in the audit trail of the cluster whose backup it uses.
+protocol AuditedCommand: ParsableCommand {
+  var source: SourceOptions { get }
+  /// The command without anything that may be confidential.
+  var auditText: String { get }
+}
+
+extension AuditedCommand {
+  mutating func runAudited() throws {
+    let text = "borealis " + auditText
+    let audit = CommandAudit(in: source.source)
+    let isRecorded = audit?.add("request", text) ?? true
+    do { try run() } catch {
+      audit?.add("failed", text, error: self is AtCommand ? nil : "\(error)")
+      throw error
+    }
+    if audit?.add("succeeded", text) == false || !isRecorded {
+      tell("warning: this command could not be recorded in the audit trail of \(source.source)")
+    }
+  }
+}
+
+extension RestoreCommand: AuditedCommand {
+  var auditText: String { "restore to \(directory) at \(target.to)" + (options.key.map { " with the key \($0)" } ?? "") }
+}
+extension CloneCommand: AuditedCommand {
+  var auditText: String { "clone to \(directory) at \(target.at)" + (options.key.map { " with the key \($0)" } ?? "") }
+}
+extension AtCommand: AuditedCommand { var auditText: String { "at \(when)" } }
+extension BackupsCommand.Release: AuditedCommand { var auditText: String { "backups release \(hold)" } }
+extension SnapshotCommand.Create: AuditedCommand { var auditText: String { "snapshot create \(name) at \(at)" } }
+extension SnapshotCommand.Delete: AuditedCommand { var auditText: String { "snapshot delete \(name)" } }
+extension SnapshotCommand.Copy: AuditedCommand {
+  var auditText: String {
+    // An invalid URL may contain credentials.
+    "snapshot copy \(name) to \(to.split(separator: "@").last ?? "")" + (key.map { " with the key \($0)" } ?? "")
+  }
+}

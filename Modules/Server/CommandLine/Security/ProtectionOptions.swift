@@ -1,0 +1,114 @@
+import ArgumentParser
+import Borealis
+import BorealisClusterDirectory
+import BorealisEncryption
+import BorealisPostgreSQL
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// The options of `borealis up` and `borealis host` for encryption, authentication, the allow-list and the audit.
+struct ProtectionOptions: ParsableArguments {
+  @Option(help: ArgumentHelp("Encrypt a new cluster at rest with this key: \(KeyName.forms).", valueName: "key"))
+  var key: String?
+  @Option(
+    help: ArgumentHelp(
+      "A further key for reading, such as the new key of a clone's source. You can repeat this option.", valueName: "key"))
+  var otherKey: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      """
+      The networks from which clients may connect besides the cluster's own machines, comma-separated, or none, or \
+      all. Default for a new cluster: all.
+      """, valueName: "networks"))
+  var allow: String?
+  @Option(
+    help: ArgumentHelp(
+      "Enable IAM database authentication with the access keys in an AWS credentials file, or disable it with none.",
+      valueName: "file"))
+  var iamCredentials: String?
+  @Flag(inversion: .prefixedNo, help: "Add the statements that change data, schemas or roles to the audit trail.")
+  var auditSql: Bool?
+
+  func apply(to file: inout ClusterFile, in directory: String) throws {
+    guard file.engineKind.isServer || allow == nil && iamCredentials == nil else {
+      throw ControlError("--allow and --iam-credentials apply only to \(EngineKind.serverTitles); omit them")
+    }
+    file.setKey(file.key, reading: try otherKey.map(KeyName.normalized))
+    if let key { try apply(key: KeyName.normalized(key), to: &file, in: directory) }
+    if let allow {
+      file.allow = allow == "all" ? nil : allow == "none" ? [] : try ClusterFile.networks(listed(allow)).map(\.description)
+    }
+    if let iamCredentials {
+      file.iamCredentials = iamCredentials == "none" ? nil : URL(fileURLWithPath: iamCredentials).standardized.path
+      if let path = file.iamCredentials, AccessKeys(path: path).all.isEmpty {
+        throw ControlError("\(path) cannot be read, or has no profile with aws_access_key_id and aws_secret_access_key")
+      }
+    }
+    if let auditSql { try Self.setStatementAudit(auditSql, in: &file) }
+  }
+
+  private func apply(key: String, to file: inout ClusterFile, in directory: String) throws {
+    // A service repeats its options at every start, also after a rotation.
+    guard file.key == nil || !file.keyNames.contains(key) else { return }
+    let folder = file.secretFolder(in: directory)
+    if file.isBegun != true, !folder.isEncrypted {
+      throw ControlError(
+        file.key.map { "the cluster in \(directory) is encrypted with \($0), not with \(key); omit --key" }
+          ?? """
+          the cluster in \(directory) is not encrypted, and a key cannot be added to it; create an encrypted copy with \
+          `borealis restore \(ShellWord.quoted(directory)) NEW_DIRECTORY --key \(ShellWord.quoted(key))`
+          """)
+    }
+    // The same key may have been moved, or may be known under another name.
+    do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch { throw ControlError("\(error). No data was changed") }
+    file.setKey(key)
+    try file.checkKeyLocation(in: directory)
+  }
+
+  private static func setStatementAudit(_ isOn: Bool, in file: inout ClusterFile) throws {
+    var parameters = file.parameters ?? [:]
+    defer { file.parameters = parameters.isEmpty ? nil : parameters }
+    switch file.engine {
+    case "postgresql":
+      parameters["pgaudit.log"] = isOn ? parameters["pgaudit.log"] ?? "ddl,role,write" : nil
+      let libraries = listed(parameters["shared_preload_libraries"] ?? "")
+      guard isOn, !libraries.contains("pgaudit") else { return }
+      let base = Files.parent(of: try PostgreSQLInstallation.find().directory)
+      guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") }) else {
+        throw ControlError("--audit-sql needs pgaudit; install it, for example with `apt-get install postgresql-15-pgaudit`")
+      }
+      parameters["shared_preload_libraries"] = (libraries + ["pgaudit"]).joined(separator: ",")
+    case "mariadb":
+      let events = parameters["server_audit_events"] ?? "QUERY_DDL,QUERY_DCL,QUERY_DML_NO_SELECT"
+      (parameters["server_audit_logging"], parameters["server_audit_events"]) = isOn ? ("ON", events) : (nil, nil)
+    case "mysql":
+      guard isOn else { return }
+      throw ControlError("--audit-sql is not available, because MySQL Community Server has no audit plugin; use MariaDB")
+    default: file.auditSQL = isOn ? true : nil
+    }
+  }
+}
+
+/// The keys of an encrypted backup that is named by its destination.
+struct SourceKeyOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      "The key of an encrypted backup, unless the source is a cluster directory. You can repeat this option.",
+      valueName: "key"))
+  var sourceKey: [String] = []
+
+  func names() throws(ControlError) -> [String] { try sourceKey.map(KeyName.normalized) }
+}
+
+extension KeyName {
+  static var helpForCopies: ArgumentHelp {
+    ArgumentHelp(
+      "Encrypt the copy with this key, or not at all with none. Default: the key of an encrypted source.", valueName: "key")
+  }
+  /// Returns the key of a copy of `source`.
+  static func ofCopy(_ written: String?, of source: BackupSource) throws -> String? {
+    guard let written else { return try source.inheritedKey() }
+    return written == "none" ? nil : try normalized(written)
+  }
+}

@@ -1,0 +1,180 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisEncryption
+import BorealisSystem
+import Foundation
+
+/// The end of a directory's chain, against which the stored trail is verified; the file `audit/head`.
+struct AuditHead: Codable, Equatable, Sendable {
+  private var format = 1
+  let location: String
+  /// The name of the chain, which ends with `.encrypted` if its objects are.
+  let chain: String
+  /// The number and the hash of the last record.
+  var number: UInt64 = 0
+  var hash = ""
+  /// The hash of the file of pending records that was stored last.
+  var shipped = ""
+
+  init(location: String, isEncrypted: Bool) {
+    self.location = location
+    chain = hexadecimal(SystemClock.wallClock, digits: 16) + Crypto.random(4).hexDigits + (isEncrypted ? ".encrypted" : "")
+  }
+  /// Appends records to the chain, and returns their objects; the same input always gives the same objects.
+  mutating func append(_ records: [AuditRecord]) -> [(name: String, bytes: [UInt8])] {
+    var (objects, bytes, first) = ([(name: String, bytes: [UInt8])](), [UInt8](), number + 1)
+    for (index, var record) in records.enumerated() {
+      (record.number, record.previous) = (number + 1, hash)
+      let line = Array(StoredJSON.encode(record).utf8)
+      (number, hash) = (number + 1, Crypto.sha256(line).hexDigits)
+      bytes += line + [10]
+      guard bytes.count >= 4 << 20 || index == records.count - 1 else { continue }
+      objects.append(("\(hexadecimal(first, digits: 16))-\(hexadecimal(record.time, digits: 16))", bytes))
+      (bytes, first) = ([], number + 1)
+    }
+    return objects
+  }
+}
+
+// Records move from `audit/pending` to `audit/sending`, which is removed after the head names it as stored.
+extension AuditTrail {
+  func head() throws(ControlError) -> AuditHead? {
+    try Files.text(of: folder + "/head").map { text throws(ControlError) in try StoredJSON.decode(text, at: folder + "/head") }
+  }
+  private func save(_ head: AuditHead) async throws {
+    try await onThread(throwing: { [self] in
+      try Files.write(StoredJSON.encode(head) + "\n", to: folder + "/head", mode: 0o600)
+      giveToOwner(folder + "/head")
+    })
+  }
+  func sink(of chain: String, in place: BackupDestination) -> any BackupSink {
+    let sink = FolderSink(base: place.storedSink, folder: "audit/\(name)/\(chain)/")
+    return chain.hasSuffix(".encrypted") ? (keyring ?? Keyring(key: nil)).wrap(sink) : sink
+  }
+  private func ownSink(_ head: AuditHead, in place: BackupDestination) -> any BackupSink {
+    state.withLock { state in
+      if let known = state.chain, known.name == head.chain { return known.sink }
+      let sink = sink(of: head.chain, in: place)
+      state.chain = (head.chain, sink)
+      return sink
+    }
+  }
+  /// Returns the head and the sink of the chain that this directory continues, if it has one.
+  private func ownChain() async throws -> (head: AuditHead, sink: any BackupSink)? {
+    guard let head = try await onThread(throwing: { [self] in try self.head() }) else { return nil }
+    let place = try await destination()
+    return head.location == place.location ? (head, ownSink(head, in: place)) : nil
+  }
+
+  /// Stores the pending records in the destination; durable on return.
+  package func ship() async throws {
+    let lock = try await onThread(throwing: { [self] () -> Int32? in
+      try? addGap()
+      guard ["pending", "sending"].contains(where: { Files.exists("\(folder)/\($0)") }) else { return nil }
+      let descriptor = try openOwn("lock", O_RDWR)
+      for _ in 0..<200 {
+        if flock(descriptor, LOCK_EX | LOCK_NB) == 0 { return descriptor }
+        usleep(50_000)
+      }
+      close(descriptor)
+      throw ControlError("another process is still storing the records; check the backup destination")
+    })
+    guard let lock else { return }
+    defer { close(lock) }
+    // The first round may only complete what a crash has left.
+    for _ in 0..<2 {
+      guard let (records, hash) = try await onThread(throwing: { [self] in try takeRecords() }) else { break }
+      try await store(records, hash: hash)
+      await onThread { [self] in _ = unlink(folder + "/sending") }
+    }
+  }
+  private func takeRecords() throws -> (records: [AuditRecord], hash: String)? {
+    let (pending, sending) = (folder + "/pending", folder + "/sending")
+    if !Files.exists(sending) {
+      guard Files.exists(pending) else { return nil }
+      try withPending { descriptor, _ in
+        fsync(descriptor)
+        try Files.move(pending, to: sending)
+      }
+    }
+    guard let text = Files.text(of: sending, bytesMax: 4 * Self.pendingBytesMax) else {
+      throw ControlError("cannot read \(sending); check its owner")
+    }
+    // An unavailable key must not make the records look damaged.
+    _ = try secrets.opened(lines: "")
+    var records: [AuditRecord] = []
+    for line in text.utf8.split(separator: 10) {
+      let json = (try? secrets.opened(String(Substring(line)), from: sending)) ?? ""
+      var gap = AuditRecord("gap", caller: "", "1 record was lost", error: "its line was incomplete or damaged")
+      gap.time = records.last?.time ?? 0
+      records.append((try? JSONDecoder().decode(AuditRecord.self, from: Data(json.utf8))) ?? gap)
+    }
+    return (records, Crypto.sha256(Array(text.utf8)).hexDigits)
+  }
+  private func store(_ records: [AuditRecord], hash: String) async throws {
+    var own = try await ownChain()
+    guard own?.head.shipped != hash, !records.isEmpty else { return }
+    if let (head, sink) = own, try await !canContinue(head, with: records, in: sink) { own = nil }
+    let place = try await destination()
+    var head = own?.head ?? AuditHead(location: place.location, isEncrypted: keyring?.keyName != nil)
+    if own == nil { try await save(head) }
+    let sink = ownSink(head, in: place)
+    let (objects, advanced) = await onThread { [head] in
+      var head = head
+      return (head.append(records), head)
+    }
+    for object in objects { try await sink.write(object.name, object.bytes) }
+    head = advanced
+    head.shipped = hash
+    try await save(head)
+  }
+  /// Returns false if a copy of this directory has continued the chain, or if the chain has lost its data key.
+  private func canContinue(_ head: AuditHead, with records: [AuditRecord], in sink: any BackupSink) async throws -> Bool {
+    guard try await (sink as? any KeyedBackupSink)?.maintainKey() ?? true else { return false }
+    guard let found = try await sink.list(hexadecimal(head.number + 1, digits: 16), after: nil, limit: 1).first else {
+      return true
+    }
+    return await onThread {
+      var next = head
+      return next.append(records).first?.name == found.name
+    }
+  }
+
+  /// Wraps the data key of the chain with the current key.
+  package func maintainKey(rewraps: Bool) async throws {
+    guard keyring?.keyName != nil, let sink = try await ownChain()?.sink as? any KeyedBackupSink else { return }
+    if rewraps { try await sink.rewrapKeys() } else { _ = try await sink.maintainKey() }
+  }
+  /// Deletes the objects that have left the retention period, after the trail itself has recorded that.
+  func removeExpired(now: UInt64 = SystemClock.wallClock) async throws {
+    guard let (head, sink) = try await ownChain() else { return }
+    let (objects, limit) = (try await sink.listAll(""), now - min(now, Duration.days(retentionDays).nanoseconds))
+    let expired = objects.prefix { UInt64($0.name.suffix(16), radix: 16) ?? .max < limit }
+    guard !expired.isEmpty else { return }
+    var record = AuditRecord("retention", caller: "", "the records that are older than \(retentionDays) days are deleted")
+    let next = objects.dropFirst(expired.count).first.flatMap { UInt64($0.name.prefix(16), radix: 16) }
+    record.keptFrom = next ?? head.number + 1
+    await onThread { [self, record] in add(record) }
+    try await ship()
+    guard try await ownChain()?.head.number ?? 0 > head.number else { return }
+    for object in expired { try await sink.delete(object.name) }
+  }
+
+  /// Stores new records every five seconds, until the task is cancelled.
+  package func keepShipping() async {
+    var nextUpkeep = Instant.zero
+    repeat {
+      do {
+        try await ship()
+        state.withLock { $0.shippingProblem = nil }
+      } catch {
+        state.withLock { $0.shippingProblem = "audit records are not in the backup destination yet: \(error)" }
+      }
+      guard SystemClock.now >= nextUpkeep else { continue }
+      let isDone = (try? await maintainKey(rewraps: false)) != nil
+      nextUpkeep = SystemClock.now.advanced(byMilliseconds: isDone ? 21_600_000 : 60_000)
+      // A destination may forbid deletion.
+      try? await removeExpired()
+    } while (try? await Task.sleep(for: .seconds(5))) != nil
+  }
+}

@@ -1,0 +1,165 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisEncryption
+import BorealisSystem
+import Foundation
+
+/// One line of an audit trail.
+package struct AuditRecord: Codable, Equatable, Sendable {
+  /// The time in nanoseconds since 1970.
+  package var time = SystemClock.wallClock
+  /// `request`, `succeeded`, `failed`, `refused`, `sql`, `gap` or `retention`.
+  package var kind: String
+  package var caller: String
+  /// The request or the statement.
+  package var text: String
+  /// Why the request has failed or was refused.
+  package var error: String?
+  /// For `retention`, the number of the first record that is kept.
+  var keptFrom: UInt64?
+  /// The position in its chain, and the SHA-256 of the line before it; nil until the record is stored.
+  package var number: UInt64?
+  var previous: String?
+
+  package init(_ kind: String, caller: String, _ text: String, error: String? = nil) {
+    func limited(_ text: String) -> String { String(decoding: text.utf8.prefix(16 << 10), as: UTF8.self) }
+    (self.kind, self.caller, self.text, self.error) = (kind, limited(caller), limited(text), error.map(limited))
+  }
+}
+
+/// The audit trail of one directory.
+///
+/// Any process appends records to the local file `audit/pending`. They are then numbered, chained by hashes, and stored
+/// as the objects `audit/NAME/CHAIN/NUMBER-TIME` in the backup destination, outside every history.
+package final class AuditTrail: Sendable {
+  /// What a process needs to know to store and read the trail of a directory.
+  package struct Settings: Codable, Equatable, Sendable {
+    private var format = 1
+    var name: String
+    /// The location of the destination, or nil to keep the trail in the directory.
+    var location: String?
+    var key: String?
+    var otherKeys: [String]
+
+    package init(name: String, location: String?, key: String?, otherKeys: [String]) {
+      (self.name, self.location, self.key, self.otherKeys) = (name, location, key, otherKeys)
+    }
+  }
+  struct State: Sendable {
+    /// The number of records that could not be written since the last record of a gap.
+    var lost = 0
+    var lastLoss: (reason: String, at: Instant)?
+    var shippingProblem: String?
+    /// The sink of the current chain, once this process has checked that it may continue the chain.
+    var chain: (name: String, sink: any BackupSink)?
+    var destination: BackupDestination?
+  }
+  /// The size from which `audit/pending` takes no more statements; other records get twice as much.
+  static let pendingBytesMax = 64 << 20
+
+  let name: String
+  let folder: String
+  let secrets: SecretFolder
+  let keyring: Keyring?
+  let retentionDays: Int
+  let state = Guarded(State())
+  private let openDestination: @Sendable () throws -> BackupDestination?
+
+  /// Opens the trail of a cluster; nothing is written until there is a record.
+  package init(_ file: ClusterFile, in directory: String) throws(ControlError) {
+    (name, folder, secrets) = (file.identifier, directory + "/audit", file.secretFolder(in: directory))
+    (keyring, retentionDays) = (try file.keyring(), file.auditDays ?? 90)
+    openDestination = {
+      let backup = try file.backup(in: directory)
+      return backup.isOn ? backup.place ?? .beside(directory) : nil
+    }
+  }
+  /// Opens the trail of a service, with the settings that are given and then saved, or with the saved ones; blocks.
+  package init(ofServiceIn directory: String, _ given: Settings? = nil) throws {
+    let path = directory + "/audit.json"
+    if let given { try Files.write(StoredJSON.encode(given) + "\n", to: path, mode: 0o600) }
+    guard let text = Files.text(of: path) else {
+      throw ControlError("\(directory) contains neither a cluster nor a service, or it cannot be read; check the path")
+    }
+    let settings: Settings = try StoredJSON.decode(text, at: path, advice: "restart the service")
+    (name, folder, secrets, retentionDays) = (settings.name, directory + "/audit", SecretFolder(directory), 90)
+    keyring = settings.key == nil ? nil : try KeyName.keyring(settings.key, others: settings.otherKeys)
+    openDestination = { try settings.location.map { try BackupDestination(saved: $0) } }
+  }
+
+  func destination() async throws -> BackupDestination {
+    if let known = state.withLock({ $0.destination }) { return known }
+    let opened = try await onThread(throwing: { [self] in try openDestination() ?? .directory(folder + "/stored") })
+    state.withLock { $0.destination = opened }
+    return opened
+  }
+  /// Why records have been lost in the last hour, or are not in the destination yet.
+  package var problem: String? {
+    state.withLock { state in
+      let loss = state.lastLoss.flatMap { SystemClock.now < $0.at.advanced(byMilliseconds: 3_600_000) ? $0.reason : nil }
+      return loss.map { "audit records were lost: \($0)" } ?? state.shippingProblem
+    }
+  }
+
+  /// Appends a record, which is durable on return unless it is a statement or a refusal; blocks.
+  ///
+  /// A record that cannot be written does not stop the request. It is counted, and the count is recorded later.
+  package func add(_ record: AuditRecord) {
+    do {
+      try addGap()
+      try append(record)
+    } catch { noteLoss("\(error)") }
+  }
+  package func noteLoss(_ reason: String) {
+    state.withLock { ($0.lost, $0.lastLoss) = ($0.lost + 1, (reason, SystemClock.now)) }
+  }
+  func addGap() throws {
+    let (count, reason) = state.withLock { (exchange(&$0.lost, with: 0), $0.lastLoss?.reason) }
+    guard count > 0 else { return }
+    do { try append(AuditRecord("gap", caller: "", "\(count) records were lost", error: reason), isGap: true) } catch {
+      state.withLock { $0.lost += count }
+      throw error
+    }
+  }
+  private func append(_ record: AuditRecord, isGap: Bool = false) throws {
+    // The first line break ends a line that a crash or a full disk has left incomplete.
+    let line = Array(("\n" + (try secrets.sealed(StoredJSON.encode(record) + "\n"))).utf8)
+    let isFrequent = record.kind == "sql" || record.kind == "refused"
+    try withPending { descriptor, size in
+      guard size < (isFrequent || isGap ? 1 : 2) * Self.pendingBytesMax else {
+        throw ControlError("\(folder)/pending is full, because the backup destination does not take its records")
+      }
+      guard write(descriptor, line, line.count) == line.count, isFrequent || fsync(descriptor) == 0 else {
+        throw ControlError("cannot write \(folder)/pending; check the free space of its disk")
+      }
+      if size == 0, !isFrequent { try Files.syncDirectory(of: folder + "/pending") }
+    }
+  }
+  /// Runs `body` with the locked file of pending records and its size; blocks.
+  func withPending(_ body: (Int32, Int) throws -> Void) throws {
+    while true {
+      let descriptor = try openOwn("pending", O_WRONLY | O_APPEND)
+      defer { close(descriptor) }
+      var (opened, named) = (stat(), stat())
+      guard flock(descriptor, LOCK_EX) == 0 || errno != EINTR else { continue }
+      // The file may have been taken for shipping in the meantime.
+      if fstat(descriptor, &opened) == 0, lstat(folder + "/pending", &named) == 0, opened.st_ino == named.st_ino {
+        return try body(descriptor, Int(opened.st_size))
+      }
+    }
+  }
+  /// Opens or creates a file of the folder, which belongs to the directory's owner even if root creates it.
+  func openOwn(_ name: String, _ flags: Int32) throws(ControlError) -> Int32 {
+    if mkdir(folder, 0o700) == 0 { giveToOwner(folder) }
+    let descriptor = open("\(folder)/\(name)", flags | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
+    guard descriptor >= 0 else { throw ControlError("cannot write \(folder)/\(name): \(Files.reason())") }
+    giveToOwner("\(folder)/\(name)")
+    return descriptor
+  }
+  func giveToOwner(_ path: String) {
+    var owner = stat()
+    if geteuid() == 0, stat(Files.parent(of: folder), &owner) == 0, owner.st_uid != 0 {
+      _ = lchown(path, owner.st_uid, owner.st_gid)
+    }
+  }
+}

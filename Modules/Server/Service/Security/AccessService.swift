@@ -1,0 +1,121 @@
+import BorealisSQLShell
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisRouter
+import BorealisSystem
+
+/// Applies the allow-list to the endpoints and the servers of a cluster, and checks the logins that servers delegate.
+///
+/// It exists before the first server starts, so no server ever runs without its rules.
+final class AccessService: Sendable {
+  private struct State: Sendable {
+    var file: ClusterFile
+    var definition: ClusterDefinition?
+    var machines: [String] = []
+    var keys: AccessKeys?
+    /// The addresses of the cluster's machines, the names that they belong to, and when they are looked up again.
+    var own: (names: [String], ranges: [NetworkRange], until: Instant) = ([], [], .zero)
+    /// Whether a role that has only one valid password still has its logins checked here.
+    var hasStaleOverlap = false
+  }
+  let engine: ServerEngine
+  private let directory: String
+  private let responder: LoginResponder
+  private let state: Guarded<State>
+
+  /// Starts to answer login checks, and sets the rules for the first servers; blocks.
+  init(_ engine: ServerEngine, _ file: ClusterFile, in directory: String) throws {
+    self.directory = directory
+    (self.engine, responder, state) = (engine, try LoginResponder(), Guarded(State(file: file)))
+    try update(file, nil, machines: [])
+    responder.start { [self] in refusal(of: $0) }
+  }
+
+  /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
+  func update(_ file: ClusterFile, _ definition: ClusterDefinition?, machines: [String]) throws {
+    var rules = AccessRules()
+    (rules.loginPort, rules.acceptsTokens) = (responder.port, file.iamCredentials != nil)
+    if let allow = file.allow { rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) }
+    state.withLock { state in
+      (state.file, state.definition, state.machines) = (file, definition, machines)
+      let path = file.iamCredentials.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
+      if state.keys?.path != path { state.keys = path.map(AccessKeys.init) }
+    }
+    try engine.engine.access.set(rules, for: engine.engine.parameters.servers)
+  }
+  private func ownAddresses(_ file: ClusterFile, _ machines: [String]) -> [NetworkRange] {
+    let names = Set(file.knownMachineNames + machines).sorted()
+    let known = state.withLock { $0.own }
+    if known.names == names, SystemClock.now < known.until { return known.ranges }
+    let found = names.map(NetworkRange.addresses(of:))
+    // A failure of the name service must not lock out the readers of other machines.
+    let all = NetworkRange.ofThisMachine + found.joined() + (found.contains([]) ? known.ranges : [])
+    let ranges = Set(all).sorted { $0.description < $1.description }
+    state.withLock { $0.own = (names, ranges, SystemClock.now.advanced(byMilliseconds: 10_000)) }
+    return ranges
+  }
+  /// Why IAM authentication cannot work, if it is enabled; blocks.
+  var tokenProblem: String? {
+    guard let keys = state.withLock({ $0.keys }) else { return nil }
+    guard !keys.all.isEmpty else { return "all IAM tokens are refused, because \(keys.path) has no readable access key" }
+    return engine.adapter.whyLoginsCannotBeChecked(engine).map { "all IAM tokens are refused, because \($0)" }
+  }
+  /// Returns whether the overlap of a password rotation has to be cleaned up, as it may after a restore.
+  func takeStaleOverlap() -> Bool { state.withLock { exchange(&$0.hasStaleOverlap, with: false) } }
+
+  // MARK: Logins
+
+  private func refusal(of request: BindRequest) -> String? {
+    let kind = request.name.prefix { $0 != ":" }
+    let rest = request.name.utf8.dropFirst(kind.utf8.count + 1)
+    guard kind == "password" else {
+      do throws(LoginToken.Refusal) { try check(request.password, for: String(Substring(rest))) } catch {
+        return error.reason
+      }
+      return nil
+    }
+    let instance = rest.prefix { $0 != UInt8(ascii: ":") }
+    let user = String(Substring(rest.dropFirst(instance.count + 1)))
+    do {
+      let verifiers = try engine.adapter.verifiers(of: user, on: String(Substring(instance)), engine)
+      guard verifiers.contains(where: { $0.matches(request.password) }) else { return "the password is not valid" }
+      if verifiers.count == 1 { state.withLock { $0.hasStaleOverlap = true } }
+      return nil
+    } catch { return "the password could not be checked: \(error)" }
+  }
+  private func check(_ text: String, for user: String) throws(LoginToken.Refusal) {
+    let known = state.withLock { $0 }
+    guard let keys = known.keys else { throw .init(reason: "IAM database authentication is not enabled") }
+    let token = try LoginToken(text)
+    try token.verify(for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000))
+    let endpoints = TokenEndpoints(
+      known.file, known.definition, engine, machines: known.machines,
+      servers: engine.engine.parameters.servers.map(\.address))
+    guard endpoints.contains(host: token.host, port: token.port) else {
+      throw .init(reason: "the token's host and port are not an endpoint of this cluster")
+    }
+    // The superuser of a managed PostgreSQL cluster has access to the machine, which the service's users have not.
+    guard engine.network == nil || engine.kind.dialect != .postgresql || user != engine.engine.options.superuser else {
+      throw .init(reason: "this role is reserved for the service")
+    }
+  }
+}
+
+#if Router
+  extension ServerEngine {
+    /// Decides whether an endpoint relays a client; the server would see only the address of the relay.
+    var admission: @Sendable (_ address: String) -> Route.Refusal? {
+      { address in
+        guard let networks = engine.access.current.networks else { return nil }
+        let client = NetworkRange(String(address.prefix { $0 != "%" }))
+        if let client, (NetworkRange.loopback + networks).contains(where: { $0.contains(client) }) { return nil }
+        let reason = "the address \(address) is not in the cluster's allow-list"
+        return Route.Refusal {
+          let dialogue: any RefusalDialogue = await onThread { adapter.refusalDialogue(self, reason: reason, isDenied: true) }
+          return dialogue
+        }
+      }
+    }
+  }
+#endif

@@ -1,0 +1,118 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisEncryption
+import BorealisMachines
+import BorealisSystem
+
+/// Checks and rotates the key of a running encrypted cluster.
+///
+/// A rotation first stores the new key's name beside the old one's. Whatever a crash then leaves wrapped by the old key
+/// is rewrapped at the next start. With storage machines, their roster decides the key, and every host follows it.
+actor KeyService {
+  private let settings: DefinitionService
+  private let keyring: Keyring
+  private let audit: AuditTrail
+  nonisolated let watch: KeyWatch
+  /// The last key of the storage machines that this process has applied.
+  private var applied: VolumeKey?
+  private var nextRetry = Instant.zero
+  private var rotationProblem: String?
+
+  /// Starts the checks, or returns nil if the cluster is not encrypted.
+  init?(_ settings: DefinitionService, _ audit: AuditTrail, onRevoked: @escaping @Sendable (KeyProviderError) -> Void) {
+    let cluster = settings.cluster
+    guard let keyring = cluster.configuration.encryption as? Keyring, keyring.keyName != nil else { return nil }
+    (self.settings, self.keyring, self.audit) = (settings, keyring, audit)
+    applied = cluster.fleet.machineKeys?.all.last.flatMap { $0.name == keyring.keyName ? $0 : nil }
+    watch = KeyWatch(
+      keyring,
+      onChange: { problem in
+        guard let problem else { return cluster.post("keyAvailable", "the key can be used again") }
+        cluster.post("keyUnavailable", "\(problem); the cluster keeps running, but could not start again", level: .error)
+      }, onRevoked: onRevoked)
+  }
+  private var machines: MachineKeys? { settings.cluster.fleet.machineKeys }
+  var problems: [String] { [rotationProblem].compactMap(\.self) + (machines?.problems ?? []) }
+
+  /// Checks the current key at once, or a key that is about to replace it.
+  func check(_ key: VolumeKey?) async throws {
+    try await onThread(throwing: { [watch, directory = settings.store.directory] in
+      guard let key else { return try watch.check().problem.map { throw $0 } ?? () }
+      try KeyName.check(key.name, isOutside: [directory])
+      try key.verify(KeyName.provider(key.name))
+    })
+  }
+
+  /// Rotates to a key, or to the newest version of the current one, and returns the results of the operation.
+  func rotate(to wanted: String?) async throws -> [String: String] {
+    let (old, machines) = (keyring.keyName ?? "", machines)
+    let name = wanted ?? old
+    guard wanted != nil || FileKey.named(name) == nil else {
+      throw ManagementError(
+        .refused,
+        "the key \(name) has no versions; create another with `borealis key create FILE`, and pass it with --to")
+    }
+    var file = await settings.snapshot().accepted
+    file.key = name
+    let key = try await onThread(throwing: { [file, directory = settings.store.directory] in
+      try file.checkKeyLocation(in: directory)
+      let key = try VolumeKey(KeyName.provider(name))
+      try machines?.check(key)
+      return key
+    })
+    for (host, result) in await settings.launcher.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) }) ?? [] {
+      guard case .failure(let error) = result, error.code == .refused else { continue }
+      throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
+    }
+    var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
+    let holds = try await adopt(name)
+    applied = key
+    let others = await settings.launcher.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
+    behind += others.filter { (try? $0.result.get()) == nil }.map { "host \($0.host)" }
+    behind += await settings.cluster.status().nodes.filter { !$0.isRunning && machines == nil }.map {
+      "storage node \($0.identifier)"
+    }
+    return ["key": name, "previous": old, "behind": behind.joined(separator: ", "), "holds": holds.joined(separator: ", ")]
+  }
+  /// Rewraps everything of this directory, and returns the owners of the holds on its backup.
+  private func adopt(_ name: String) async throws -> [String] {
+    let (cluster, keeper, directory) = (settings.cluster, settings.keeper, settings.store.directory)
+    try await onThread(throwing: { try keeper.edit { $0.setKey(name) } })
+    try await keeper.shared?.storeOnThread()
+    var holds: [String] = []
+    do {
+      try await onThread(throwing: { [keyring] in try keyring.rotate(to: KeyName.provider(name)) })
+      try await keeper.shared?.storeOnThread()
+      var history = await cluster.status().backup?.history
+      if history == nil { history = await onThread { BackupState.load(from: directory)?.history } }
+      if let place = cluster.backupDestination, let number = history.flatMap({ UInt64($0, radix: 16) }) {
+        try await BackupHistory(number, in: place).rewrapKeys()
+        holds = try await BackupHistory(number, in: place).holders()
+      }
+      try await audit.maintainKey(rewraps: true)
+    } catch {
+      rotationProblem = "the key rotation is not complete: \(error); keep the former key, and repeat the rotation"
+      throw ManagementError(.failed, rotationProblem ?? "")
+    }
+    rotationProblem = nil
+    await onThread { [watch] in _ = watch.check() }
+    cluster.post("keyRotated", "the data keys are now wrapped by \(name)", fields: ["key": name])
+    return holds
+  }
+
+  /// Whether the storage machines have a later key, which `follow()` is to apply.
+  var isBehind: Bool { machines?.all.last != applied && machines != nil && SystemClock.now >= nextRetry }
+  /// Applies the key to which another host has rotated.
+  func follow() async throws {
+    guard let current = machines?.all.last, current != applied else { return }
+    do {
+      try await check(current)
+      _ = try await adopt(current.name)
+      applied = current
+    } catch {
+      nextRetry = SystemClock.now.advanced(byMilliseconds: 10_000)
+      rotationProblem = "this host has not followed the key rotation: \(error)"
+      throw error
+    }
+  }
+}

@@ -1,0 +1,81 @@
+import BorealisEncryption
+import BorealisSystem
+import Foundation
+
+/// The token of `aws rds generate-db-auth-token`, which is a URL that is signed with Signature Version 4.
+struct LoginToken {
+  /// The reason for a refusal, which reaches only the server's log.
+  struct Refusal: Error, Equatable { let reason: String }
+  /// The longest lifetime of a token, and the tolerated difference between clocks, in seconds.
+  private static let (lifetimeMax, clockSkew) = (900, 300)
+
+  let host: String
+  let port: UInt16
+  private let authority: String
+  private var fields: [String: String] = [:]
+
+  init(_ text: String) throws(Refusal) {
+    let malformed = Refusal(reason: "the password is not an IAM authentication token")
+    guard let question = text.firstIndex(of: "?") else { throw malformed }
+    authority = String(text[..<question].prefix { $0 != "/" })
+    guard let colon = authority.lastIndex(of: ":"), let port = UInt16(authority[colon...].dropFirst()),
+      ["", "/"].contains(text[..<question].dropFirst(authority.count))
+    else { throw malformed }
+    (host, self.port) = (authority[..<colon].lowercased().filter { $0 != "[" && $0 != "]" }, port)
+    for pair in text[question...].dropFirst().split(separator: "&") {
+      let name = pair.prefix { $0 != "=" }
+      guard let value = String(pair.dropFirst(name.count + 1)).removingPercentEncoding,
+        fields.updateValue(value, forKey: String(name)) == nil
+      else { throw malformed }
+    }
+  }
+
+  /// Checks everything but the endpoint; `now` is in seconds since 1970.
+  func verify(for user: String, keys: [String: AccessKeys.Key], now: Int) throws(Refusal) {
+    let scope = fields["X-Amz-Credential"]?.split(separator: "/").map(String.init) ?? []
+    guard fields["Action"] == "connect", fields["X-Amz-Algorithm"] == "AWS4-HMAC-SHA256",
+      fields["X-Amz-SignedHeaders"] == "host", scope.count == 5, scope[3...] == ["rds-db", "aws4_request"],
+      let stamp = fields["X-Amz-Date"], stamp.prefix(8) == scope[1], let signed = Self.seconds(of: stamp),
+      let lifetime = fields["X-Amz-Expires"].flatMap({ Int($0) }), lifetime > 0
+    else { throw Refusal(reason: "the token is not one for a database login") }
+    guard let key = keys[scope[0]] else { throw Refusal(reason: "the token's access key is unknown") }
+    let given = Array((fields["X-Amz-Signature"] ?? "").utf8)
+    guard signatures(key.secret, stamp, Array(scope[1...])).contains(where: { Crypto.areEqual($0, given) }) else {
+      throw Refusal(reason: "the token's signature is not valid")
+    }
+    // Swift's comparison of strings would take two spellings of a character for the same user.
+    guard fields["DBUser"]?.utf8.elementsEqual(user.utf8) == true else {
+      throw Refusal(reason: "the token was made for another user")
+    }
+    guard key.databaseUsers?.contains(where: { $0.utf8.elementsEqual(user.utf8) }) ?? true else {
+      throw Refusal(reason: "the user is not in database_users of the token's access key")
+    }
+    guard now <= signed + min(lifetime, Self.lifetimeMax) else { throw Refusal(reason: "the token has expired") }
+    guard signed <= now + Self.clockSkew else { throw Refusal(reason: "the token is from the future; check the clocks") }
+  }
+
+  /// Returns the signatures that the AWS SDKs compute, which differ in the letter case of the host.
+  private func signatures(_ secret: String, _ stamp: String, _ scope: [String]) -> [[UInt8]] {
+    let query = fields.filter { $0.key != "X-Amz-Signature" }.sorted { $0.key < $1.key }
+      .map { "\($0.key)=\(Self.escaped($0.value))" }.joined(separator: "&")
+    let key = scope.reduce(Array("AWS4\(secret)".utf8), Crypto.hmac)
+    return [authority, authority.lowercased()].map { host in
+      let request = ["GET", "/", query, "host:\(host)", "", "host", Crypto.sha256([]).hexDigits]
+      let digest = Crypto.sha256(Array(request.joined(separator: "\n").utf8)).hexDigits
+      let text = ["AWS4-HMAC-SHA256", stamp, scope.joined(separator: "/"), digest].joined(separator: "\n")
+      return Array(Crypto.hmac(key, text).hexDigits.utf8)
+    }
+  }
+  private static func escaped(_ text: String) -> String {
+    let unreserved = CharacterSet(charactersIn: "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
+    return text.addingPercentEncoding(withAllowedCharacters: unreserved) ?? ""
+  }
+  private static func seconds(of stamp: String) -> Int? {
+    guard stamp.wholeMatch(of: /[0-9]{8}T[0-9]{6}Z/) != nil else { return nil }
+    func number(_ start: Int, _ count: Int = 2) -> Int32 { Int32(stamp.dropFirst(start).prefix(count)) ?? 0 }
+    var parts = tm()
+    (parts.tm_year, parts.tm_mon, parts.tm_mday) = (number(0, 4) - 1900, number(4) - 1, number(6))
+    (parts.tm_hour, parts.tm_min, parts.tm_sec) = (number(9), number(11), number(13))
+    return timegm(&parts)
+  }
+}

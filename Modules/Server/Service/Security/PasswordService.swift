@@ -1,0 +1,212 @@
+import BorealisSQLShell
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisSystem
+
+/// The schedule and the overlap of password rotations, which are copied to all hosts with the secrets.
+struct PasswordRotation: Codable, Equatable, Sendable {
+  private var format = 1
+  /// How long the previous password stays valid.
+  var overlapSeconds = 0
+  /// The time between two rotations, or nil if there is no schedule.
+  var intervalSeconds: Int?
+  /// The time of the last rotation, and the end of its overlap unless that is over, in nanoseconds since 1970.
+  var rotatedAt: UInt64 = 0
+  var overlapEnds: UInt64?
+
+  var next: UInt64? { intervalSeconds.map { rotatedAt &+ UInt64(clamping: $0) &* 1_000_000_000 } }
+
+  /// The work of the host that runs the writer.
+  enum Step: Equatable {
+    /// Sets and publishes the pending password of an interrupted rotation.
+    case complete
+    case rotate
+    /// Makes the stored password the only one.
+    case endOverlap
+    /// Makes the database accept the stored password, which a backtrack or a failover may have changed.
+    case reapply
+  }
+  func step(now: UInt64, hasPending: Bool, isNewWriter: Bool, wasBacktracked: Bool) -> Step? {
+    if hasPending { return .complete }
+    if wasBacktracked || isNewWriter && (intervalSeconds != nil || overlapEnds != nil) { return .reapply }
+    if let overlapEnds, now >= overlapEnds { return .endOverlap }
+    return next.map { now >= $0 } == true ? .rotate : nil
+  }
+}
+
+/// Rotates the password of the superuser or the master user without failed logins.
+///
+/// A new password is first stored as pending on all hosts, then set in the database, and published only after every
+/// instance accepts it. Each step can be repeated, and a new writer completes an interrupted rotation.
+actor PasswordService {
+  private let settings: DefinitionService
+  private let engine: ServerEngine
+  private let secrets: ServerSecrets
+  /// The writer for which the stored password was last reviewed, and when.
+  private var reviewed: (writer: String?, time: UInt64) = (nil, SystemClock.wallClock)
+  private var nextRetry = Instant.zero
+  private(set) var rotation: PasswordRotation?
+  private(set) var problem: String?
+
+  init(_ settings: DefinitionService, _ engine: ServerEngine) {
+    (self.settings, self.engine, secrets) = (settings, engine, engine.engine.secrets(of: engine.cluster))
+  }
+  private var cluster: Cluster { settings.cluster }
+  private var superuser: String { engine.engine.options.superuser }
+
+  private func load() async throws -> (pending: String?, stored: String?) {
+    let (text, pending, stored) = try await onThread(throwing: { [secrets] in
+      guard let text = try secrets.text(ServerSecrets.rotationName) else { return (String?.none, String?.none, String?.none) }
+      return (text, try secrets.text(ServerSecrets.pendingName), ServerSecrets.password(in: secrets.read()))
+    })
+    rotation = try text.map { try StoredJSON.decode($0, at: "the file secrets/\(ServerSecrets.rotationName)") }
+    return (pending, stored)
+  }
+  private func save(_ change: (inout PasswordRotation) -> Void) async throws {
+    var new = rotation ?? PasswordRotation()
+    change(&new)
+    try await write(StoredJSON.encode(new) + "\n", as: ServerSecrets.rotationName)
+    rotation = new
+  }
+  private func write(_ text: String?, as name: String) async throws {
+    try await onThread(throwing: { [secrets] in try secrets.write(text, as: name) })
+  }
+
+  // MARK: Requests, which the caller runs in turn
+
+  /// Waits for the writer, and throws unless it runs in this process and all servers can accept two passwords.
+  private func checkWriter(overlap: Int) async throws {
+    // This resumes a paused cluster, and waits for a failover to end.
+    _ = try await cluster.writer.rows("select 1")
+    guard await cluster.standing.writer?.address != nil else {
+      throw ManagementError(
+        .refused,
+        "this directory does not run the writer; run the command again, in the primary Region if there are several")
+    }
+    guard overlap > 0 else { return }
+    try await settings.requireFormatLevel(for: "an overlap of two passwords")
+    if let reason = await onThread({ [engine] in engine.adapter.whyLoginsCannotBeChecked(engine) }) {
+      throw ManagementError(.refused, "two passwords cannot be valid, because \(reason); use --overlap 0")
+    }
+  }
+  /// Gives the superuser a generated password, and returns the hosts that have not received it.
+  ///
+  /// - Parameters:
+  ///   - overlap: The seconds for which the previous password stays valid, or nil for those of the schedule.
+  ///   - interval: The seconds between scheduled rotations, or nil to keep the schedule.
+  func rotate(overlap: Int?, interval: Int?) async throws -> [String] {
+    _ = try await load()
+    let overlap = overlap ?? (rotation?.intervalSeconds == nil ? nil : rotation?.overlapSeconds) ?? 3600
+    try await checkWriter(overlap: overlap)
+    try await save { ($0.overlapSeconds, $0.intervalSeconds) = (overlap, interval ?? $0.intervalSeconds) }
+    let password = try await load().pending ?? ServerDirectories.randomPassword()
+    try await write(password, as: ServerSecrets.pendingName)
+    _ = await settings.distributeSecrets(within: .seconds(5))
+    return try await complete(password)
+  }
+  func removeSchedule() async throws -> [String] {
+    try await checkWriter(overlap: 0)
+    _ = try await load()
+    if rotation != nil { try await save { $0.intervalSeconds = nil } }
+    return await settings.distributeSecrets(within: .seconds(5))
+  }
+  /// Sets the password of a user, which is stored if that is the superuser; without an overlap, it is the only one.
+  func set(_ password: String, of user: String, overlap: Int) async throws {
+    try await checkWriter(overlap: overlap)
+    _ = try await load()
+    if overlap > 0 { try await save { $0.overlapSeconds = overlap } }
+    try await write(nil, as: ServerSecrets.pendingName)
+    try await publish(password, of: user, overlap: overlap)
+  }
+
+  private func complete(_ password: String) async throws -> [String] {
+    try await publish(password, of: superuser, overlap: rotation?.overlapSeconds ?? 0)
+    _ = await settings.distributeSecrets(within: .seconds(5))
+    try await write(nil, as: ServerSecrets.pendingName)
+    cluster.post("passwordRotated", "the superuser has a new password")
+    return await settings.distributeSecrets(within: .seconds(5))
+  }
+  private func publish(_ password: String, of user: String, overlap: Int) async throws {
+    try await apply(password, of: user, overlap: overlap)
+    if overlap > 0 { await awaitReaders(accepting: password, of: user) }
+    if user == superuser {
+      try await onThread(throwing: { [engine] in try engine.engine.store(password: password, of: engine.cluster) })
+    }
+    if rotation != nil { try await save { $0.rotatedAt = SystemClock.wallClock } }
+  }
+  private func apply(_ password: String, of user: String, overlap: Int) async throws {
+    // The end is stored first, so that no crash leaves two passwords valid for ever.
+    if overlap > 0 { try await save { $0.overlapEnds = SystemClock.wallClock + UInt64(overlap + 2) * 1_000_000_000 } }
+    do { try await engine.adapter.setPassword(password, of: user, overlap: overlap, engine, in: cluster) } catch let error
+      as SQLError
+    {
+      // The statement may contain the password.
+      throw ManagementError(.failed, "the password change did not complete: \(error.message); run the command again")
+    }
+    if overlap == 0, rotation?.overlapEnds != nil { try await save { $0.overlapEnds = nil } }
+  }
+  /// Waits for at most ten seconds until the readers have replayed the change.
+  private func awaitReaders(accepting password: String, of user: String) async {
+    let deadline = ContinuousClock.now + .seconds(10)
+    try? await Task.sleep(for: .milliseconds(200))
+    let status = if let host = settings.launcher.host { await host.status() } else { await cluster.status() }
+    for instance in status.instances where instance.role != "writer" && instance.state == "available" {
+      guard let address = EngineAddress(reported: instance.address) else { continue }
+      while .now < deadline {
+        let isRejected = await onThread { [engine, superuser] in
+          guard user != superuser else { return engine.engine.accepts(password: password, at: address, of: engine.cluster) == false }
+          let verifiers = try? engine.adapter.verifiers(of: user, on: instance.identifier, engine)
+          return verifiers?.contains { $0.matches(password) } == false
+        }
+        guard isRejected, (try? await Task.sleep(for: .milliseconds(200))) != nil else { break }
+      }
+    }
+  }
+
+  // MARK: Regular work
+
+  /// Does what is due; `writer` identifies the run of the writer's server, and is nil if none runs in this process.
+  func review(writer: String?, hasStaleOverlap: Bool) async {
+    guard SystemClock.now >= nextRetry else { return }
+    do {
+      if try await nextStep(writer) != nil || hasStaleOverlap && writer != nil {
+        try await settings.inTurn { [self] in try await work(writer) }
+      }
+      if writer != nil { reviewed = (writer, SystemClock.wallClock) }
+      problem = nil
+    } catch {
+      nextRetry = SystemClock.now.advanced(byMilliseconds: problem == nil ? 1000 : 10_000)
+      problem = "the password rotation has failed, and is tried again: \(error)"
+    }
+  }
+  private func nextStep(_ writer: String?) async throws -> PasswordRotation.Step? {
+    let hasPending = try await load().pending != nil
+    guard let writer, let rotation else { return nil }
+    let isNew = writer != reviewed.writer
+    let wasBacktracked =
+      isNew
+      && cluster.recentEvents.contains { event in
+        if case .backup(.backtracked) = event.kind { event.time + 60_000_000_000 > reviewed.time } else { false }
+      }
+    return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: isNew, wasBacktracked: wasBacktracked)
+  }
+  private func work(_ writer: String?) async throws {
+    let (step, (pending, stored)) = (try await nextStep(writer), try await load())
+    // The master user of a managed PostgreSQL cluster is not the superuser, and its password is not stored here.
+    let own = engine.network != nil && engine.kind.dialect == .postgresql ? nil : stored
+    switch step {
+    case .complete: if let pending { _ = try await complete(pending) }
+    case .rotate: _ = try await rotate(overlap: nil, interval: nil)
+    case .reapply:
+      let left = rotation?.overlapEnds.map { ($0 - min($0, SystemClock.wallClock)) / 1_000_000_000 } ?? 0
+      if let own { try await engine.adapter.setPassword(own, of: superuser, overlap: Int(left), engine, in: cluster) }
+    case .endOverlap:
+      if let own { try await engine.adapter.setPassword(own, of: superuser, overlap: 0, engine, in: cluster) }
+      try await engine.adapter.endExpiredOverlaps(in: cluster)
+      try await save { $0.overlapEnds = nil }
+    case nil: try await engine.adapter.endExpiredOverlaps(in: cluster)
+    }
+  }
+}

@@ -1,0 +1,38 @@
+import Borealis
+import BorealisMachines
+
+/// The operations behind `borealis key`, `borealis secrets rotate` and `borealis allow`.
+package enum SecurityOperation {
+  static let (rotateKeyName, checkKeyName, followKeyName) = ("rotate-key", "check-key", "follow-key")
+  static let (rotateSecretName, copySecretsName, accessName) = ("rotate-secret", "copy-secrets", "set-access")
+
+  /// Rewraps the data keys with a key, or with the newest version of the current one.
+  package static func rotateKey(to name: String?) -> ManagementOperation {
+    ManagementOperation(rotateKeyName, arguments: name.map { ["key": $0] } ?? [:], runsOnWriterHost: true)
+  }
+  /// Asks the provider of the current key at once.
+  package static let checkKey = ManagementOperation(checkKeyName)
+  static func check(_ key: VolumeKey) -> ManagementOperation {
+    ManagementOperation(checkKeyName, arguments: ["key": key.name, "probe": key.probe])
+  }
+  static let (followKey, copySecrets) = (ManagementOperation(followKeyName), ManagementOperation(copySecretsName))
+
+  /// Rotates the superuser's password and sets the schedule; an interval of 0 only removes the schedule.
+  package static func rotateSecret(overlapSeconds: Int?, intervalSeconds: Int?) -> ManagementOperation {
+    var arguments: [String: String] = [:]
+    (arguments["overlap"], arguments["interval"]) = (overlapSeconds.map(String.init), intervalSeconds.map(String.init))
+    return ManagementOperation(rotateSecretName, arguments: arguments, runsOnWriterHost: true)
+  }
+  /// Replaces the allow-list, or removes it for nil.
+  package static func allow(_ networks: [String]?) -> ManagementOperation {
+    ManagementOperation(accessName, arguments: ["allow": networks?.joined(separator: ",") ?? "all"])
+  }
+  /// Replaces the allow-list and the file with the access keys for IAM database authentication.
+  package static func access(allow networks: [String]?, iamCredentials: String?) -> ManagementOperation {
+    var operation = allow(networks)
+    operation.arguments["iamCredentials"] = iamCredentials ?? ""
+    return operation
+  }
+  /// Raises the format level of a cluster whose storage nodes run in its own process.
+  package static let raiseFormatLevel = ManagementOperation("raise-format-level")
+}

@@ -1,0 +1,209 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisEncryption
+import BorealisMachines
+import BorealisSystem
+
+/// Keeps the key, the passwords, the access rules and the audit trail of a running cluster, and reports on them.
+final class SecurityService: Sendable {
+  private struct State: Sendable {
+    var tasks: [Task<Void, Never>] = []
+    /// The file whose access rules were applied last.
+    var applied: ClusterFile?
+    var accessProblems: [String] = []
+    /// The run of the writer for which the role of IAM authentication exists.
+    var preparedWriter: String?
+    var revocation: KeyProviderError?
+  }
+  private let settings: DefinitionService
+  private let access: AccessService?
+  private let audit: AuditTrail
+  private let keys: KeyService?
+  let passwords: PasswordService?
+  private let state: Guarded<State>
+
+  /// Creates the service; `stop` is called if the key has been revoked.
+  init(_ settings: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void) {
+    let state = Guarded(State())
+    (self.settings, self.access, self.audit, self.state) = (settings, access, audit, state)
+    passwords = settings.engine.map { PasswordService(settings, $0) }
+    keys = KeyService(settings, audit) { error in
+      state.withLock { $0.revocation = error }
+      stop()
+    }
+  }
+  private var cluster: Cluster { settings.cluster }
+
+  /// Starts the loops, and adds the status, the operations and the audit to `hooks`.
+  func start(with hooks: inout ManagementService.Hooks) async {
+    hooks.audit = ManagementAudit(recordingIn: audit)
+    settings.launcher.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
+    hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
+    addKeyOperations(to: &hooks)
+    addAccessOperations(to: &hooks)
+    await onThread { [self] in updateAccess() }
+    _ = await withTimeLimit(milliseconds: 10_000) { [self] in await reviewWriter() }
+    var tasks = [Task { [audit] in await audit.keepShipping() }]
+    if access != nil {
+      tasks.append(settings.repeating { [self] in await onThread { [self] in updateAccess() } })
+      tasks.append(settings.repeating { [self] in await reviewWriter() })
+    }
+    if let keys, cluster.fleet.machineKeys != nil {
+      tasks.append(
+        settings.repeating { [settings] in if await keys.isBehind { try? await settings.inTurn { try await keys.follow() } } })
+    }
+    state.withLock { [tasks] in $0.tasks = tasks }
+  }
+  /// Ends the loops, after a last attempt to store the audit records.
+  func stop() async {
+    for task in state.withLock({ $0.tasks }) { task.cancel() }
+    keys?.watch.stop()
+    _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
+  }
+  /// Throws if the cluster has stopped because its key was revoked.
+  func checkIsNotRevoked() throws(ControlError) {
+    guard let error = state.withLock({ $0.revocation }) else { return }
+    throw ControlError("the cluster has stopped, because its key has been denied for ten minutes: \(error)")
+  }
+
+  private func described(_ status: ClusterStatus) async -> ClusterStatus {
+    var (status, security) = (status, status.security ?? ClusterStatus.Security())
+    let (file, accessProblems) = state.withLock { ($0.applied, $0.accessProblems) }
+    let (report, rotation) = (keys?.watch.report, await passwords?.rotation)
+    (security.keyCheckedAt, security.keyProblem) = (report?.checkedAt, report?.problem.map { "\($0)" })
+    (security.allowedNetworks, security.acceptsIAMTokens) = (file?.allow, file?.iamCredentials != nil)
+    if let engine = access?.engine, file?.allow == nil {
+      let host = engine.engine.options.host
+      let isLoopback = engine.network?.isLoopback ?? (host.hasPrefix("127.") || ["localhost", "::1"].contains(host))
+      security.isOpenToAllNetworks = !isLoopback
+    }
+    (security.nextPasswordRotation, security.previousPasswordExpires) = (rotation?.next, rotation?.overlapEnds)
+    var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
+    problems += await keys?.problems ?? []
+    // Every host reports the problems of the storage machines.
+    problems += (security.problems ?? []).filter { theirs in !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") } }
+    security.problems = problems.isEmpty ? nil : problems
+    status.security = security
+    return status
+  }
+
+  // MARK: Keys
+
+  private func addKeyOperations(to hooks: inout ManagementService.Hooks) {
+    @Sendable func encrypted() throws(ManagementError) -> KeyService {
+      if let keys { return keys }
+      throw ManagementError(.refused, "the cluster is not encrypted; `borealis restore --key` creates an encrypted copy")
+    }
+    hooks.operations[SecurityOperation.rotateKeyName] = { [settings] arguments, _ in
+      try DefinitionService.check(arguments, has: [], mayHave: ["key"])
+      return try await settings.inTurn { try await encrypted().rotate(to: arguments["key"]) }
+    }
+    hooks.operations[SecurityOperation.checkKeyName] = { arguments, cluster in
+      let key = arguments["key"].map { VolumeKey(name: $0, probe: arguments["probe"] ?? "") }
+      do { try await encrypted().check(key) } catch { throw ManagementError(.refused, "\(error)") }
+      return ["key": cluster.configuration.encryption?.keyName ?? ""]
+    }
+    hooks.operations[SecurityOperation.followKeyName] = { [settings] _, _ in
+      // The storage machines report the new key within a moment.
+      try await Task.sleep(for: .milliseconds(300))
+      try await settings.inTurn { try await encrypted().follow() }
+      return [:]
+    }
+    hooks.operations[SecurityOperation.raiseFormatLevel.name] = { _, cluster in
+      try await onThread(throwing: { try cluster.raiseFormatLevel() })
+      return [:]
+    }
+  }
+
+  // MARK: Access
+
+  private var machineNames: [String] {
+    (settings.launcher.host?.machineNames ?? []) + (settings.launcher.region?.machineNames ?? [])
+  }
+  /// Applies the access rules of the definition; blocks.
+  private func updateAccess() {
+    guard let access else { return }
+    var problems: [String] = []
+    let file = settings.applying.withLock { _ in
+      let snapshot = settings.store.snapshot
+      do { try access.update(snapshot.accepted, snapshot.definition, machines: machineNames) } catch {
+        problems.append("a server does not enforce the allow-list or IAM authentication: \(error)")
+      }
+      return snapshot.accepted
+    }
+    problems += [access.tokenProblem].compactMap(\.self)
+    state.withLock { [problems] in ($0.applied, $0.accessProblems) = (file, problems) }
+  }
+  /// Does the work that needs the writer, without resuming a paused cluster.
+  private func reviewWriter() async {
+    guard let access, let passwords else { return }
+    let address = await cluster.standing.writer?.address
+    let server = access.engine.engine.parameters.servers.first { $0.address == address && $0.isRunning }
+    let writer = server.map { "\($0.pid) \(cluster.openedVolume?.epoch.value ?? 0)" }
+    if writer != nil, state.withLock({ $0.applied?.iamCredentials != nil && $0.preparedWriter != writer }),
+      (try? await access.engine.adapter.prepareTokenLogins(in: cluster)) != nil
+    {
+      state.withLock { $0.preparedWriter = writer }
+    }
+    await passwords.review(writer: writer, hasStaleOverlap: access.takeStaleOverlap())
+  }
+
+  private func addAccessOperations(to hooks: inout ManagementService.Hooks) {
+    let refusal = ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have passwords and allow-lists")
+    hooks.operations[SecurityOperation.rotateSecretName] = { [settings, passwords] arguments, _ in
+      guard let passwords else { throw refusal }
+      try DefinitionService.check(arguments, has: [], mayHave: ["overlap", "interval"])
+      let (overlap, interval) = (arguments["overlap"].map { Int($0) ?? -1 }, arguments["interval"].map { Int($0) ?? -1 })
+      guard (0...30 * 86_400).contains(overlap ?? 0), (0...1000 * 86_400).contains(interval ?? 0) else {
+        throw ManagementError(.invalidArgument, "the overlap must be at most 30 days, and the interval at most 1000 days")
+      }
+      let behind = try await settings.inTurn {
+        try await interval == 0 ? passwords.removeSchedule() : passwords.rotate(overlap: overlap, interval: interval)
+      }
+      var results = ["behind": behind.joined(separator: ",")]
+      let rotation = await passwords.rotation
+      (results["overlapEnds"], results["next"]) = (rotation?.overlapEnds.map(utc), rotation?.next.map(utc))
+      return results
+    }
+    hooks.operations[SecurityOperation.copySecretsName] = { [settings] _, _ in
+      await settings.launcher.host?.copySecretsNow()
+      return [:]
+    }
+    hooks.operations[SecurityOperation.accessName] = { [self] arguments, _ in
+      guard let access else { throw refusal }
+      try DefinitionService.check(arguments, has: ["allow"], mayHave: ["iamCredentials"])
+      try await settings.requireFormatLevel(for: "an allow-list")
+      try await onThread(throwing: { [self] in try changeAccess(arguments, access) })
+      await settings.apply()
+      await onThread { [self] in updateAccess() }
+      if arguments["iamCredentials"]?.isEmpty == false { await reviewWriter() }
+      await settings.distribute()
+      return [:]
+    }
+  }
+  /// Stores new rules after the running servers have accepted them; blocks.
+  private func changeAccess(_ arguments: [String: String], _ access: AccessService) throws {
+    try settings.applying.withLock { _ in
+      let snapshot = settings.store.snapshot
+      var file = snapshot.accepted
+      file.allow = arguments["allow"].flatMap { $0 == "all" ? nil : $0.split(separator: ",").map(String.init) }
+      if let path = arguments["iamCredentials"] { file.iamCredentials = path.isEmpty ? nil : path }
+      do { try access.update(file, snapshot.definition, machines: machineNames) } catch {
+        try? access.update(snapshot.accepted, snapshot.definition, machines: machineNames)
+        throw ManagementError(.refused, "\(error). Nothing was changed")
+      }
+      let keys = ["allow", "iamCredentials"].map(file.key(of:)).filter { file.settings[$0] != snapshot.accepted.settings[$0] }
+      try settings.store.change(Dictionary(uniqueKeysWithValues: keys.map { ($0, file.settings[$0]) }), settings.keeper)
+    }
+  }
+}
+
+extension DefinitionService {
+  /// Refuses a feature that a host of an earlier release would ignore.
+  func requireFormatLevel(for feature: String) async throws(ManagementError) {
+    guard launcher.host != nil, await cluster.status().formatLevel ?? FormatLevel.first < 2 else { return }
+    throw ManagementError(
+      .refused, "\(feature) needs format level 2; upgrade all machines, and run `borealis upgrade finish DIRECTORY`")
+  }
+}

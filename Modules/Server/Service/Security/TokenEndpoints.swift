@@ -1,0 +1,57 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisSystem
+
+/// The addresses for which a login token of a cluster may have been made.
+///
+/// Clusters that share access keys differ in these addresses, so one cluster's token does not open another.
+struct TokenEndpoints: Equatable, Sendable {
+  /// Host names or addresses, each of which is valid with each of the ports; a name may begin with `*.`.
+  struct Group: Equatable, Sendable {
+    var hosts: [String]
+    var ports: [UInt16]
+  }
+  var groups: [Group] = []
+  /// The first three bytes of the addresses of a managed cluster and of its other Regions.
+  var prefixes: [String] = []
+
+  func contains(host: String, port: UInt16) -> Bool {
+    if NetworkRange(host) != nil, prefixes.contains(where: { host.hasPrefix($0 + ".") }) { return true }
+    return groups.contains { group in
+      group.ports.contains(port)
+        && group.hosts.map { $0.lowercased() }.contains { name in
+          name == host || name.hasPrefix("*.") && host.drop { $0 != "." } == name.dropFirst()
+        }
+    }
+  }
+}
+
+extension TokenEndpoints {
+  /// Collects the addresses; `machines` are the names of all machines, and `servers` the addresses of the local ones.
+  init(_ file: ClusterFile, _ definition: ClusterDefinition?, _ engine: ServerEngine, machines: [String], servers: [EngineAddress]) {
+    if let network = engine.network {
+      // A Region of a service listens on 127.B.C.250 if its cluster has the network A.B.C.
+      let first = network.prefix.prefix { $0 != "." }
+      prefixes = [network.prefix]
+      for bytes in machines.map({ $0.split(separator: ".") }) where bytes.count == 4 {
+        prefixes.append("\(first).\(bytes[1]).\(bytes[2])")
+      }
+      return
+    }
+    let options = engine.engine.serverOptions
+    let ownPorts = (file.ports ?? [:]).filter { $0.key != ClusterFile.nameServer }.values.sorted()
+    let otherPorts = definition?.ports(besides: file) ?? []
+    let isOnLoopback = options.host == "127.0.0.1"
+    let own = [options.host] + [file.listeningHost].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
+    let served = [file.identifier, file.identifier + "-ro", "*." + file.identifier]
+    let names = (file.serverNames ?? []) + (definition?.serverNames ?? [])
+    let dnsNames = (served + file.instances.map(\.identifier)).map { "\($0).\(options.domain)" }
+    groups = [
+      Group(hosts: own, ports: ownPorts + servers.filter { $0.host == options.host }.map(\.port)),
+      Group(hosts: machines, ports: otherPorts),
+      Group(hosts: names + dnsNames, ports: ownPorts + otherPorts + servers.map(\.port)),
+    ]
+    groups += servers.map { Group(hosts: [$0.host], ports: [$0.port]) }
+  }
+}

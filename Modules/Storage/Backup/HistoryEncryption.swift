@@ -1,0 +1,102 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisKeyProvider
+import BorealisSystem
+
+/// Decides for each history of a destination whether it is encrypted, because one destination can hold both kinds.
+///
+/// The card of a history says which it is. A history without a card is being created, and is encrypted if there is a
+/// key for writing. Cards and all other objects outside the histories pass unchanged.
+final class HistoryEncryption: Sendable {
+  let keys: any DataEncryption
+  /// The encrypting sink of each known history, without and with the spool; nil for a history in plaintext.
+  private let sinks = Guarded<[String: (any KeyedBackupSink)?]>([:])
+
+  init(_ keys: any DataEncryption) { self.keys = keys }
+
+  /// Returns the encrypting sink for the folder of a history in `base`, or nil if the history is not encrypted.
+  func sink(of history: String, in base: any BackupSink) async throws(BackupSinkError) -> (any KeyedBackupSink)? {
+    let entry = base is SpoolingBackupSink ? history + " spooled" : history
+    if let known = sinks.withLock({ $0[entry] }) { return known }
+    var isEncrypted = keys.keyName != nil
+    do throws(BackupSinkError) {
+      let bytes = try await base.read(BackupHistory.cards + history, nil)
+      isEncrypted = (try? HistoryCard(decoding: bytes))?.isEncrypted ?? isEncrypted
+    } catch { guard error.code == .notFound || error.code == .damaged else { throw error } }
+    let sink = isEncrypted ? keys.wrap(FolderSink(base: base, folder: history + "/")) : nil
+    return sinks.withLock { sinks in
+      if let known = sinks[entry] { return known }
+      sinks.updateValue(sink, forKey: entry)
+      return sink
+    }
+  }
+}
+
+/// A destination's sink with the objects of encrypted histories decrypted.
+struct HistorySink: BackupSink {
+  let base: any BackupSink
+  let encryption: HistoryEncryption
+
+  var capacity: UInt64? { base.capacity }
+  var warnings: [String] { base.warnings }
+
+  /// Returns the sink for a name or a prefix, and the part of the name that the sink adds by itself.
+  private func route(_ name: String) async throws(BackupSinkError) -> (sink: any BackupSink, folder: String) {
+    let history = String(name.prefix { $0 != "/" })
+    guard history.count == 16, name.count > 16, UInt64(history, radix: 16) != nil,
+      let sink = try await encryption.sink(of: history, in: base)
+    else { return (base, "") }
+    return (sink, history + "/")
+  }
+  func write(_ name: String, _ bytes: [UInt8]) async throws(BackupSinkError) {
+    let (sink, folder) = try await route(name)
+    try await sink.write(String(name.dropFirst(folder.count)), bytes)
+  }
+  func read(_ name: String, _ range: Range<Int>?) async throws(BackupSinkError) -> [UInt8] {
+    let (sink, folder) = try await route(name)
+    return try await sink.read(String(name.dropFirst(folder.count)), range)
+  }
+  func list(_ prefix: String, after: String?, limit: Int) async throws(BackupSinkError) -> [BackupObject] {
+    let (sink, folder) = try await route(prefix)
+    let after = after.map { String($0.dropFirst(folder.count)) }
+    return try await sink.list(String(prefix.dropFirst(folder.count)), after: after, limit: limit).map {
+      $0.renamed(folder + $0.name)
+    }
+  }
+  func delete(_ name: String) async throws(BackupSinkError) {
+    let (sink, folder) = try await route(name)
+    try await sink.delete(String(name.dropFirst(folder.count)))
+  }
+}
+
+extension BackupHistory {
+  /// Returns whether a cluster can continue this history; an encrypted one cannot if its data key is missing.
+  ///
+  /// It also stores the history's data key again if that was deleted.
+  func maintainKey() async throws(BackupError) -> Bool {
+    guard let encryption = place.encryption, encryption.keys.keyName != nil else { return true }
+    return try await calling { () async throws(BackupSinkError) in
+      try await encryption.sink(of: identifier, in: place.storedSink)?.maintainKey() ?? false
+    }
+  }
+  /// Wraps the data keys of an encrypted history with the destination's current key; durable on return.
+  package func rewrapKeys() async throws(BackupError) {
+    try await calling { () async throws(BackupSinkError) in
+      try await place.encryption?.sink(of: identifier, in: place.storedSink)?.rewrapKeys()
+    }
+    try await place.forward()
+  }
+  /// Returns the owners of the holds, which are the clones and restores that read this history.
+  package func holders() async throws(BackupError) -> [String] {
+    try await pins(in: ArchiveName.holds).map(\.pin.owner)
+  }
+  /// Throws unless the history is in plaintext or the destination has keys.
+  func checkKeys(for card: HistoryCard) throws(BackupError) {
+    guard card.isEncrypted, place.encryption == nil else { return }
+    throw BackupError(
+      .refused,
+      "backup \(identifier) in \(place.address) is encrypted; specify its key with --source-key, or with "
+        + "`BackupDestination.encrypted(with:)` in Swift")
+  }
+}

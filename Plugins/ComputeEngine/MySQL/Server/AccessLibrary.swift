@@ -1,0 +1,98 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+  import BorealisSystem
+
+  /// The shared library that gives a server an allow-list and IAM database authentication; see ServerPlugin/access.c.
+  enum AccessLibrary {
+    static let name = "borealis_access.so"
+    /// The line that the library writes when it is in effect.
+    static let announcement = "Borealis access control is loaded"
+    /// The library beside the program or from the Debian package, if there is one.
+    static var path: String? { [SystemInfo.sibling(named: name), "/usr/lib/borealis/" + name].first(where: Files.exists) }
+
+    /// Returns the error of a server that needs the library and does not have it.
+    static func absence(on subject: String) -> ServerError {
+      ServerError(
+        .notInstalled, subject,
+        "an allow-list and IAM authentication need \(name), which the server has not loaded; build it with `make "
+          + "tool`, keep it beside the program, and do not put the cluster on a file system that is mounted noexec")
+    }
+  }
+
+  extension MySQLInstallation {
+    /// The directory of the server's own plugins, if it has one.
+    var pluginDirectory: String? {
+      ["lib/plugin", "lib/mysql/plugin", "lib64/mysql/plugin", "lib/mariadb/plugin", "lib64/mariadb/plugin"]
+        .map { "\(base)/\($0)" }.first(where: Files.exists)
+    }
+  }
+
+  extension ServerConfiguration {
+    private var plugins: String { directory + "/server/plugins" }
+    private var allowList: String { directory + "/server/allowed-networks" }
+    /// Whether the server gets the library; MySQL cannot do without its own plugins.
+    var hasAccessLibrary: Bool {
+      access.loginPort != nil && AccessLibrary.path != nil
+        && (settings.flavor == .mariadb || installation.pluginDirectory != nil)
+    }
+    /// Whether the parameters ask for MariaDB's audit plugin.
+    private var isAudited: Bool { settings.flavor == .mariadb && parameters.keys.contains { $0.hasPrefix("server_audit") } }
+
+    /// The variables with which the server is started; its working directory is `local`.
+    var environment: [String] {
+      guard hasAccessLibrary, let port = access.loginPort else { return [] }
+      return [
+        "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
+        "BOREALIS_LOGIN_PORT=\(port)",
+      ]
+    }
+    /// Prepares a plugin directory with the library and the server's own plugins, and returns the server's arguments.
+    func preparePlugins() throws(ServerError) -> [String] {
+      var arguments: [String] = []
+      if isAudited {
+        guard let own = installation.pluginDirectory, Files.exists(own + "/server_audit.so") else {
+          throw ServerError(
+            .refusedParameter, "server_audit",
+            "MariaDB's audit plugin is not installed; run 'apt-get install mariadb-server'")
+        }
+        arguments += ["--plugin_load_add=server_audit.so", "--server_audit_file_path=/dev/stderr"]
+        arguments += ["--server_audit_file_rotations=0", "--server_audit_excl_users=\(Accounts.clusterUser)"]
+      }
+      guard hasAccessLibrary, let library = AccessLibrary.path else { return arguments }
+      SystemFiles.removeAll(plugins)
+      try SystemFiles.makeDirectory(plugins, mode: 0o755)
+      if let own = installation.pluginDirectory {
+        for name in SystemFiles.names(in: own) { symlink("\(own)/\(name)", "\(plugins)/\(name)") }
+      }
+      // The server's user may be unable to reach the original.
+      try SystemFiles.write(Files.bytes(of: library), to: "\(plugins)/\(AccessLibrary.name)", mode: 0o755)
+      try writeAllowList(access)
+      return arguments + ["--plugin_dir=\(plugins)", "--plugin_load_add=\(AccessLibrary.name)"]
+    }
+    func writeAllowList(_ rules: AccessRules) throws(ServerError) {
+      let lines = rules.networks.map { (NetworkRange.loopback + $0).map(\.description) } ?? ["all"]
+      try SystemFiles.write(lines.map { $0 + "\n" }.joined(), to: allowList, mode: 0o644)
+    }
+  }
+
+  extension MySQLServer {
+    var startAccess: AccessRules { configuration.access }
+
+    func apply(_ rules: AccessRules) throws(ServerError) {
+      try checkLibrary(for: rules)
+      if hasAccessControl { try configuration.writeAllowList(rules) }
+      // The plugin cannot tell whether a connection is encrypted, so the server has to refuse all that are not.
+      let value = configuration.requiresTLS || rules.acceptsTokens ? "ON" : "OFF"
+      do throws(SQLError) { try admin.query("SET GLOBAL require_secure_transport = \(value)") } catch {
+        throw ServerError(.program, "server of \(instance)", "could not require TLS: \(error.message)")
+      }
+    }
+    /// Throws if the rules need the library and the server has not loaded it.
+    func checkLibrary(for rules: AccessRules) throws(ServerError) {
+      let isReachable = !configuration.address.host.hasPrefix("127.")
+      guard !hasAccessControl, rules.acceptsTokens || rules.networks != nil && isReachable else { return }
+      throw AccessLibrary.absence(on: "server of \(instance)")
+    }
+  }
+#endif

@@ -1,0 +1,185 @@
+// A shared library that MySQL and MariaDB servers load. It gives them two things that they lack:
+//
+// - An allow-list. The library is preloaded, and its `accept` refuses TCP clients outside the networks in the file that
+//   BOREALIS_ALLOWED_NETWORKS names. Each line of that file is "all" or a range in CIDR notation.
+// - IAM database authentication. The library is also the authentication plugin AWSAuthenticationPlugin, which passes
+//   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
+//
+// One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
+// Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
+#define _GNU_SOURCE
+#include <arpa/inet.h>
+#include <dlfcn.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/time.h>
+#include <unistd.h>
+
+// MARK: The allow-list
+
+static int is_in_range(int family, const uint8_t *address, char *range) {
+  uint8_t first[16];
+  char *slash = strchr(range, '/');
+  if (slash == NULL) return strcmp(range, "all\n") == 0;
+  *slash = 0;
+  int bits = atoi(slash + 1);
+  if (inet_pton(family, range, first) != 1 || bits < 0 || bits > (family == AF_INET ? 32 : 128)) return 0;
+  return memcmp(address, first, bits / 8) == 0
+    && (bits % 8 == 0 || (address[bits / 8] ^ first[bits / 8]) >> (8 - bits % 8) == 0);
+}
+
+static int is_allowed(int client) {
+  const char *path = getenv("BOREALIS_ALLOWED_NETWORKS");
+  union { struct sockaddr any; struct sockaddr_in v4; struct sockaddr_in6 v6; struct sockaddr_storage storage; } peer;
+  socklen_t size = sizeof peer;
+  if (getpeername(client, &peer.any, &size) != 0) return 0;
+  int family = peer.any.sa_family;
+  if (path == NULL || (family != AF_INET && family != AF_INET6)) return 1;
+  const uint8_t *address = family == AF_INET ? (const uint8_t *)&peer.v4.sin_addr : peer.v6.sin6_addr.s6_addr;
+  if (family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&peer.v6.sin6_addr)) family = AF_INET, address += 12;
+  FILE *file = fopen(path, "re");
+  if (file == NULL) return 0;
+  char line[64];
+  int is_found = 0;
+  while (!is_found && fgets(line, sizeof line, file) != NULL) is_found = is_in_range(family, address, line);
+  fclose(file);
+  return is_found;
+}
+
+// The server gets a refused connection too, but can neither read from it nor write to it.
+static int admit(int client) {
+  if (client < 0 || is_allowed(client)) return client;
+  static const char text[] = "This address is not in the cluster's allow-list; add it with `borealis allow`";
+  // An error packet with the sequence number 0 and the code 1130, ER_HOST_NOT_PRIVILEGED.
+  uint8_t packet[7 + sizeof text - 1] = {3 + sizeof text - 1, 0, 0, 0, 0xFF, 1130 & 255, 1130 >> 8};
+  memcpy(packet + 7, text, sizeof text - 1);
+  send(client, packet, sizeof packet, MSG_NOSIGNAL | MSG_DONTWAIT);
+  shutdown(client, SHUT_RDWR);
+  return client;
+}
+
+static int (*system_accept4)(int, __SOCKADDR_ARG, socklen_t *, int);
+
+int accept4(int listener, __SOCKADDR_ARG address, socklen_t *size, int flags) {
+  return admit(system_accept4(listener, address, size, flags));
+}
+int accept(int listener, __SOCKADDR_ARG address, socklen_t *size) {
+  return admit(system_accept4(listener, address, size, 0));
+}
+
+// The cluster relies on this line: without it, the library was not preloaded, and the allow-list has no effect.
+__attribute__((constructor)) static void announce(void) {
+  system_accept4 = dlsym(RTLD_NEXT, "accept4");
+  Dl_info own, used;
+  if (dladdr((void *)announce, &own) && dladdr(dlsym(RTLD_DEFAULT, "accept"), &used) && own.dli_fbase == used.dli_fbase) {
+    fputs("Borealis access control is loaded\n", stderr);
+  }
+  unsetenv("LD_PRELOAD");
+}
+
+// MARK: IAM database authentication
+
+enum { TOKEN_BYTES_MAX = 8192, USER_BYTES_MAX = 1024, LOGIN_ACCEPTED = -1, LOGIN_REFUSED = 0 };
+
+// Both of these are the beginnings of larger structures.
+struct client { int (*read_packet)(struct client *, unsigned char **); };
+struct login { const char *user; };
+
+// Writes the tag and the length of a BER element in four bytes, and returns the position of its contents.
+static uint8_t *element(uint8_t *at, uint8_t tag, size_t length) {
+  at[0] = tag, at[1] = 0x82, at[2] = (uint8_t)(length >> 8), at[3] = (uint8_t)length;
+  return at + 4;
+}
+
+static int is_token_valid(const char *user, const unsigned char *token, size_t token_size) {
+  static const char kind[] = "token:";
+  const char *port = getenv("BOREALIS_LOGIN_PORT");
+  size_t user_size = strlen(user), name_size = sizeof kind - 1 + user_size;
+  if (port == NULL || user_size > USER_BYTES_MAX || token_size > TOKEN_BYTES_MAX) return 0;
+  uint8_t request[TOKEN_BYTES_MAX + USER_BYTES_MAX + 64], reply[10];
+  size_t bind_size = 3 + 4 + name_size + 4 + token_size;
+  uint8_t *at = mempcpy(element(request, 0x30, 3 + 4 + bind_size), "\x02\x01\x01", 3);  // The message ID is 1.
+  at = mempcpy(element(at, 0x60, bind_size), "\x02\x01\x03", 3);                        // The version is 3.
+  at = mempcpy(mempcpy(element(at, 0x04, name_size), kind, sizeof kind - 1), user, user_size);
+  at = mempcpy(element(at, 0x80, token_size), token, token_size);
+
+  struct sockaddr_in address = {
+    .sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port)), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+  struct timeval timeout = {.tv_sec = 10};
+  int peer = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (peer < 0) return 0;
+  setsockopt(peer, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
+  setsockopt(peer, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
+  // The reply to a successful bind has a fixed form, which ends with the result code 0.
+  int is_valid = connect(peer, (struct sockaddr *)&address, sizeof address) == 0
+    && send(peer, request, (size_t)(at - request), MSG_NOSIGNAL) == at - request
+    && recv(peer, reply, sizeof reply, MSG_WAITALL) == sizeof reply
+    && memcmp(reply, "\x30\x0c\x02\x01\x01\x61\x07\x0a\x01\x00", sizeof reply) == 0;
+  close(peer);
+  return is_valid;
+}
+
+static int authenticate(struct client *client, struct login *login) {
+  unsigned char *token;
+  int size = client->read_packet(client, &token);
+  if (size <= 0 || login->user == NULL) return LOGIN_REFUSED;
+  return is_token_valid(login->user, token, strnlen((char *)token, (size_t)size)) ? LOGIN_ACCEPTED : LOGIN_REFUSED;
+}
+
+// An account of this plugin has no password. MySQL requires these three functions all the same.
+static int make_no_password(char *out, unsigned *out_size, const char *in, unsigned size) { return *out_size = 0, 0; }
+static int accept_any_text(char *text, unsigned size) { return 0; }
+static int make_no_salt(const char *text, unsigned size, unsigned char *salt, unsigned char *salt_size) {
+  return *salt_size = 0, 0;
+}
+
+#define PLUGIN_NAME "AWSAuthenticationPlugin"
+#define PLUGIN_SUMMARY "IAM database authentication"
+enum { AUTHENTICATION_PLUGIN = 7, PERMISSIVE_LICENSE = 2, STABLE = 5 };
+
+struct method {
+  int version;
+  const char *client_plugin;
+  int (*authenticate)(struct client *, struct login *);
+  void *functions[3];
+  unsigned long flags;
+  void *compare;
+};
+static struct method mariadb_method = {0x0202, "mysql_clear_password", authenticate};
+static struct method mysql_method = {
+  0x0201, "mysql_clear_password", authenticate, {make_no_password, accept_any_text, make_no_salt}};
+
+struct mariadb_plugin {
+  int type;
+  void *method;
+  const char *name, *author, *summary;
+  int license;
+  void *hooks[2];
+  unsigned version;
+  void *variables[2];
+  const char *version_text;
+  unsigned maturity;
+};
+int _maria_plugin_interface_version_ = 0x0100;
+int _maria_sizeof_struct_st_plugin_ = sizeof(struct mariadb_plugin);
+struct mariadb_plugin _maria_plugin_declarations_[2] = {
+  {AUTHENTICATION_PLUGIN, &mariadb_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100, {0},
+   "1.0", STABLE}};
+
+struct mysql_plugin {
+  int type;
+  void *method;
+  const char *name, *author, *summary;
+  int license;
+  void *hooks[3];
+  unsigned version;
+  void *variables[2], *reserved;
+  unsigned long flags;
+};
+int _mysql_plugin_interface_version_ = 0x010B;
+int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
+struct mysql_plugin _mysql_plugin_declarations_[2] = {
+  {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};

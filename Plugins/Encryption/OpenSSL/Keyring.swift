@@ -1,0 +1,213 @@
+import BorealisBackupSink
+import BorealisKeyProvider
+import BorealisStorageBackend
+import BorealisSystem
+
+/// Something open that has stored an envelope, which a rotation replaces.
+protocol EnvelopeHolder: AnyObject, Sendable {
+  /// The envelope that the next start needs, or nil if the holder is closed or has stored none.
+  var storedEnvelope: KeyEnvelope? { get }
+  /// Stores the envelope again, wrapped by the newest version of the current key; blocks.
+  func rewrapEnvelope() throws
+}
+
+/// The key providers of a cluster, and the data keys that they have unwrapped for this process.
+///
+/// A process creates one data key, from which each new node, backup and folder derives a key of its own. A start
+/// therefore needs few calls of the provider, and a running cluster needs none. All calls may block.
+package final class Keyring: DataEncryption {
+  private struct Holder: Sendable { weak var value: (any EnvelopeHolder)? }
+  private struct State: Sendable {
+    var key: (any KeyProvider)?
+    var otherKeys: [any KeyProvider]
+    var adopted: [Keyring] = []
+    /// The data key of new envelopes.
+    var newDataKey = Crypto.random(32)
+    /// The data keys by their wrapped forms.
+    var dataKeys: [[UInt8]: [UInt8]] = [:]
+    /// What `key` has made of each data key since the last rotation.
+    var wrappedKeys: [[UInt8]: [UInt8]] = [:]
+    var rotations = 0
+    var holders: [Holder] = []
+    var folders: [SecretFolder] = []
+  }
+  private let state: Guarded<State>
+
+  /// Creates a keyring that writes with `key`, or only reads if that is nil.
+  package init(key: (any KeyProvider)?, otherKeys: [any KeyProvider] = []) {
+    state = Guarded(State(key: key, otherKeys: otherKeys))
+    ProcessKeys.register(self)
+  }
+
+  package var keyName: String? { state.withLock { $0.key?.name } }
+  package var keyNames: [String] { state.withLock { $0.otherKeys.map(\.name) + [$0.key?.name].compactMap(\.self) } }
+  package func adoptKeys(of other: any DataEncryption) {
+    guard let other = other as? Keyring, other !== self else { return }
+    state.withLock { state in if !state.adopted.contains(where: { $0 === other }) { state.adopted.append(other) } }
+  }
+  private var providers: [any KeyProvider] {
+    let own = { (state: inout State) in [state.key].compactMap(\.self) + state.otherKeys.reversed() }
+    return state.withLock(own) + state.withLock { $0.adopted }.flatMap { $0.state.withLock(own) }
+  }
+
+  // MARK: Envelopes
+
+  /// Wraps a data key, and checks that it can be unwrapped before anything depends on that.
+  private static func wrap(_ dataKey: [UInt8], with key: any KeyProvider) throws(KeyProviderError) -> [UInt8] {
+    guard XTSCipher.isAvailable, SIVCipher.isAvailable else {
+      throw KeyProviderError(
+        .invalid, key: key.name, "OpenSSL offers no AES-256-XTS or AES-256-SIV; enable its default provider")
+    }
+    let wrapped = try key.wrap(dataKey)
+    guard (1...1024).contains(key.name.utf8.count), wrapped.count <= 2048, try key.unwrap(wrapped) == dataKey else {
+      throw KeyProviderError(.invalid, key: key.name, "its provider does not pass `KeyProviderConformance`")
+    }
+    return wrapped
+  }
+  private func wrapped(_ dataKey: [UInt8]) throws(KeyProviderError) -> (name: String, bytes: [UInt8]) {
+    let (key, known, rotations) = state.withLock { ($0.key, $0.wrappedKeys[dataKey], $0.rotations) }
+    guard let key else { throw KeyProviderError(.invalid, key: "none", "specify a key for writing with --key") }
+    if let known { return (key.name, known) }
+    let bytes = try Self.wrap(dataKey, with: key)
+    state.withLock { state in
+      state.dataKeys[bytes] = dataKey
+      if state.rotations == rotations { state.wrappedKeys[dataKey] = bytes }
+    }
+    return (key.name, bytes)
+  }
+  func newEnvelope() throws(KeyProviderError) -> (envelope: KeyEnvelope, dataKey: [UInt8]) {
+    let dataKey = state.withLock { $0.newDataKey }
+    let (name, bytes) = try wrapped(dataKey)
+    return (KeyEnvelope(dataKey: dataKey, keyName: name, wrappedKey: bytes), dataKey)
+  }
+  func dataKey(of envelope: KeyEnvelope) throws(KeyProviderError) -> [UInt8] {
+    if let known = state.withLock({ $0.dataKeys[envelope.wrappedKey] }), envelope.belongs(to: known) { return known }
+    let dataKey = try unwrap(envelope)
+    state.withLock { $0.dataKeys[envelope.wrappedKey] = dataKey }
+    return dataKey
+  }
+  /// Asks the providers; the name in the envelope only orders them, because a key may have been moved.
+  private func unwrap(_ envelope: KeyEnvelope) throws(KeyProviderError) -> [UInt8] {
+    let all = providers
+    guard !all.isEmpty else {
+      throw KeyProviderError(
+        .notFound, key: String(envelope.keyName.debugDescription.dropFirst().dropLast()),
+        "the data is encrypted with it, and no key was specified; for a backup, pass --source-key")
+    }
+    var failures: [KeyProviderError] = []
+    for key in all.filter({ $0.name == envelope.keyName }) + all.filter({ $0.name != envelope.keyName }) {
+      do throws(KeyProviderError) {
+        let dataKey = try key.unwrap(envelope.wrappedKey)
+        if envelope.belongs(to: dataKey) { return dataKey }
+      } catch {
+        // The other keys would only add their timeouts.
+        if key.name == envelope.keyName, error.code == .unavailable { throw error }
+        failures.append(error)
+      }
+    }
+    if let first = failures.first, first.key == envelope.keyName { throw first }
+    if all.count == 1, let only = failures.first, only.code != .wrongKey { throw only }
+    throw KeyProviderError(
+      .wrongKey, key: all[0].name,
+      "the data was encrypted with the key \(envelope.keyName.debugDescription); specify that key")
+  }
+  /// Returns the envelope as the current key wraps it; without `isForced`, only a change of the key's name counts.
+  func current(_ envelope: KeyEnvelope, isForced: Bool) throws(KeyProviderError) -> KeyEnvelope {
+    guard let keyName, isForced || keyName != envelope.keyName else { return envelope }
+    var rewrapped = envelope
+    (rewrapped.keyName, rewrapped.wrappedKey) = try wrapped(dataKey(of: envelope))
+    return rewrapped
+  }
+  private func decode(_ bytes: [UInt8]) throws(KeyProviderError) -> KeyEnvelope {
+    guard let envelope = KeyEnvelope(bytes) else {
+      throw KeyProviderError(.invalid, key: keyName ?? "none", "the wrapped data key is damaged; restore it from a copy")
+    }
+    return envelope
+  }
+
+  // MARK: DataEncryption
+
+  package func prepare() throws(KeyProviderError) {
+    _ = try newEnvelope()
+    Self.protectTemporaryFiles()
+  }
+  /// Encrypts the temporary files of this process from now on, with keys that are never stored.
+  package static func protectTemporaryFiles() { ProcessKeys.protectTemporaryFiles { XTSCipher(key: Crypto.random(64)) } }
+  package func cipher(of bytes: [UInt8]) throws -> any MessageCipher {
+    let envelope = try decode(bytes)
+    return envelope.messageCipher(try dataKey(of: envelope))
+  }
+  package func newCipher() throws(KeyProviderError) -> (envelope: [UInt8], cipher: any MessageCipher) {
+    let (envelope, dataKey) = try newEnvelope()
+    return (envelope.bytes, envelope.messageCipher(dataKey))
+  }
+  package func protect(_ folder: SecretFolder) throws(KeyProviderError) {
+    try maintain(folder)
+    state.withLock { $0.folders = $0.folders.filter { $0.path != folder.path } + [folder] }
+  }
+  /// Checks that the keys open the data key of a folder, if it has one, without any change.
+  package func verify(_ folder: SecretFolder) throws(KeyProviderError) {
+    _ = try envelope(of: folder).map(dataKey(of:))
+  }
+  private func envelope(of folder: SecretFolder) throws(KeyProviderError) -> KeyEnvelope? {
+    let bytes: [UInt8]?
+    do { bytes = try folder.envelope() } catch { throw KeyProviderError(.invalid, key: keyName ?? "none", "\(error)") }
+    return try bytes.map(decode)
+  }
+  private func maintain(_ folder: SecretFolder) throws(KeyProviderError) {
+    let stored = if let found = try envelope(of: folder) { found } else { try newEnvelope().envelope }
+    _ = try dataKey(of: stored)
+    let envelope = try current(stored, isForced: true)
+    do { try folder.maintain(envelope.bytes) } catch {
+      throw KeyProviderError(.unavailable, key: envelope.keyName, "\(error)")
+    }
+  }
+  package func wrap(_ backend: any StorageBackend) throws(StorageBackendError) -> any StorageBackend {
+    try EncryptedStorageBackend(backend, keyring: self)
+  }
+  package func wrap(_ sink: any BackupSink) -> any KeyedBackupSink { EncryptedBackupSink(sink, keyring: self) }
+
+  // MARK: Checks and rotation
+
+  func add(_ holder: any EnvelopeHolder) {
+    state.withLock { $0.holders = $0.holders.filter { $0.value != nil } + [Holder(value: holder)] }
+  }
+  private var users: (holders: [any EnvelopeHolder], folders: [SecretFolder]) {
+    let (holders, folders) = state.withLock { ($0.holders.compactMap(\.value), $0.folders) }
+    return (holders, folders.filter(\.isMaintained))
+  }
+  /// Asks the providers whether a restart could unwrap every data key that is in use.
+  package func check() throws(KeyProviderError) {
+    let (holders, folders) = users
+    var envelopes = try [newEnvelope().envelope] + holders.compactMap(\.storedEnvelope)
+    for folder in folders { envelopes += try [envelope(of: folder)].compactMap(\.self) }
+    var seen: Set<[UInt8]> = []
+    for envelope in envelopes where seen.insert(envelope.wrappedKey).inserted { _ = try unwrap(envelope) }
+  }
+  /// Whether the current key is a file, which can be checked often.
+  var isLocal: Bool { state.withLock { $0.key is FileKey } }
+  /// Checks that a key works, and returns a wrapped random key that only the same key unwraps.
+  package static func probe(_ key: any KeyProvider) throws(KeyProviderError) -> [UInt8] {
+    try wrap(Crypto.random(32), with: key)
+  }
+  /// The current key.
+  package var key: (any KeyProvider)? { state.withLock { $0.key } }
+
+  /// Makes `key` the current key, and wraps the data keys of the open nodes and folders with it; durable on return.
+  ///
+  /// The former key stays available for reading. Backups are rewrapped by `KeyedBackupSink.rewrapKeys()`.
+  package func rotate(to key: any KeyProvider) throws {
+    let dataKey = Crypto.random(32)
+    let bytes = try Self.wrap(dataKey, with: key)
+    state.withLock { state in
+      state.otherKeys = (state.otherKeys + [state.key].compactMap(\.self)).filter { $0.name != key.name }
+      (state.key, state.newDataKey, state.wrappedKeys) = (key, dataKey, [dataKey: bytes])
+      state.dataKeys[bytes] = dataKey
+      state.rotations += 1
+    }
+    let (holders, folders) = users
+    let failures = holders.map { Result(catching: $0.rewrapEnvelope) }
+    for folder in folders { try maintain(folder) }
+    for failure in failures { try failure.get() }
+  }
+}

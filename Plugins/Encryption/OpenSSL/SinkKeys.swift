@@ -1,0 +1,127 @@
+import BorealisBackupSink
+import BorealisKeyProvider
+import BorealisSystem
+
+/// The data keys of an encrypted sink, each of which is an object whose name is derived from its envelope.
+///
+/// There is one key, unless two processes have made the first write at the same time. A rotation stores the new
+/// envelope before it deletes the old one.
+final class SinkKeys: EnvelopeHolder {
+  struct Key: Sendable {
+    var envelope: KeyEnvelope
+    let cipher: SIVCipher
+  }
+  private let base: any BackupSink
+  private let keyring: Keyring
+  private let known = Guarded<[Key]>([])
+  /// The key with which this process has written.
+  private let writing = Guarded<Key?>(nil)
+  private let changes = ConcurrencyLimiter(admitting: 1)
+
+  init(in base: any BackupSink, keyring: Keyring) {
+    (self.base, self.keyring) = (base, keyring)
+    keyring.add(self)
+  }
+  var storedEnvelope: KeyEnvelope? { writing.withLock { $0?.envelope } }
+  /// Does nothing, because `maintain(isForced:)` has to be awaited.
+  func rewrapEnvelope() {}
+  var cached: [SIVCipher] { known.withLock { $0.map(\.cipher) } }
+
+  private static func name(of envelope: KeyEnvelope) -> String {
+    "\(EncryptedFormat.keyFolder)key-\(Array(envelope.check.prefix(8)).hexDigits)-"
+      + Array(envelope.bytes.suffix(8)).hexDigits
+  }
+  private func asking<T: Sendable>(
+    _ body: @escaping @Sendable (Keyring) throws(KeyProviderError) -> T
+  ) async throws(BackupSinkError) -> T {
+    do throws(KeyProviderError) {
+      return try await onThread(throwing: { [keyring] () throws(KeyProviderError) in try body(keyring) })
+    } catch { throw BackupSinkError(error.code == .unavailable ? .unavailable : .denied, "", "\(error)") }
+  }
+  private func storedEnvelopes() async throws(BackupSinkError) -> [KeyEnvelope] {
+    var envelopes: [KeyEnvelope] = []
+    for object in try await base.listAll(EncryptedFormat.keyFolder + "key-") {
+      do throws(BackupSinkError) {
+        if let envelope = KeyEnvelope(try await base.read(object.name, nil)) { envelopes.append(envelope) }
+      } catch {
+        // A rotation in another process has replaced the object.
+        if error.code == .notFound, try await base.list(object.name, after: nil, limit: 1).isEmpty {
+          return try await storedEnvelopes()
+        }
+        guard error.code == .damaged else { throw error }
+      }
+    }
+    return envelopes
+  }
+  /// Reads the stored keys; the failure concerns one that cannot be unwrapped.
+  func load() async throws(BackupSinkError) -> (keys: [Key], failure: BackupSinkError?) {
+    var (keys, failure): ([Key], BackupSinkError?) = ([], nil)
+    for envelope in try await storedEnvelopes() {
+      do throws(BackupSinkError) {
+        let dataKey = try await asking { keyring throws(KeyProviderError) in try keyring.dataKey(of: envelope) }
+        keys.append(Key(envelope: envelope, cipher: envelope.messageCipher(dataKey)))
+      } catch { failure = failure ?? error }
+    }
+    for key in keys { remember(key) }
+    return (keys, failure)
+  }
+  private func remember(_ key: Key) {
+    known.withLock { known in if !known.contains(where: { $0.envelope.check == key.envelope.check }) { known.append(key) } }
+  }
+  private func store(_ envelope: KeyEnvelope) async throws(BackupSinkError) {
+    let name = Self.name(of: envelope)
+    // The name belongs to these bytes, so anything else under it is damaged.
+    do throws(BackupSinkError) {
+      if try await base.read(name, nil) == envelope.bytes { return }
+      try await base.delete(name)
+    } catch {
+      guard error.code == .notFound || error.code == .damaged else { throw error }
+      if error.code == .damaged { try await base.delete(name) }
+    }
+    try await base.write(name, envelope.bytes)
+  }
+  private func exclusively<T>(_ body: () async throws(BackupSinkError) -> T) async throws(BackupSinkError) -> T {
+    try await changes.pass(for: EncryptedFormat.keyFolder, body)
+  }
+
+  /// Returns the cipher for new objects, whose key is stored when the call returns.
+  func cipherForWriting() async throws(BackupSinkError) -> SIVCipher {
+    if let key = writing.withLock({ $0 }) { return key.cipher }
+    return try await exclusively { () async throws(BackupSinkError) in
+      if let key = writing.withLock({ $0 }) { return key.cipher }
+      let (keys, failure) = try await load()
+      if keys.isEmpty, let failure { throw failure }
+      let key = if let first = keys.first { first } else { try await create() }
+      writing.withLock { $0 = key }
+      return key.cipher
+    }
+  }
+  private func create() async throws(BackupSinkError) -> Key {
+    let (envelope, dataKey) = try await asking { keyring throws(KeyProviderError) in try keyring.newEnvelope() }
+    try await base.write(Self.name(of: envelope), envelope.bytes)
+    let key = Key(envelope: envelope, cipher: envelope.messageCipher(dataKey))
+    remember(key)
+    return key
+  }
+
+  /// Stores every known key as the current key wraps it, and returns whether there is any.
+  func maintain(isForced: Bool) async throws(BackupSinkError) -> Bool {
+    try await exclusively { () async throws(BackupSinkError) in
+      let (stored, failure) = try await load()
+      if let failure, isForced || cached.isEmpty { throw failure }
+      for key in known.withLock({ $0 }) {
+        let copies = stored.map(\.envelope).filter { $0.check == key.envelope.check }
+        let newest = copies.first { $0.keyName == keyring.keyName } ?? copies.first ?? key.envelope
+        let new = try await asking { keyring throws(KeyProviderError) in
+          try keyring.current(newest, isForced: isForced || copies.isEmpty)
+        }
+        if !copies.contains(new) { try await store(new) }
+        for old in copies where old != new && (isForced || old.keyName != new.keyName) {
+          try await base.delete(Self.name(of: old))
+        }
+        writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
+      }
+      return !cached.isEmpty
+    }
+  }
+}
