@@ -114,6 +114,7 @@ format:
 bench: tool setup-etcd
 	.build/release/borealis bench volume
 	.build/release/borealis bench sqlite
+	.build/release/borealis bench encryption
 	.build/release/borealis bench capacity
 	.build/release/borealis bench fleet
 	.build/release/borealis bench global

@@ -157,8 +157,10 @@ let package = Package(
     .target(
       name: "BorealisStorageFleet",
       dependencies: [
-        "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-], path: "Modules/Storage/StorageFleet"),
+        "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisStorageBackend", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem",
+        "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/Storage/StorageFleet"),
     .target(
       name: "BorealisArchive", dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisWire"],
       path: "Modules/Storage/Archive"
@@ -169,8 +171,10 @@ let package = Package(
     .target(
       name: "BorealisBackup",
       dependencies: [
-        "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-], path: "Modules/Storage/Backup"),
+        "BorealisArchive", "BorealisBackupSink", "BorealisClusterModel", "BorealisCore", "BorealisKeyProvider",
+        "BorealisMetadataStore", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisWire",
+      ], path: "Modules/Storage/Backup"),
     .target(
       name: "BorealisFileSystem",
       dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
@@ -197,8 +201,12 @@ let package = Package(
     .target(
       name: "BorealisCluster",
       dependencies: [
-        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire", "CBorealisRelease",
-], path: "Modules/ControlPlane/Cluster"),
+        "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
+        "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider",
+        "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet",
+        "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisWire", "CBorealisRelease",
+      ], path: "Modules/ControlPlane/Cluster"),
     .target(
       name: "BorealisManagement",
       dependencies: [
@@ -221,8 +229,11 @@ let package = Package(
     .target(
       name: "BorealisConformance",
       dependencies: [
-        "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-], path: "Modules/Testing/Conformance"),
+        "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
+        "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisStorageBackend", "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume",
+        "BorealisVolumeHost", "BorealisWire",
+      ], path: "Modules/Testing/Conformance"),
 
     // MARK: Plugins, by the protocol that they implement
 
@@ -267,7 +278,8 @@ let package = Package(
         "BorealisStorageBackend", "BorealisSystem", "CBorealisEncryption",
       ], path: "Plugins/Encryption/OpenSSL", exclude: ["C"]),
     .target(
-      name: "BorealisKeyServices", dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
+      name: "BorealisKeyServices",
+      dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
       path: "Plugins/KeyProvider/Services"),
     .systemLibrary(
       name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
@@ -364,8 +376,14 @@ let package = Package(
     .target(
       name: "Borealis",
       dependencies: [
-        "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink", "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem", "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode", "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost", "BorealisWire",
-], path: "Modules/Library/Borealis"),
+        "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
+        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink",
+        "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
+        "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
+        "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisWire",
+      ], path: "Modules/Library/Borealis"),
     .target(
       name: "BorealisRuntime",
       dependencies: [
@@ -377,15 +395,18 @@ let package = Package(
       path: "Modules/Library/Deprecated/Coordinator"),
     .target(
       name: "BorealisMachines",
-      dependencies: ["Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP"],
+      dependencies: [
+        "Borealis", "BorealisEncryption", "BorealisGlobal", "BorealisLeadership", "BorealisSystem", "BorealisTCP",
+      ],
       path: "Modules/Library/Machines"),
     .target(
       name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Server/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
-],
+        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisParsing",
+        "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
+      ],
       path: "Modules/Server/ClusterDirectory"),
     .target(
       name: "BorealisControl",
@@ -395,13 +416,18 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem", "BorealisVolume",
-], path: "Modules/Server/Service"),
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL",
+        "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem",
+        "BorealisVolume",
+      ], path: "Modules/Server/Service"),
     .target(
       name: "BorealisLifecycle",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
-], path: "Modules/Server/Lifecycle"),
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
+        "BorealisEncryption", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisService",
+        "BorealisSystem",
+      ], path: "Modules/Server/Lifecycle"),
     .target(
       name: "BorealisConsole",
       dependencies: [
@@ -416,22 +442,30 @@ let package = Package(
     .target(
       name: "BorealisAPI",
       dependencies: [
-        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer", "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
-], path: "Modules/Server/API"),
+        "Borealis", "BorealisAWSProtocol", "BorealisClusterDirectory", "BorealisConsole", "BorealisDatabaseServer",
+        "BorealisLifecycle", "BorealisMetrics", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL",
+        "BorealisService", "BorealisSystem", "BorealisTCP", "CBorealisTCP",
+      ], path: "Modules/Server/API"),
     .target(name: "BorealisDemo", dependencies: ["Borealis", "BorealisSystem"], path: "Modules/Testing/Demo"),
     .target(name: "CBorealisBench", path: "Modules/Testing/Laboratory/C"),
     .executableTarget(
       name: "BorealisLaboratory",
       dependencies: [
-        "Borealis", "BorealisControl", "BorealisDemo", "BorealisEncryption", "BorealisFileSystem", "BorealisMachines", "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite", "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
-.product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+        "Borealis", "BorealisControl", "BorealisDemo", "BorealisEncryption", "BorealisFileSystem", "BorealisMachines",
+        "BorealisMount", "BorealisMySQL", "BorealisPostgreSQL", "BorealisRADOS", "BorealisRouter", "BorealisSQLite",
+        "BorealisService", "BorealisSimulation", "BorealisSystem", "CBorealisBench", "CBorealisSQLite",
+        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
     .target(name: "CBorealisStandardFiles", path: "Modules/Server/CommandLine/C"),
     .executableTarget(
       name: "BorealisCommandLine",
       dependencies: [
-        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory", "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd", "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem", "CBorealisStandardFiles",
-.product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
+        "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
+        "BorealisConsole", "BorealisControl", "BorealisDatabaseServer", "BorealisEncryption", "BorealisEtcd",
+        "BorealisLifecycle", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL", "BorealisParsing",
+        "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisService", "BorealisSystem",
+        "CBorealisStandardFiles",
+        .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),
 
     // MARK: Examples
@@ -604,10 +638,16 @@ let package = Package(
         "BorealisReplicationPolicy", "BorealisSimulation", "BorealisStorageBackend", "BorealisVolume", "BorealisWire",
       ], path: "Tests/SimulationTests", resources: [.copy("Fixtures")]),
     .testTarget(
+      name: "SecurityTests",
+      dependencies: [
+        "Borealis", "BorealisClusterDirectory", "BorealisConformance", "BorealisEncryption", "BorealisKeyServices",
+        "BorealisService", "BorealisSystem", "BorealisTestSupport",
+      ], path: "Tests/SecurityTests"),
+    .testTarget(
       name: "StorageBackendTests",
       dependencies: [
-        "BorealisConformance", "BorealisCore", "BorealisFileStorageBackend", "BorealisStorageBackend", "BorealisSystem",
-        "BorealisTestSupport", "CBorealisSystem",
+        "BorealisConformance", "BorealisCore", "BorealisEncryption", "BorealisFileStorageBackend",
+        "BorealisStorageBackend", "BorealisSystem", "BorealisTestSupport", "CBorealisSystem",
       ], path: "Tests/StorageBackendTests"),
     .testTarget(
       name: "StorageNodeTests",

@@ -13,6 +13,8 @@
 #   sysbench  the load generator of the MySQL benchmarks
 #   aws       the AWS CLI and boto3       opentofu   OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   chromium  a headless browser          prometheus  Prometheus and promtool
+#   key-services  moto and Vault           pgaudit    the audit extension of the installed PostgreSQL
+#   mariadb-audit  the audit plugin of MariaDB, which is part of its full server package
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
@@ -23,6 +25,7 @@ PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
 biome_version=2.4.10
 aws_clients=(awscli==1.45.11 boto3==1.43.11)
+moto='moto[server]==5.2.7'
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 packages=()
 
@@ -56,7 +59,7 @@ install_packages() {
   fi
   apt-get install -y -q --no-install-recommends "${packages[@]}"
   local package
-  for package in etcd-server prometheus; do
+  for package in etcd-server mariadb-server prometheus; do
     wants $package || continue
     update-rc.d "${package%-server}" disable
     if [ -d /run/systemd/system ]; then systemctl disable --now "${package%-server}"; fi
@@ -128,6 +131,23 @@ install_aws() {
   echo "${aws_clients[*]}" >"$prefix/installed"
 }
 
+install_key_services() {
+  local conda
+  if [ ! -x "$root/.build-moto/bin/moto_server" ] && ! has moto_server; then
+    python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
+    install_packages
+    python3 -m venv --clear "$root/.build-moto"
+    "$root/.build-moto/bin/pip" install -q --disable-pip-version-check "$moto"
+  fi
+  if [ -x "$root/.build-vault/bin/vault" ] || has vault; then return; fi
+  rm -rf "$root/.build-vault"
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+    ! "$conda" create -q -y -p "$root/.build-vault" --override-channels -c conda-forge vault; then
+    echo "Vault could not be installed from conda-forge. Put 'vault' on the PATH, or install micromamba." >&2
+    exit 3
+  fi
+}
+
 install_opentofu() {
   local prefix=$root/.build-tofu conda
   if [ -x "${BOREALIS_TOFU:-$prefix}/bin/tofu" ]; then return; fi
@@ -178,6 +198,14 @@ for group in "$@"; do
     program javac default-jdk-headless
     ;;
   mariadb) program mariadbd mariadb-server-core; program mariadb-dump mariadb-client ;;
+  key-services) install_key_services ;;
+  pgaudit)
+    for server in /usr/lib/postgresql/*/bin/postgres; do
+      version=$(basename "${server%/bin/postgres}")
+      [ ! -x "$server" ] || [ -e "/usr/lib/postgresql/$version/lib/pgaudit.so" ] || packages+=("postgresql-$version-pgaudit")
+    done
+    ;;
+  mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
   linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff; install_biome ;;

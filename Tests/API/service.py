@@ -211,7 +211,7 @@ class Service:
         """Waits until the directories and backups of the deleted clusters are gone."""
         self.expect_nothing_runs()
         wait_until("no cluster has a directory", lambda: not self.cluster_directories())
-        wait_until("no backup is left", lambda: not list(self.directory.glob("backups/*")))
+        wait_until("no backup is left", lambda: {path.name for path in self.directory.glob("backups/*")} <= {"service"})
 
     # Clients.
 

@@ -24,7 +24,7 @@ extension PostgreSQLTests {
       var configuration = servers.configuration()
       configuration.runDirectory = path
       let files = try ServerFiles(configuration, owner: try ServiceUser.needed("postgres"))
-      try files.write([])
+      try files.write([], hasLDAP: false)
       try SystemFiles.makeDirectory(path + "/data-mount", mode: 0o755)
       return files
     }

@@ -30,6 +30,8 @@ REGIONS = (
     "Modules/Library/Machines/Roles/",
     "Modules/ControlPlane/Leadership/",
 )
+KEYS = ("Plugins/Encryption/", "Plugins/KeyProvider/", "Modules/Protocols/KeyProvider/", "Tests/Security/")
+ACCESS = ("Modules/Server/Service/Security/", "Modules/Server/Service/Audit/", "Tests/Security/")
 SIMULATOR = ("Modules/Testing/Simulation/",)
 CEPH = ("Plugins/StorageBackend/RADOS/", "Tests/Ceph/", "Tests/RADOSTests/")
 
@@ -56,6 +58,7 @@ PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
 MYSQL_USE = 'Tests/Machines/mysql_engine.py "$BOREALIS"'
 MYSQL_BASICS = "clients privileges parameters dump readers kills"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
+KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
 CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
 CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
@@ -82,6 +85,11 @@ def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
     """The command that runs a script with the pinned AWS CLI and boto3."""
     path = "$PWD/.build-aws/bin:$PATH:$PWD/.build-mysql-8.4/bin"
     return f'env PATH="{path}" Tests/{folder}/{script} "$BOREALIS" {scenarios}'
+
+
+def security(**scenarios: str) -> str:
+    """The command that runs scenarios of the scripts in Tests/Security."""
+    return "; ".join(aws(f"{script}.py", names, "Security") for script, names in scenarios.items())
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -210,7 +218,8 @@ PARTS = [
          f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),
     Part("benchmarks", LONG, 280, 1800,
-         'for kind in volume sqlite postgresql time capacity fleet global; do "$BOREALIS" bench $kind --trial; done',
+         'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
+         '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
     Part("examples", QUICK, 80, 900,
          'for one in $(dirname Examples/*/*.swift | uniq); do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
@@ -226,6 +235,25 @@ PARTS = [
     Part("aws-metrics", CI, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
+
+    # Encryption, logins and the audit trail.
+    Part("security-units", QUICK, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),
+    Part("encryption", CI, 110, 1500, security(encryption="formats postgresql wrong_keys rotation", audit="requests"),
+         needs=("aws", "pgaudit")),
+    Part("logins", CI, 70, 1500, security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list"),
+         needs=("aws",), needs_root=True),
+    Part("key-providers", LONG, 15, 900, aws("sites.py", folder="Security").removesuffix(' "$BOREALIS" '),
+         tests=KEY_SERVICES, needs=("aws", "key-services"), sources=KEYS),
+    Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
+         alone=True, needs=(*AWS_MYSQL, "key-services", "etcd"), sources=KEYS),
+    Part("encryption-ceph", LONG, 90, 1500, f"{WITH_CEPH} {security(encryption='ceph')}", needs=("aws", "ceph"),
+         sources=KEYS),
+    Part("logins-long", LONG, 600, 3600,
+         f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,
+         needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True, sources=ACCESS),
+    Part("aws-security", LONG, 130, 1800,
+         f"{security(api='encryption postgresql mysql')}; unshare --net {security(api='security_groups')}",
+         needs=AWS_MYSQL, needs_root=True, sources=(*ACCESS, "Modules/Server/API/", "Modules/Server/Lifecycle/")),
 
     # Monitoring, with a real browser and a real Prometheus.
     Part("console-smoke", QUICK, 20, 900, aws("console.py", "access user_text", "Monitoring"),

@@ -28,7 +28,9 @@ def encryption(binary: str) -> None:
         named = ("--key", f"orders={keys}/orders")
         with Service(binary, *SINGLE, "--key", f"{keys}/first", *named) as service:
             rds = service.rds
-            refused("KMSKeyNotAccessibleFault", service.create, name="none", StorageEncrypted=True, KmsKeyId="alias/none")
+            refused(
+                "KMSKeyNotAccessibleFault", service.create, name="none", StorageEncrypted=True, KmsKeyId="alias/none"
+            )
             login = service.create("shop", StorageEncrypted=True)
             login.sql(f"CREATE TABLE t AS SELECT '{MARK}' || i AS v FROM generate_series(1, 1000) i")
             login.denied(f"SELECT missing FROM t WHERE v = '{MARK}'", "missing")
@@ -38,19 +40,28 @@ def encryption(binary: str) -> None:
             log = rds.download_db_log_file_portion(DBInstanceIdentifier="shop-1", LogFileName="error/postgresql.log")
             expect(MARK in log["LogFileData"], log)
             rds.create_db_cluster_snapshot(DBClusterIdentifier="shop", DBClusterSnapshotIdentifier="one")
-            rds.get_waiter("db_cluster_snapshot_available").wait(DBClusterSnapshotIdentifier="one", WaiterConfig={"Delay": 1})
+            rds.get_waiter("db_cluster_snapshot_available").wait(
+                DBClusterSnapshotIdentifier="one", WaiterConfig={"Delay": 1}
+            )
 
             service.stop()
             for options, reason in (((), "specify its key"), (("--key", f"{keys}/second"), f"{keys}/first")):
-                expect(reason in borealis(binary, "serve", service.directory, "--port", 0, *options, fails=True), reason)
+                expect(
+                    reason in borealis(binary, "serve", service.directory, "--port", 0, *options, fails=True), reason
+                )
             service.options = (*SINGLE, "--key", f"{keys}/second", "--other-key", f"{keys}/first", *named)
             service.start()
             (directory,) = service.cluster_directories()
-            wait_until("the cluster has the new key", lambda: "keyRotated" in borealis(binary, "events", directory, "--json") or "now wrapped" in borealis(binary, "events", directory))
+            wait_until(
+                "the cluster has the new key",
+                lambda: "now wrapped" in borealis(binary, "events", directory),
+            )
             os.unlink(f"{keys}/first")
             service.delete("shop")
             arn = "arn:aws:kms:eu-west-1:111122223333:key/orders"
-            rds.restore_db_cluster_from_snapshot(DBClusterIdentifier="copy", SnapshotIdentifier="one", Engine=POSTGRESQL, KmsKeyId=arn)
+            rds.restore_db_cluster_from_snapshot(
+                DBClusterIdentifier="copy", SnapshotIdentifier="one", Engine=POSTGRESQL, KmsKeyId=arn
+            )
             service.add_instance("copy", "copy-1")
             equal(service.wait("copy")["KmsKeyId"], arn)
             equal(service.login("copy").sql("SELECT count(*) FROM t"), "1000")
@@ -58,7 +69,11 @@ def encryption(binary: str) -> None:
 
             refused("InvalidClientTokenId", service.client("rds", key="STRANGER").describe_db_clusters)
             trail = borealis(binary, "audit", service.directory)
-            for text in (f"succeeded | access key {service.key} from 127.0.0.1 | rds DeleteDBCluster", "refused | access key STRANGER", "KMSKeyNotAccessibleFault"):
+            for text in (
+                f"succeeded | access key {service.key} from 127.0.0.1 | rds DeleteDBCluster",
+                "refused | access key STRANGER",
+                "KMSKeyNotAccessibleFault",
+            ):
                 expect(text in trail, f"{text} is not in:\n{trail}")
             expect(PASSWORD not in trail and MARK not in trail and "Describe" not in trail, trail)
             borealis(binary, "audit", service.directory, "--verify")
@@ -68,7 +83,9 @@ def passwords(binary: str, engine: str) -> None:
     """IAM tokens and managed passwords."""
     with Service(binary) as service:
         refused("KMSKeyNotAccessibleFault", service.create, name="none", StorageEncrypted=True)
-        login = service.create("shop", engine, 2, MasterUserPassword=None, ManageMasterUserPassword=True, BacktrackWindow=600)
+        login = service.create(
+            "shop", engine, 2, MasterUserPassword=None, ManageMasterUserPassword=True, BacktrackWindow=600
+        )
         secrets, arn = service.client("secretsmanager"), service.cluster("shop")["MasterUserSecret"]["SecretArn"]
         kind = "postgresql" if engine == POSTGRESQL else "mysql"
         writer, reader = (f"{service.cluster('shop')[name]}:{login.port}" for name in ("Endpoint", "ReaderEndpoint"))
@@ -86,7 +103,9 @@ def passwords(binary: str, engine: str) -> None:
         for number in range(3):
             before = current()
             if number == 0:
-                service.rds.modify_db_cluster(DBClusterIdentifier="shop", RotateMasterUserPassword=True, ApplyImmediately=True)
+                service.rds.modify_db_cluster(
+                    DBClusterIdentifier="shop", RotateMasterUserPassword=True, ApplyImmediately=True
+                )
             else:
                 secrets.rotate_secret(SecretId=arn, RotationRules={"ScheduleExpression": "rate(30 days)"})
             while (latest := current()) == before:
@@ -95,7 +114,15 @@ def passwords(binary: str, engine: str) -> None:
             service.wait("shop")
         expect(all(errors(first)) and secrets.describe_secret(SecretId=arn)["RotationEnabled"], "the first one works")
         service.rds.backtrack_db_cluster(DBClusterIdentifier="shop", BacktrackTo=earlier)
-        wait_until("the backtrack is complete", lambda: service.rds.describe_db_cluster_backtracks(DBClusterIdentifier="shop")["DBClusterBacktracks"][0]["Status"] == "completed")
+        wait_until(
+            "the backtrack is complete",
+            lambda: (
+                service.rds.describe_db_cluster_backtracks(DBClusterIdentifier="shop")["DBClusterBacktracks"][0][
+                    "Status"
+                ]
+                == "completed"
+            ),
+        )
         wait_until("the current password works after the backtrack", lambda: not any(errors(current())))
 
         service.rds.modify_db_cluster(DBClusterIdentifier="shop", EnableIAMDatabaseAuthentication=True)
@@ -108,7 +135,10 @@ def passwords(binary: str, engine: str) -> None:
         for target in (writer, reader):
             signed = token(target, "app", service.key, service.secret)
             wait_until(f"{target} takes a token", lambda at=target, text=signed: not client(kind, at, "app", text))
-        expect(client(kind, writer, "app", token(f"127.0.0.1:{login.port}", "app", service.key, service.secret)), "another cluster's token was taken")
+        expect(
+            client(kind, writer, "app", token(f"127.0.0.1:{login.port}", "app", service.key, service.secret)),
+            "another cluster's token was taken",
+        )
         with Path(service.directory, "credentials").open("a") as file:
             file.write("[app]\naws_access_key_id = APP\naws_secret_access_key = secret\ndatabase_users = app\n")
         equal(client(kind, writer, "app", token(writer, "app", "APP", "secret")), None)
@@ -128,16 +158,26 @@ def mysql(binary: str) -> None:
 
 def security_groups(binary: str) -> None:
     """Run in a network namespace of its own, which gets a second one for the client."""
-    expect([line for line in Path("/proc/net/dev").read_text().splitlines()[2:] if " lo:" not in line] == [], "run this under `unshare --net`")
+    expect(
+        [line for line in Path("/proc/net/dev").read_text().splitlines()[2:] if " lo:" not in line] == [],
+        "run this under `unshare --net`",
+    )
     network = Namespaces("b")
     try:
         pair = f"link add hub type veth peer name eth1 netns {network.holders['b'].pid}"
-        own = f"link set lo up\n{pair}\naddress add 198.51.100.1/24 dev hub\nlink set hub up\nroute add local 10.88.0.0/16 dev lo\n"
+        own = f"link set lo up\n{pair}\naddress add 198.51.100.1/24 dev hub\nlink set hub up\n"
+        own += "route add local 10.88.0.0/16 dev lo\n"
         subprocess.run(["ip", "-batch", "-"], input=own, text=True, check=True)
-        network.run("b", "ip -batch -", "address add 198.51.100.2/24 dev eth1\nlink set eth1 up\nroute add 10.88.0.0/16 via 198.51.100.1\n")
+        network.run(
+            "b",
+            "ip -batch -",
+            "address add 198.51.100.2/24 dev eth1\nlink set eth1 up\nroute add 10.88.0.0/16 via 198.51.100.1\n",
+        )
         with Service(binary, *SINGLE, "--addresses", "10.88.0.0/16") as service:
             rds, login = service.rds, service.create("shop", PubliclyAccessible=False)
-            targets = [f"{host}:{login.port}" for host in (login.host, service.instance("shop-1")["Endpoint"]["Address"])]
+            targets = [
+                f"{host}:{login.port}" for host in (login.host, service.instance("shop-1")["Endpoint"]["Address"])
+            ]
 
             def is_admitted() -> bool:
                 service.wait("shop")
@@ -148,7 +188,12 @@ def security_groups(binary: str) -> None:
 
             expect(not is_admitted(), "a new cluster is open")
             group = {"DBSecurityGroupName": "sg-apps"}
-            refused("InvalidParameterValue", rds.modify_db_cluster, DBClusterIdentifier="shop", VpcSecurityGroupIds=["sg-apps"])
+            refused(
+                "InvalidParameterValue",
+                rds.modify_db_cluster,
+                DBClusterIdentifier="shop",
+                VpcSecurityGroupIds=["sg-apps"],
+            )
             rds.create_db_security_group(**group, DBSecurityGroupDescription="Applications")
             rds.authorize_db_security_group_ingress(**group, CIDRIP="198.51.100.0/24")
             expect(not is_admitted(), "a group applies to a cluster that does not use it")
@@ -157,7 +202,10 @@ def security_groups(binary: str) -> None:
             refused("InvalidDBSecurityGroupState", rds.delete_db_security_group, **group)
             rds.revoke_db_security_group_ingress(**group, CIDRIP="198.51.100.0/24")
             expect(not is_admitted(), "a revoked network is admitted")
-            equal([one["DBSecurityGroupName"] for one in rds.describe_db_security_groups()["DBSecurityGroups"]], ["default", "sg-apps"])
+            equal(
+                [one["DBSecurityGroupName"] for one in rds.describe_db_security_groups()["DBSecurityGroups"]],
+                ["default", "sg-apps"],
+            )
     finally:
         network.close()
 

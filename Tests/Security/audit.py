@@ -36,7 +36,10 @@ def requests(binary: str) -> None:
         equal((len(done), len(records(shop, "request"))), (3, 4))
         (refusal,) = records(shop, "refused")
         expect("missing" in refusal["text"] and f"user {getpass.getuser()}" in refusal["caller"], refusal)
-        equal([record["text"] for record in records(shop, "sql")], ["CREATE TABLE t (v)", "INSERT INTO t VALUES ('undone')"])
+        equal(
+            [record["text"] for record in records(shop, "sql")],
+            ["CREATE TABLE t (v)", "INSERT INTO t VALUES ('undone')"],
+        )
 
         backup.parent.rename(backup.parent.with_name("away"))
         backup.parent.write_text("The destination cannot be reached while this file is in its place.")

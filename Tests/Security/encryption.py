@@ -9,6 +9,7 @@ import signal
 import subprocess
 import time
 from pathlib import Path
+from unittest import mock
 
 from marks import MARK, contains, digests, files, marked, unlinked
 from sites import (
@@ -39,9 +40,10 @@ FILL = {
 }
 # Statements that leave temporary files open until the session ends.
 SPILL = {
-    "sqlite": "PRAGMA temp_store = FILE; PRAGMA temp.cache_size = 10; CREATE TEMP TABLE s AS SELECT v FROM t ORDER BY v;",
+    "sqlite": "PRAGMA temp_store = FILE; PRAGMA temp.cache_size = 10; "
+    "CREATE TEMP TABLE s AS SELECT v FROM t ORDER BY v;",
     "postgresql": "SET work_mem = '64kB'; BEGIN; DECLARE c CURSOR FOR SELECT v FROM t ORDER BY v; MOVE 1 IN c;",
-    "mysql": "SET sort_buffer_size = 65536; CREATE TEMPORARY TABLE s ENGINE = MyISAM AS SELECT v FROM t ORDER BY v;",
+    "mysql": "SET sort_buffer_size = 65536; BEGIN; INSERT INTO t SELECT v FROM t ORDER BY v;",
 }
 
 
@@ -61,7 +63,9 @@ def places_with_mark(binary: str, engine: str, is_encrypted: bool) -> set[str]:
         backup.mkdir(parents=True)
         options = ["--engine", engine, "--replication", "majority", "--backup-to", str(backup), "--backup-spool"]
         options += ["--slow-query-time", "1ms", "--region", "one", "--listen", listen]
-        primary = start(fleet.place("primary"), *options, *keys[0], *(["--audit-sql"] if engine in ("sqlite", "postgresql") else []))
+        primary = start(
+            fleet.place("primary"), *options, *keys[0], *(["--audit-sql"] if engine in ("sqlite", "postgresql") else [])
+        )
         load(primary, engine)
         follow = ["--follow", listen, "--region", "two", "--listen", f"127.0.0.1:{free_port()}", "--readers", "0"]
         secondary = start(fleet.place("secondary"), *follow, *SINGLE, *keys[1])
@@ -76,8 +80,7 @@ def places_with_mark(binary: str, engine: str, is_encrypted: bool) -> set[str]:
             session.stdin.flush()
 
             def spilled() -> list[bytes]:
-                local = [path.read_bytes() for path in Path(primary.directory).glob("*/*/*/*/local/#sql*")]
-                return [data for data in unlinked(primary) + local if len(data.replace(b"\0", b"")) > 1 << 20]
+                return [data for data in unlinked(primary) if len(data.replace(b"\0", b"")) > 1 << 20]
 
             if any(contains(data) for data in fleet.until("a sort has spilled", spilled) + unlinked(primary)):
                 found.add("temporary files")
@@ -89,6 +92,9 @@ def places_with_mark(binary: str, engine: str, is_encrypted: bool) -> set[str]:
         sql(primary, f"INSERT INTO t SELECT v FROM t LIMIT {ROWS // 10}")
         spool = Path(primary.directory, "spool")
         fleet.until("the spool has the rows", lambda: sum(path.stat().st_size for path in files(spool)) > 100_000)
+        # The first objects in the spool may hold only the rollback of the session above.
+        time.sleep(3)
+        fleet.until("the spool has the mark", lambda: is_encrypted or marked(str(spool)))
         if engine in ("sqlite", "postgresql"):
             fleet.until("the log shows the statement", lambda: MARK in primary.ask("logs", "--count", "10000"))
         kinds = {"/secondary/zone-": "secondary", "/zone-": "nodes", "/spool/": "spool", "/audit/": "audit"}
@@ -164,7 +170,9 @@ def wrong_keys(binary: str) -> None:
         shop.stop()
 
         # The same key as a systemd credential.
-        shop.launch("up", [binary, "up", shop.directory, "--key", "credential:first.key"], {"CREDENTIALS_DIRECTORY": fleet.work})
+        shop.launch(
+            "up", [binary, "up", shop.directory, "--key", "credential:first.key"], {"CREDENTIALS_DIRECTORY": fleet.work}
+        )
         equal(settle(shop)["security"]["key"], "credential:first.key")
         plain = start(fleet.place("plain"), *SINGLE)
         plain.stop()
@@ -188,9 +196,8 @@ def copies(binary: str) -> None:
             return place
 
         shop = copy("shop", "restore", plain.directory, "--key", first, "--backup-to", backup)
-        fleet.until("the restore has copied its pages", lambda: "self-contained" in shop.ask("backups"))
+        fleet.until("the restore has copied its pages", lambda: "only commits before" in shop.ask("backups"))
         plain.stop()
-        shutil.rmtree(plain.directory)
         shop.ask("snapshot", "one")
         said = fleet.tool("restore", backup, f"{fleet.work}/refused", fails=True)
         expect(first in said and "--source-key" in said, said)
@@ -201,11 +208,13 @@ def copies(binary: str) -> None:
         shop.ask("snapshot copy", "one", "--to", f"{fleet.work}/archive", "--key", second)
         fleet.tool("backups", "verify", f"{fleet.work}/archive", "--source-key", second, "--rehearse")
         expect(str(ROWS) in shop.ask("at", "snapshot:one", "--", "SELECT count(*) FROM t"), "`at` has no rows")
-        equal(marked(fleet.work), [])
+        equal([path for path in marked(fleet.work) if not path.startswith(plain.directory)], [])
 
         opened = copy("opened", "restore", f"{fleet.work}/archive", "--source-key", second, "--key", "none")
         fleet.until("the plaintext is on disk", lambda: marked(opened.directory))
-        layer = max((path for path in files(backup) if "/audit/" not in str(path)), key=lambda path: path.stat().st_size)
+        layer = max(
+            (path for path in files(backup) if "/audit/" not in str(path)), key=lambda path: path.stat().st_size
+        )
         data = bytearray(layer.read_bytes())
         data[len(data) // 2] ^= 1
         layer.write_bytes(data)
@@ -220,7 +229,9 @@ def rotation(binary: str) -> None:
         load(shop)
         shop.ask("snapshot", "loaded")
         expect("--to" in shop.ask("key rotate", fails=True), "a key file was rotated to itself")
-        expect("No such file" in shop.ask("key rotate", "--to", key + ".missing", fails=True), "a missing key was taken")
+        expect(
+            "No such file" in shop.ask("key rotate", "--to", key + ".missing", fails=True), "a missing key was taken"
+        )
         for number in range(1, 1 + int(os.environ.get("BOREALIS_KILLS", "6"))):
             old, key = key, new_key(fleet, str(number))
             command = [binary, "key", "rotate", shop.directory, "--to", key]
@@ -317,8 +328,25 @@ def machines(binary: str) -> None:
         equal([path for path in marked(fleet.work) if not path.endswith(".log")], [])
         nodes = json.loads(Path(writer.directory, "cluster.json").read_text())["nodes"]
         options = ["--name", "orders", "--engine", "postgresql", "--nodes", ",".join(nodes)]
-        said = fleet.tool("up", f"{fleet.work}/keyless", *options, "--bundle", f"{fleet.work}/keys/shop.pem", fails=True)
+        said = fleet.tool(
+            "up", f"{fleet.work}/keyless", *options, "--bundle", f"{fleet.work}/keys/shop.pem", fails=True
+        )
         expect(f"encrypted with the key {second}" in said, said)
+
+
+def formats(binary: str) -> None:
+    """The fixture was written when these formats were introduced, and its key is no secret."""
+    with Fleet(binary, "sqlite") as fleet:
+        shutil.unpack_archive(Path(__file__).with_name("Fixtures") / "format-1.tar.gz", fleet.work)
+        with mock.patch.dict(os.environ, CREDENTIALS_DIRECTORY=fleet.work):
+            shop, copy, key = fleet.place("shop"), fleet.place("copy"), "credential:fixture.key"
+            backup = f"{shop.directory}/backup"
+            said = fleet.tool("audit", backup, "--source-key", key, "--since", "2026-01-01 00:00")
+            expect("snapshot create loaded" in said and "CREATE TABLE t" in said, said)
+            fleet.tool("audit", backup, "--source-key", key, "--verify")
+            fleet.tool("restore", backup, copy.directory, "--key", key, "--to", "snapshot:loaded")
+            equal([count(start(place)) for place in (shop, copy)], [1000, 1000])
+            expect("missing" in shop.ask("logs"), "the encrypted log cannot be read")
 
 
 def ceph(binary: str) -> None:
@@ -352,4 +380,4 @@ def ceph(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    run_scenarios(sqlite, postgresql, mariadb, mysql, wrong_keys, copies, rotation, services, machines, ceph)
+    run_scenarios(sqlite, postgresql, mariadb, mysql, wrong_keys, copies, rotation, services, machines, formats, ceph)

@@ -177,7 +177,9 @@ def hosts(binary: str) -> None:
             machine.start("etcd", "node", "control")
             machine.start("host", options=["--iam-credentials", credentials_file(fleet)])
         writer = fleet.whole()
-        fleet.until("rds_iam exists", lambda: sql(writer, "SELECT to_regrole('rds_iam') IS NOT NULL") in ("t", "true", "1"))
+        fleet.until(
+            "rds_iam exists", lambda: sql(writer, "SELECT to_regrole('rds_iam') IS NOT NULL") in ("t", "true", "1")
+        )
         sql(writer, "CREATE USER app IN ROLE rds_iam")
         with caching_clients("postgresql", fleet.machines) as refresh:
             for number in range(ROTATIONS):
@@ -219,9 +221,13 @@ def allow_list(binary: str, engine: str) -> None:
             result = ""
             for name in "abc":
                 targets = [address(shop, path) for path in ("cluster", "reader", "demo-1", "demo-2")]
-                errors = [client(engine, at, SUPERUSERS[engine], password, prefix=network.inside(name)) for at in targets]
+                errors = [
+                    client(engine, at, SUPERUSERS[engine], password, prefix=network.inside(name)) for at in targets
+                ]
                 if any(errors):
-                    expect(all("allow-list" in (one or "") or "no pg_hba.conf" in (one or "") for one in errors), errors)
+                    expect(
+                        all("allow-list" in (one or "") or "no pg_hba.conf" in (one or "") for one in errors), errors
+                    )
                 else:
                     result += name
             return result

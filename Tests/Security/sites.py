@@ -31,7 +31,7 @@ def run_scenarios(*scenarios: Callable[[str], None]) -> None:
         del os.environ[name]
     os.environ.update(AWS_CONFIG_FILE=os.devnull, AWS_SHARED_CREDENTIALS_FILE=os.devnull, AWS_REGION=REGION)
     os.environ.update(AWS_ACCESS_KEY_ID=ACCESS_KEY, AWS_SECRET_ACCESS_KEY=SECRET_KEY, AWS_EC2_METADATA_DISABLED="true")
-    os.environ.update(AWS_ENDPOINT_URL="http://127.0.0.1:9")
+    os.environ.update(AWS_ENDPOINT_URL="http://127.0.0.1:9", AWS_DEFAULT_REGION=REGION)
     run_chosen(*scenarios, setup=contextlib.nullcontext)
 
 
@@ -145,7 +145,13 @@ def vault(path: str, body: object = None) -> Any:
 def vault_server() -> Iterator[subprocess.Popen[bytes]]:
     """A Vault with the transit keys `first` and `second`."""
     listen = f"127.0.0.1:{free_port()}"
-    command = [program("vault", ".build-vault"), "server", "-dev", "-dev-no-store-token", "-dev-root-token-id=test-root"]
+    command = [
+        program("vault", ".build-vault"),
+        "server",
+        "-dev",
+        "-dev-no-store-token",
+        "-dev-root-token-id=test-root",
+    ]
     environment = {"VAULT_ADDR": f"http://{listen}", "VAULT_TOKEN": "test-root"}
     with server([*command, f"-dev-listen-address={listen}"], f"http://{listen}/v1/sys/health", environment) as process:
         while True:

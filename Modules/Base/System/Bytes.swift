@@ -3,7 +3,9 @@ extension [UInt8] {
   package var hexDigits: String {
     String(unsafeUninitializedCapacity: 2 * count) { text in
       func digit(_ value: UInt8) -> UInt8 { value + (value < 10 ? 48 : 87) }
-      for (index, byte) in enumerated() { (text[2 * index], text[2 * index + 1]) = (digit(byte >> 4), digit(byte & 15)) }
+      for (index, byte) in enumerated() {
+        (text[2 * index], text[2 * index + 1]) = (digit(byte >> 4), digit(byte & 15))
+      }
       return 2 * count
     }
   }

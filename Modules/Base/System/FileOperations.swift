@@ -147,7 +147,8 @@ package enum FileOperations<Failure: SystemFailure> {
     _ text: String, to path: String, mode: mode_t, owner: ServiceUser? = nil
   ) throws(Failure) { try write(Array(text.utf8), to: path, mode: mode, owner: owner) }
   /// Writes bytes in the same way.
-  package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure) {
+  package static func write(_ bytes: [UInt8], to path: String, mode: mode_t, owner: ServiceUser? = nil) throws(Failure)
+  {
     let new = path + ".new"
     try make(new, bytes, mode: mode, for: path)
     try give(new, to: owner)

@@ -57,7 +57,9 @@ extension SystemInfo {
         return String(cString: record.pw_name)
       }
     }
-    let login = Files.text(of: "/proc/\(process)/loginuid").flatMap { uid_t($0) }.flatMap { $0 == .max || $0 == user ? nil : $0 }
+    let login = Files.text(of: "/proc/\(process)/loginuid").flatMap { uid_t($0) }.flatMap {
+      $0 == .max || $0 == user ? nil : $0
+    }
     return "user \(name(user))" + (login.map { ", logged in as \(name($0))" } ?? "") + ", process \(process)"
   }
 }

@@ -63,7 +63,9 @@ extension DatabaseServerEngine {
 
   /// Returns the superuser's password, which is decrypted if necessary, or nil if it is not known.
   package func storedPassword(of cluster: String) throws(ServerError) -> String? {
-    do { return try secrets(of: cluster).text(ServerSecrets.passwordName)?.split(separator: "\n").first.map(String.init) } catch {
+    do {
+      return try secrets(of: cluster).text(ServerSecrets.passwordName)?.split(separator: "\n").first.map(String.init)
+    } catch {
       throw ServerError(error)
     }
   }

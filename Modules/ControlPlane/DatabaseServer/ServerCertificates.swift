@@ -19,7 +19,9 @@ package struct ServerCertificates: Hashable, Sendable {
   /// Makes an authority in `directory` where there is none: `ca.crt` for everybody, `ca.key` for its owner.
   ///
   /// Blocks for some tens of milliseconds. - Throws: `.program`, `.file`.
-  package static func makeAuthority(in directory: String, cluster: String, folder: SecretFolder? = nil) throws(ServerError) -> String {
+  package static func makeAuthority(in directory: String, cluster: String, folder: SecretFolder? = nil)
+    throws(ServerError) -> String
+  {
     let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
     if SystemFiles.exists(certificate), SystemFiles.exists(key) { return certificate }
     let options = """
@@ -83,7 +85,8 @@ package struct ServerCertificates: Hashable, Sendable {
 
       """
     let made = ServerCertificates(
-      authority: directory + "/ca.crt", certificate: directory + "/server.crt", key: try folder.prepared(directory + "/server.key"))
+      authority: directory + "/ca.crt", certificate: directory + "/server.crt",
+      key: try folder.prepared(directory + "/server.key"))
     let (settings, request) = (directory + "/server.cnf", directory + "/server.csr")
     guard let authority = SystemFiles.text(of: authorityDirectory + "/ca.crt") else {
       throw ServerError(.file, authorityDirectory + "/ca.crt", "could not read the CA certificate")
@@ -135,7 +138,8 @@ package struct ServerCertificates: Hashable, Sendable {
       defer { SystemFiles.removeAll(scratch) }
       try SystemFiles.makeDirectory(scratch, mode: 0o700)
       // Clients tell the two authorities apart by their names.
-      let made = try makeAuthority(in: scratch, cluster: "\(UInt32.random(in: 1...UInt32.max)) \(cluster)", folder: folder)
+      let made = try makeAuthority(
+        in: scratch, cluster: "\(UInt32.random(in: 1...UInt32.max)) \(cluster)", folder: folder)
       all += try blocks(in: scratch + "/ca.key", folder) + blocks(in: made, folder)
     case ("switch", 4): all = [all[2], all[3], all[1]]
     case ("finish", 3): all.removeLast()

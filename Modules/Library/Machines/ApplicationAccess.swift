@@ -30,7 +30,9 @@ struct ApplicationAccess: Sendable {
   /// The access to a host, which streams the writer's log to readers, runs SQL, and reports its status.
   ///
   /// `onRefusal` receives each request that needs more rights, and its sender.
-  static func host(_ cluster: Cluster, _ sql: SQLService, onRefusal: @escaping @Sendable (HostRequest, PeerID) async -> Void) -> ApplicationAccess {
+  static func host(
+    _ cluster: Cluster, _ sql: SQLService, onRefusal: @escaping @Sendable (HostRequest, PeerID) async -> Void
+  ) -> ApplicationAccess {
     var access = ApplicationAccess { _, message, receiver in
       switch message {
       case .attach, .readPoint, .detached: receiver.isWriter

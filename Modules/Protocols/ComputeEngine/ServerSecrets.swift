@@ -28,7 +28,8 @@ package struct ServerSecrets: Sendable {
   ///
   /// The mark is read after the password, and written before it.
   private static let names = [
-    passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark, unsetMark,
+    passwordName, "cluster-password", "ca.key", "ca.crt", "databases", pendingName, rotationName, unknownMark,
+    unsetMark,
   ]
 
   private let servers: String

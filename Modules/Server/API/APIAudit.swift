@@ -29,7 +29,8 @@
     }
 
     private func add(_ kind: String, _ call: AWSCall, _ error: AWSError? = nil) async {
-      guard call.service != .dataAPI, !["Describe", "Download", "Get", "List"].contains(where: call.name.hasPrefix) else { return }
+      guard call.service != .dataAPI, !["Describe", "Download", "Get", "List"].contains(where: call.name.hasPrefix)
+      else { return }
       let text = "\(call.service.rawValue) \(call.name) in \(call.region) \(Self.describe(call.input))"
       // The message of an error may quote a value.
       let record = AuditRecord(kind, caller: call.caller, text, error: error?.code)
@@ -40,7 +41,8 @@
       switch value {
       case .object(let members):
         let fields = members.sorted { $0.key < $1.key }.map { name, member in
-          let isSecret = ["Password", "SecretString", "SecretBinary", "ParameterValue", "Url"].contains(where: name.hasSuffix)
+          let isSecret = ["Password", "SecretString", "SecretBinary", "ParameterValue", "Url"].contains(
+            where: name.hasSuffix)
           return "\(name)=\(isSecret && member.bool == nil ? "(not shown)" : describe(member))"
         }
         return "{\(fields.joined(separator: ", "))}"

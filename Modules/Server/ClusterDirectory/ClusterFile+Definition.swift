@@ -118,7 +118,9 @@ extension ClusterFile {
   /// Takes the settings of `other` that the user has not specified for this new directory.
   package mutating func inherit(from other: ClusterFile, except given: Set<String>) {
     let isReplacement = site == other.site
-    let names = ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials"] + (isReplacement ? ["backupTo", "backupSpool"] : [])
+    let names =
+      ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials"]
+      + (isReplacement ? ["backupTo", "backupSpool"] : [])
     for setting in Self.table where names.contains(setting.name) && !given.contains(setting.name) {
       setting.set(&self, setting.get(other))
     }
@@ -140,7 +142,8 @@ extension ClusterFile {
 extension ClusterDefinition {
   /// Returns the ports of the endpoints of all hosts and Regions other than that of `file`.
   package func ports(besides file: ClusterFile) -> [UInt16] {
-    entries.filter { $0.key.hasSuffix("/ports") && $0.key != file.key(of: "ports") }.values.compactMap(\.value).flatMap {
+    entries.filter { $0.key.hasSuffix("/ports") && $0.key != file.key(of: "ports") }.values.compactMap(\.value).flatMap
+    {
       ((try? JSONDecoder().decode([String: UInt16].self, from: Data($0.utf8))) ?? [:])
         .filter { $0.key != ClusterFile.nameServer }.values
     }

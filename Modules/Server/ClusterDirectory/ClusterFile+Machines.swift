@@ -79,7 +79,8 @@ extension ClusterFile {
   }
   /// The names of the cluster's machines that are known before it runs.
   package var knownMachineNames: [String] {
-    ((nodes ?? []) + (region?.followed ?? [])).compactMap { try? TCPAddress($0).host } + [listeningHost].compactMap(\.self)
+    ((nodes ?? []) + (region?.followed ?? [])).compactMap { try? TCPAddress($0).host }
+      + [listeningHost].compactMap(\.self)
   }
   /// Refuses anything but IP addresses and host names, which may begin with a wildcard label.
   package static func check(serverNames: [String]) throws(ControlError) {

@@ -74,9 +74,7 @@ extension ClusterFile {
       }
     }
     if case .array(let endpoints)? = root["endpoints"]?.value {
-      for endpoint in endpoints {
-        try check(endpoint, settingsOfEndpoint, " in an endpoint")
-      }
+      for endpoint in endpoints { try check(endpoint, settingsOfEndpoint, " in an endpoint") }
     }
     for port in root["ports"]?.members ?? [] {
       guard case .number(let digits) = port.value.value, let number = UInt16(digits), number > 0 else {

@@ -27,7 +27,8 @@ struct BorealisTool: AsyncParsableCommand {
     groupedSubcommands: [
       CommandGroup(name: "Cluster", subcommands: clusters),
       CommandGroup(name: "Monitoring", subcommands: [ConsoleCommand.self, TopCommand.self, LogsCommand.self]),
-      CommandGroup(name: "Security", subcommands: [KeyCommand.self, SecretsCommand.self, AllowCommand.self, AuditCommand.self]),
+      CommandGroup(
+        name: "Security", subcommands: [KeyCommand.self, SecretsCommand.self, AllowCommand.self, AuditCommand.self]),
       CommandGroup(name: "Backup and restore", subcommands: backups),
       CommandGroup(name: "High availability", subcommands: machines),
       CommandGroup(name: "Volume", subcommands: volumes),

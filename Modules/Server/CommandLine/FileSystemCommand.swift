@@ -85,7 +85,8 @@ struct MountedDirectory {
       }
     }
     let command = CommandLine.arguments.dropFirst()
-    CommandAudit(in: directory)?.add("request", "borealis " + command.prefix(command.first == "fs" ? 2 : 1).joined(separator: " "))
+    CommandAudit(in: directory)?.add(
+      "request", "borealis " + command.prefix(command.first == "fs" ? 2 : 1).joined(separator: " "))
     do {
       volume =
         try Volume.isMissing(on: fleet.access)

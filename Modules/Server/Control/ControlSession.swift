@@ -105,7 +105,9 @@ final class ControlSession {
 
   /// `wait`, telling the client what is under way in the cluster whenever that takes some seconds.
   private func waitAndTell<T: Sendable>(_ body: @escaping @Sendable () async throws -> T) throws -> T {
-    let work = Work { [caller = socket.caller] in try await ManagementAudit.$caller.withValue(caller) { try await body() } }
+    let work = Work { [caller = socket.caller] in
+      try await ManagementAudit.$caller.withValue(caller) { try await body() }
+    }
     var told: Set<String> = []
     while !work.isOver(within: .seconds(2)) {
       for text in cluster.activityTexts where told.insert(text).inserted {

@@ -56,7 +56,9 @@ extension BackupSource {
       }
       var unmade = new
       unmade.isBegun = true
-      let fleet = try new.nodes == nil ? Self.openLocalNodes(configuration.storage, in: target.staging, shared) : unmade.openNodes(in: target.staging)
+      let fleet =
+        try new.nodes == nil
+        ? Self.openLocalNodes(configuration.storage, in: target.staging, shared) : unmade.openNodes(in: target.staging)
       try makeVolume(configuration.storage, on: fleet, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)
@@ -70,7 +72,9 @@ extension BackupSource {
       throw error
     }
   }
-  private static func openLocalNodes(_ storage: Storage, in directory: String, _ shared: SharedDirectory?) throws -> StorageFleet {
+  private static func openLocalNodes(_ storage: Storage, in directory: String, _ shared: SharedDirectory?) throws
+    -> StorageFleet
+  {
     try StorageFleet.encrypted(with: storage.encryption) { () throws(StorageBackendError) in
       if let shared { return try shared.fleet(storage) }
       return try StorageFleet.files(

@@ -38,13 +38,17 @@ package struct BackupSource: Sendable {
   private var directory: String?
   private var end = End.unknown
 
-  package var places: KnownPlaces { KnownPlaces(([history.place] + sources + [.ofAnyKind]).map { $0.using(history.place.keys) }) }
+  package var places: KnownPlaces {
+    KnownPlaces(([history.place] + sources + [.ofAnyKind]).map { $0.using(history.place.keys) })
+  }
   /// Whether the directory of a running cluster was named.
   var isRunning: Bool { directory.map(ControlClient.isRunning) ?? false }
   private var retention: Duration? { directory == nil ? nil : .days(file?.backupDays ?? 1) }
 
   /// Opens a destination, or the destination of the cluster in a directory.
-  package static func destination(_ written: String, keys: [String] = []) throws -> (place: BackupDestination, file: ClusterFile?) {
+  package static func destination(_ written: String, keys: [String] = []) throws -> (
+    place: BackupDestination, file: ClusterFile?
+  ) {
     guard !written.contains("://"), let file = try ClusterFile.load(from: written) else {
       return (try BackupDestination(written: written).using(KeyName.keyring(nil, others: keys)), nil)
     }
@@ -53,13 +57,16 @@ package struct BackupSource: Sendable {
   }
   /// Opens all backups in a destination that `name` selects, or the backup of the cluster in a directory.
   package static func all(
-    _ written: String, named name: String?, sources: [BackupDestination], keys: [String] = [], onNote: @escaping Listener = { _ in }
+    _ written: String, named name: String?, sources: [BackupDestination], keys: [String] = [],
+    onNote: @escaping Listener = { _ in }
   ) throws -> [BackupSource] {
     let (place, file) = try destination(written, keys: keys)
     let found = try wait { try await BackupHistory.all(in: place) }.filter {
       name == nil ? file == nil : $0.cluster == name
     }
-    guard found.count > 1 else { return [try BackupSource(written, named: name, sources: sources, keys: keys, onNote: onNote)] }
+    guard found.count > 1 else {
+      return [try BackupSource(written, named: name, sources: sources, keys: keys, onNote: onNote)]
+    }
     return found.map { BackupSource($0.history, sources: sources, keys: keys, onNote: onNote) }
   }
   private init(_ history: BackupHistory, sources: [BackupDestination], keys: [String], onNote: @escaping Listener) {

@@ -19,9 +19,12 @@ extension DefinitionService {
       let (name, overlap) = (arguments["name"] ?? "", arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0)
       try await inTurn { [cluster] in
         let isRotated = await passwords.rotation != nil || overlap > 0
-        let user = MasterUser(name: name, password: isRotated ? nil : arguments["password"], database: arguments["database"])
+        let user = MasterUser(
+          name: name, password: isRotated ? nil : arguments["password"], database: arguments["database"])
         try await engine.adapter.setUp(user, engine, in: cluster)
-        if isRotated, let password = arguments["password"] { try await passwords.set(password, of: name, overlap: overlap) }
+        if isRotated, let password = arguments["password"] {
+          try await passwords.set(password, of: name, overlap: overlap)
+        }
       }
       return [:]
     }

@@ -33,7 +33,8 @@ extension DefinitionService {
         guard let passwords, await passwords.rotation != nil, await cluster.standing.writer != nil else {
           return try await engine.changePassword(to: wanted, in: cluster)
         }
-        try await passwords.set(wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser, overlap: 0)
+        try await passwords.set(
+          wanted ?? ServerDirectories.randomPassword(), of: engine.engine.options.superuser, overlap: 0)
       }
       cluster.post("passwordRotated", "the superuser has a new password")
       return ["behind": await distributeSecrets(within: .seconds(30)).joined(separator: ",")]

@@ -60,7 +60,9 @@ package struct DirectoryService: Sendable {
     let file = try describe()
     try UpLease.checkCopy(directory, file)
     try file.checkKey(in: directory)
-    do { if file.key != nil { try file.keyring()?.prepare() } } catch { throw ControlError("\(error). No data was changed") }
+    do { if file.key != nil { try file.keyring()?.prepare() } } catch {
+      throw ControlError("\(error). No data was changed")
+    }
     var wasMeantToRun = false
     do throws(ControlError) { wasMeantToRun = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
     do { try await run(file, stopping, shared) } catch {
@@ -124,7 +126,8 @@ package struct DirectoryService: Sendable {
     do {
       // The cluster has done this for a database server. It follows the start, so that a wrong key changes nothing.
       if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
-      try await serve(&file, settings, security, server, report, stopping) } catch {
+      try await serve(&file, settings, security, server, report, stopping)
+    } catch {
       await cluster.stop()
       await report.finish()
       throw error
@@ -146,7 +149,8 @@ package struct DirectoryService: Sendable {
 
   /// Offers the cluster's endpoints and takes requests until somebody stops it.
   private func serve(
-    _ file: inout ClusterFile, _ settings: DefinitionService, _ security: SecurityService, _ server: ControlServer, _ report: StartReport, _ stopping: StopSignal
+    _ file: inout ClusterFile, _ settings: DefinitionService, _ security: SecurityService, _ server: ControlServer,
+    _ report: StartReport, _ stopping: StopSignal
   ) async throws {
     let (cluster, launcher, keeper) = (settings.cluster, settings.launcher, settings.keeper)
     let (host, engine) = (launcher.host, settings.engine)

@@ -91,7 +91,9 @@ package struct LostCommitFiles {
     do { cipher = try ProcessKeys.cipher(of: nextFrame(), at: path) } catch { throw ControlError("\(error)") }
     var (plain, count) = (Data(data[..<start]), 0)
     while !rest.isEmpty {
-      guard let records = cipher.open(nextFrame(), context: "\(count)") else { throw ControlError("\(path) is damaged") }
+      guard let records = cipher.open(nextFrame(), context: "\(count)") else {
+        throw ControlError("\(path) is damaged")
+      }
       plain += records
       count += 1
     }

@@ -101,7 +101,8 @@
 
     #if Router
       func refusalDialogue(_ server: ServerEngine, reason: String, isDenied: Bool) -> any RefusalDialogue {
-        MySQLRefusal(message: "\(reason). \(isDenied ? ServerEngine.denialHint : ServerEngine.refusalHint)", isDenied: isDenied)
+        MySQLRefusal(
+          message: "\(reason). \(isDenied ? ServerEngine.denialHint : ServerEngine.refusalHint)", isDenied: isDenied)
       }
     #endif
   }

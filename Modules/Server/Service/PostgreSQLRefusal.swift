@@ -25,7 +25,9 @@
     private var input: [UInt8] = []
     private var received = 0
 
-    init(message: String, tls: ServerTLSSession?, isDenied: Bool) { (self.message, self.tls, self.isDenied) = (message, tls, isDenied) }
+    init(message: String, tls: ServerTLSSession?, isDenied: Bool) {
+      (self.message, self.tls, self.isDenied) = (message, tls, isDenied)
+    }
 
     func answer(_ bytes: [UInt8]) -> (reply: [UInt8], isOver: Bool) {
       received += bytes.count

@@ -80,7 +80,9 @@ struct ServerSettings {
           reason = "cluster '\(cluster)' has no available \(name == "reader" ? "instance" : "writer")"
           if let host { reason += ": \(host.reasonForNoWriter)" }
         }
-        let dialogue: any RefusalDialogue = await onThread { [reason] in adapter.refusalDialogue(self, reason: reason, isDenied: false) }
+        let dialogue: any RefusalDialogue = await onThread { [reason] in
+          adapter.refusalDialogue(self, reason: reason, isDenied: false)
+        }
         return dialogue
       }
       refusal.hasOtherHosts = host != nil

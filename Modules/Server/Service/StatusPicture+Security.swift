@@ -18,7 +18,9 @@ extension ClusterStatus.Security {
     }
     if acceptsIAMTokens { lines.append("IAM database authentication is enabled") }
     if let nextPasswordRotation { lines.append("the next password rotation is at \(utc(nextPasswordRotation))") }
-    if let previousPasswordExpires { lines.append("the previous password is valid until \(utc(previousPasswordExpires))") }
+    if let previousPasswordExpires {
+      lines.append("the previous password is valid until \(utc(previousPasswordExpires))")
+    }
     return lines + (problems ?? []).map { "warning: \($0)" }
   }
 }

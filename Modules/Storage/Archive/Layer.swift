@@ -112,7 +112,9 @@ package struct LayerFoot: Sendable {
     commitRange = Int(n[3])..<(Int(n[3]) + Int(n[4]))
     indexRange = commitRange.upperBound..<(commitRange.upperBound + Int(n[6]))
     (commitChecksum, indexChecksum) = (n[5], n[7])
-    guard indexRange.upperBound + Self.size == objectSize, commitRange.count % 16 == 0 else { throw DecodeError(.invalidField, "layer.foot", offset: 12) }
+    guard indexRange.upperBound + Self.size == objectSize, commitRange.count % 16 == 0 else {
+      throw DecodeError(.invalidField, "layer.foot", offset: 12)
+    }
   }
   /// Reads the bytes of `commitRange`.
   package func commits(_ bytes: [UInt8]) throws(DecodeError) -> [ArchivedCommit] {

@@ -29,7 +29,11 @@ package struct LayerFrame: Sendable {
   ) {
     var (stored, table): ([UInt8], [UInt8]) = ([], [])
     for (start, end) in zip([0] + ends, ends) {
-      if let frame = library.compressed(changes[start..<end]) { stored += frame } else { stored += changes[start..<end] }
+      if let frame = library.compressed(changes[start..<end]) {
+        stored += frame
+      } else {
+        stored += changes[start..<end]
+      }
       table.appendInteger(UInt32(end))
       table.appendInteger(UInt32(stored.count))
     }

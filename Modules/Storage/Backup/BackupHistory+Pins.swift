@@ -162,7 +162,8 @@ extension BackupHistory {
     return copy
   }
   /// Writes a base backup and a log file that restore exactly one commit of `source`, with all inherited pages.
-  func writeState(of source: PastVolume, at point: ArchivedPoint, compresses: Bool, progress: (UInt64) -> Void) async throws(BackupError)
+  func writeState(of source: PastVolume, at point: ArchivedPoint, compresses: Bool, progress: (UInt64) -> Void)
+    async throws(BackupError)
   {
     let (lsn, time) = (point.commit.lsn, point.commit.time)
     let base = ArchiveBase(begin: lsn, end: lsn, run: point.run, time: time)

@@ -76,7 +76,9 @@ extension PageSource {
     return bytes
   }
   /// The pages from `first` on, until a part is full; its last page, and where the next one begins.
-  fileprivate func part(from first: PageID, _ compresses: Bool) throws(BackupError) -> (bytes: [UInt8], last: PageID?, next: PageID?) {
+  fileprivate func part(from first: PageID, _ compresses: Bool) throws(BackupError) -> (
+    bytes: [UInt8], last: PageID?, next: PageID?
+  ) {
     var writer = LayerWriter(pageSize: pageSize)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
     // Whoever waits for this thread can be cancelled between two parts, also where all pages are absent.

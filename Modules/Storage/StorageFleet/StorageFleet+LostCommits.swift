@@ -110,7 +110,9 @@ extension StorageFleet {
     }
     var next: [UInt8]? = lost.encoded
     var (cipher, count): ((any MessageCipher)?, Int) = (nil, 0)
-    func framed(_ bytes: [UInt8]) -> [UInt8] { withUnsafeBytes(of: UInt32(bytes.count).littleEndian, Array.init) + bytes }
+    func framed(_ bytes: [UInt8]) -> [UInt8] {
+      withUnsafeBytes(of: UInt32(bytes.count).littleEndian, Array.init) + bytes
+    }
     do throws(KeyProviderError) {
       if let made = try encryption?.newCipher() {
         (cipher, next) = (made.cipher, lost.encoded + EncryptedFormat.lostCommitsMagic + framed(made.envelope))

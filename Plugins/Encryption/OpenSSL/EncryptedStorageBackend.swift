@@ -71,7 +71,8 @@ public final class EncryptedStorageBackend: StorageBackend, EnvelopeHolder {
     }
   }
   /// Encrypts and writes.
-  public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError) {
+  public func write(_ file: StorageFile, at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError)
+  {
     try exclusively(unless: cipher.isAligned(offset, bytes.count)) { () throws(StorageBackendError) in
       try cipher.write(bytes, at: offset, stream: file.rawValue) { blocks, at throws(StorageBackendError) in
         try base.read(file, at: start(of: file) + at, into: blocks)

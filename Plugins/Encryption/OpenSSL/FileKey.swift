@@ -14,9 +14,12 @@ public struct FileKey: KeyProvider {
   /// Uses a file that only its owner can read.
   public init(path: String) {
     var directory = [CChar](repeating: 0, count: Int(PATH_MAX))
-    let current = path.hasPrefix("/") ? nil : getcwd(&directory, directory.count).map { _ in
-      String(decoding: directory.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    }
+    let current =
+      path.hasPrefix("/")
+      ? nil
+      : getcwd(&directory, directory.count).map { _ in
+        String(decoding: directory.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
+      }
     let absolute = current.map { $0 + "/" + path } ?? path
     (name, self.path) = ("file:" + absolute, absolute)
   }
@@ -27,13 +30,16 @@ public struct FileKey: KeyProvider {
   ///   - directory: The directory of the credentials; the default is `$CREDENTIALS_DIRECTORY`.
   public init(credential: String, in directory: String? = nil) {
     let directory = directory ?? getenv("CREDENTIALS_DIRECTORY").map { String(cString: $0) }
-    (name, path) = ("credential:" + credential, credential.contains("/") ? nil : directory.map { $0 + "/" + credential })
+    (name, path) = (
+      "credential:" + credential, credential.contains("/") ? nil : directory.map { $0 + "/" + credential }
+    )
   }
 
   /// Returns the key with a name that begins with `file:` or `credential:`, and nil for any other name.
   package static func named(_ name: String) -> FileKey? {
     let rest = String(name.drop { $0 != ":" }.dropFirst())
-    return name.hasPrefix("file:") ? FileKey(path: rest) : name.hasPrefix("credential:") ? FileKey(credential: rest) : nil
+    return name.hasPrefix("file:")
+      ? FileKey(path: rest) : name.hasPrefix("credential:") ? FileKey(credential: rest) : nil
   }
 
   /// Creates a file with a new key, and never replaces an existing file.
@@ -73,7 +79,8 @@ public struct FileKey: KeyProvider {
     let forms = [bytes, [UInt8](hexDigits: text), Crypto.bytes(base64: text)]
     guard let key = forms.compactMap(\.self).first(where: { $0.count == 32 }), SIVCipher.isAvailable else {
       throw failure(
-        .invalid, "it is not a file with 32 bytes, raw, hexadecimal or in Base64; create one with `borealis key create`")
+        .invalid, "it is not a file with 32 bytes, raw, hexadecimal or in Base64; create one with `borealis key create`"
+      )
     }
     return SIVCipher(key: Crypto.derive(from: key, purpose: "wrapping"))
   }

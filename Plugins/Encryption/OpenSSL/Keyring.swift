@@ -120,7 +120,8 @@ package final class Keyring: DataEncryption {
   }
   private func decode(_ bytes: [UInt8]) throws(KeyProviderError) -> KeyEnvelope {
     guard let envelope = KeyEnvelope(bytes) else {
-      throw KeyProviderError(.invalid, key: keyName ?? "none", "the wrapped data key is damaged; restore it from a copy")
+      throw KeyProviderError(
+        .invalid, key: keyName ?? "none", "the wrapped data key is damaged; restore it from a copy")
     }
     return envelope
   }
@@ -132,7 +133,9 @@ package final class Keyring: DataEncryption {
     Self.protectTemporaryFiles()
   }
   /// Encrypts the temporary files of this process from now on, with keys that are never stored.
-  package static func protectTemporaryFiles() { ProcessKeys.protectTemporaryFiles { XTSCipher(key: Crypto.random(64)) } }
+  package static func protectTemporaryFiles() {
+    ProcessKeys.protectTemporaryFiles { XTSCipher(key: Crypto.random(64)) }
+  }
   package func cipher(of bytes: [UInt8]) throws -> any MessageCipher {
     let envelope = try decode(bytes)
     return envelope.messageCipher(try dataKey(of: envelope))
@@ -176,11 +179,12 @@ package final class Keyring: DataEncryption {
     let (holders, folders) = state.withLock { ($0.holders.compactMap(\.value), $0.folders) }
     return (holders, folders.filter(\.isMaintained))
   }
-  /// Asks the providers whether a restart could unwrap every data key that is in use.
+  /// Asks the providers whether a restart could wrap a new data key, and unwrap all that are in use.
   package func check() throws(KeyProviderError) {
     let (holders, folders) = users
-    var envelopes = try [newEnvelope().envelope] + holders.compactMap(\.storedEnvelope)
+    var envelopes = holders.compactMap(\.storedEnvelope)
     for folder in folders { envelopes += try [envelope(of: folder)].compactMap(\.self) }
+    if let key { _ = try Self.probe(key) }
     var seen: Set<[UInt8]> = []
     for envelope in envelopes where seen.insert(envelope.wrappedKey).inserted { _ = try unwrap(envelope) }
   }

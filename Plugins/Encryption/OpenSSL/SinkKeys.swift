@@ -66,7 +66,9 @@ final class SinkKeys: EnvelopeHolder {
     return (keys, failure)
   }
   private func remember(_ key: Key) {
-    known.withLock { known in if !known.contains(where: { $0.envelope.check == key.envelope.check }) { known.append(key) } }
+    known.withLock { known in
+      if !known.contains(where: { $0.envelope.check == key.envelope.check }) { known.append(key) }
+    }
   }
   private func store(_ envelope: KeyEnvelope) async throws(BackupSinkError) {
     let name = Self.name(of: envelope)

@@ -91,7 +91,9 @@
       } catch { throw operation.service.refusal(error, wire) }
     }
 
-    private func call(_ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String, caller: String)
+    private func call(
+      _ request: HTTPRequest, _ wire: WireProtocol, _ service: AWSService, region: String, caller: String
+    )
       async throws(AWSError) -> HTTPResponse
     {
       let (name, document): (String?, AWSValue)
@@ -102,10 +104,12 @@
       }
       let input: AWSValue
       do { input = try Self.input(document, as: shapes.input, for: operation, wire) } catch {
-        await auditor?.end(AWSCall(caller: caller, service: service, name: name, region: region, input: [:]), error: error)
+        await auditor?.end(
+          AWSCall(caller: caller, service: service, name: name, region: region, input: [:]), error: error)
         throw error
       }
-      let output = try await run(operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
+      let output = try await run(
+        operation, AWSRequest(region: region, input: input), waits: request.isFromWaiter, caller: caller)
       do {
         let checked = try service.model.output(output == .null ? [:] : output, as: shapes.output)
         return wire.response(checked, of: name, as: shapes.output, in: service.model)
@@ -114,8 +118,11 @@
       }
     }
 
-    private func run(_ operation: AWSOperation, _ request: AWSRequest, waits: Bool, caller: String) async throws(AWSError) -> AWSValue {
-      let call = AWSCall(caller: caller, service: operation.service, name: operation.name, region: request.region, input: request.input)
+    private func run(_ operation: AWSOperation, _ request: AWSRequest, waits: Bool, caller: String)
+      async throws(AWSError) -> AWSValue
+    {
+      let call = AWSCall(
+        caller: caller, service: operation.service, name: operation.name, region: request.region, input: request.input)
       await auditor?.begin(call)
       do {
         let output = try await run(operation, request, waits: waits)

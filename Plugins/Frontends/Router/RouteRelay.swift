@@ -149,7 +149,9 @@
       if route.endpoint.isWaking {
         next.deadline = .now() + .milliseconds(max(1000, Int64(clamping: route.waitMilliseconds)))
       }
-      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else { return refuse(arrival, with: route.refusal) }
+      guard NIODeadline.now() < next.deadline, !isPointlessToWait(arrival) else {
+        return refuse(arrival, with: route.refusal)
+      }
       next.waitMilliseconds = min(RouteRelay.retry.last, arrival.waitMilliseconds * 2)
       let later = next
       let ready = arrival.client.eventLoop.makePromise(of: Void.self)

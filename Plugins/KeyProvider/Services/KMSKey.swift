@@ -36,7 +36,9 @@
       let parts = key.split(separator: ":", omittingEmptySubsequences: false)
       guard let region = parts.count >= 6 && parts[0] == "arn" ? String(parts[3]) : client.region, !region.isEmpty,
         region.allSatisfy({ $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "-") })
-      else { throw KeyProviderError(.invalid, key: name, "its Region is unknown; use the key's ARN, or set AWS_REGION") }
+      else {
+        throw KeyProviderError(.invalid, key: name, "its Region is unknown; use the key's ARN, or set AWS_REGION")
+      }
       let request: [String: Any] = [
         "KeyId": key, input: Data(bytes).base64EncodedString(), "EncryptionContext": ["borealis": "data-key"],
       ]

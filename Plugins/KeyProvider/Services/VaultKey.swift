@@ -34,7 +34,9 @@
     /// Decrypts with the version that the ciphertext names.
     public func unwrap(_ wrappedKey: [UInt8]) throws(KeyProviderError) -> [UInt8] {
       let data = try call("decrypt", ["ciphertext": String(decoding: wrappedKey, as: UTF8.self)])
-      guard let key = (data["plaintext"] as? String).flatMap({ Data(base64Encoded: $0) }) else { throw unexpectedAnswer }
+      guard let key = (data["plaintext"] as? String).flatMap({ Data(base64Encoded: $0) }) else {
+        throw unexpectedAnswer
+      }
       return Array(key)
     }
 
@@ -73,8 +75,11 @@
       } catch { throw KeyProviderError(error, key: name) }
       if status == 200 { return json["data"] as? [String: Any] ?? [:] }
       let errors = (json["errors"] as? [String] ?? []).joined(separator: " ").split(whereSeparator: \.isWhitespace)
-      let said = "Vault answered HTTP \(status)" + (errors.isEmpty ? "" : " (\(errors.joined(separator: " ").prefix(300)))")
-      if status == 404 || said.contains("key not found") { throw failure(.notFound, "\(said); check the mount and the key") }
+      let said =
+        "Vault answered HTTP \(status)" + (errors.isEmpty ? "" : " (\(errors.joined(separator: " ").prefix(300)))")
+      if status == 404 || said.contains("key not found") {
+        throw failure(.notFound, "\(said); check the mount and the key")
+      }
       if status == 403 { throw failure(.denied, "\(said); check the token and its policy") }
       if said.contains("too old") { throw failure(.denied, "\(said); lower the key's min_decryption_version") }
       if status == 400, operation == "decrypt" {

@@ -190,7 +190,9 @@ public final class ClusterHost: Sendable {
     configuration.storage.place = StorageLocation(options.nodes.joined(separator: ",")) {
       storage throws(StorageBackendError) in
       do throws(MachinesError) {
-        let fleet = try link.open(storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil, isOnlyReading: keys == nil && storage.owner?.engine == SQLiteEngine().name)
+        let fleet = try link.open(
+          storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil,
+          isOnlyReading: keys == nil && storage.owner?.engine == SQLiteEngine().name)
         options.onStorage(fleet)
         return fleet
       } catch { throw StorageBackendError(error) }

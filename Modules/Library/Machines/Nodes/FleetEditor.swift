@@ -27,7 +27,10 @@ package final class FleetEditor: Sendable {
   private let keyProvider: NodeKeys.Resolver
 
   /// Connects, and waits until a majority of the machines have responded.
-  package init(cluster: String, nodes: [String], security: TCPOptions.Security, keyProvider: @escaping @Sendable (String) -> (any KeyProvider)? = { FileKey.named($0) }) throws(MachinesError) {
+  package init(
+    cluster: String, nodes: [String], security: TCPOptions.Security,
+    keyProvider: @escaping @Sendable (String) -> (any KeyProvider)? = { FileKey.named($0) }
+  ) throws(MachinesError) {
     self.keyProvider = keyProvider
     link = try NodeLink(cluster: cluster, nodes, security)
     let begin = SystemClock.now

@@ -11,12 +11,15 @@ package struct VolumeKey: Hashable, Sendable, Codable {
 
   package init(name: String, probe: String) { (self.name, self.probe) = (name, probe) }
   /// Checks a key, and describes it; blocks.
-  package init(_ key: any KeyProvider) throws(KeyProviderError) { (name, probe) = (key.name, try Keyring.probe(key).hexDigits) }
+  package init(_ key: any KeyProvider) throws(KeyProviderError) {
+    (name, probe) = (key.name, try Keyring.probe(key).hexDigits)
+  }
 
   /// Throws unless `key` works and is this key; blocks.
   package func verify(_ key: (any KeyProvider)?) throws(KeyProviderError) {
     guard let key else {
-      throw KeyProviderError(.notFound, key: name, "this process has no provider for it; set `keyProvider` in its options")
+      throw KeyProviderError(
+        .notFound, key: name, "this process has no provider for it; set `keyProvider` in its options")
     }
     do { _ = try key.unwrap([UInt8](hexDigits: probe[...]) ?? []) } catch {
       guard error.code == .wrongKey else { throw error }
@@ -34,7 +37,9 @@ extension Roster {
   /// Takes the longer list of keys; after two concurrent rotations, the result has the keys of both.
   mutating func merge(keys other: [VolumeKey]?) {
     guard let other, let own = keys else { return }
-    func rank(_ list: [VolumeKey]) -> (Int, String) { (list.count, list.map(\.probe).joined() + list.map(\.name).joined()) }
+    func rank(_ list: [VolumeKey]) -> (Int, String) {
+      (list.count, list.map(\.probe).joined() + list.map(\.name).joined())
+    }
     let (later, earlier) = rank(other) > rank(own) ? (other, own) : (own, other)
     keys = earlier.filter { !later.contains($0) } + later
   }

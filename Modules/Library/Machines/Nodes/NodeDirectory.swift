@@ -98,15 +98,17 @@ final class NodeDirectory: Sendable {
     let formatted = Guarded<Set<NodeID>>([])
     let keyring = try keys.open(roster)
     do throws(StorageBackendError) {
-      return try StorageFleet.encrypted(with: keyring) { () throws(StorageBackendError) in try StorageFleet(
-        volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
-        metadataStore: known, configuration: roster.configuration, network: network
-      ) { [path] place throws(StorageBackendError) in
-        let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
-        return try FileStorageBackend(
-          directory: "\(path)/node-\(place.node.value)",
-          options: FileStorageOptions(creation: isNew ? .createIfMissing : .mustExist))
-      } }
+      return try StorageFleet.encrypted(with: keyring) { () throws(StorageBackendError) in
+        try StorageFleet(
+          volume: roster.volumeID, topology: roster.nodes(of: membership.machine, generation: membership.generation),
+          metadataStore: known, configuration: roster.configuration, network: network
+        ) { [path] place throws(StorageBackendError) in
+          let isNew = !isFormatted && formatted.withLock { $0.insert(place.node).inserted }
+          return try FileStorageBackend(
+            directory: "\(path)/node-\(place.node.value)",
+            options: FileStorageOptions(creation: isNew ? .createIfMissing : .mustExist))
+        }
+      }
     } catch { throw MachinesError(error.code == .locked ? .taken : .directory, error.detail, advice: error.hint) }
   }
 }

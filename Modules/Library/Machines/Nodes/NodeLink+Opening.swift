@@ -15,7 +15,9 @@ extension NodeLink {
   ///   - store: keeps the volume's metadata; what it lacks is taken from the machines.
   ///   - mayCreate: whether empty machines are given a volume.
   ///   - isOnlyReading: whether the process never runs the writer.
-  func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool, isOnlyReading: Bool = false) throws(MachinesError) -> StorageFleet {
+  func open(_ storage: Storage, _ store: any MetadataStore, mayCreate: Bool, isOnlyReading: Bool = false)
+    throws(MachinesError) -> StorageFleet
+  {
     let roster = try find(storage, store, mayCreate: mayCreate)
     let engine = storage.owner?.engine ?? ""
     guard roster.policy == storage.replication.name, engine.isEmpty || roster.engine.isEmpty || roster.engine == engine

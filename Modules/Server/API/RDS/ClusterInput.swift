@@ -41,7 +41,9 @@
         isIOOptimized: request["StorageType"].string.map { $0 == "aurora-iopt1" },
         serverless: try Self.range(request["ServerlessV2ScalingConfiguration"], current: current?.serverless),
         hasDeletionProtection: request["DeletionProtection"].bool, tags: current == nil ? try request.tags() : nil)
-      (settings.keyName, settings.securityGroups) = (try context.keyName(in: request), request["VpcSecurityGroupIds"].strings)
+      (settings.keyName, settings.securityGroups) = (
+        try context.keyName(in: request), request["VpcSecurityGroupIds"].strings
+      )
       settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged

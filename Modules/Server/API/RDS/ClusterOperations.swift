@@ -64,7 +64,9 @@
         Self.resource($0, type: "global-cluster", region: "").name
       }
       var settings = input.settings
-      if service.catalog.globalClusters.first(where: { $0.identifier == global })?.annotations[attribute: "StorageEncrypted"] == true {
+      if service.catalog.globalClusters.first(where: { $0.identifier == global })?.annotations[
+        attribute: "StorageEncrypted"] == true
+      {
         settings.keyName = settings.keyName ?? LifecycleService.Options.defaultKey
       }
       return try await service.createCluster(

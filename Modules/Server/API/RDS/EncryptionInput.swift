@@ -12,19 +12,26 @@
         guard request["StorageEncrypted"] == true else { return nil }
         guard !keys.isEmpty else {
           throw AWSError(
-            "KMSKeyNotAccessibleFault", "The service has no key. Start it with `borealis serve --key`, or omit StorageEncrypted.")
+            "KMSKeyNotAccessibleFault",
+            "The service has no key. Start it with `borealis serve --key`, or omit StorageEncrypted.")
         }
         return LifecycleService.Options.defaultKey
       }
       guard request["StorageEncrypted"] != false else {
         throw AWSError.rdsCombination("KmsKeyId cannot be specified for a cluster without StorageEncrypted.")
       }
-      let last = id.hasSuffix("alias/aws/rds") ? LifecycleService.Options.defaultKey : String(id.split(separator: "/").last ?? "")
-      guard let name = keys.sorted(by: { $0.key < $1.key }).first(where: { $0.value == "kms:" + id })?.key ?? keys[last].map({ _ in last }) else {
+      let last =
+        id.hasSuffix("alias/aws/rds")
+        ? LifecycleService.Options.defaultKey : String(id.split(separator: "/").last ?? "")
+      guard
+        let name = keys.sorted(by: { $0.key < $1.key }).first(where: { $0.value == "kms:" + id })?.key
+          ?? keys[last].map({ _ in last })
+      else {
         let known = keys.keys.sorted().map { "alias/" + $0 }.joined(separator: ", ")
         throw AWSError(
           "KMSKeyNotAccessibleFault",
-          "The service has no key \(id.prefix(256)). " + (known.isEmpty ? "Start it with --key." : "Specify one of \(known)."))
+          "The service has no key \(id.prefix(256)). "
+            + (known.isEmpty ? "Start it with --key." : "Specify one of \(known)."))
       }
       return name
     }

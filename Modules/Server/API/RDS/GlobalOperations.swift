@@ -108,7 +108,9 @@
         "GlobalClusterArn": .string(Self.arn("global-cluster", global.identifier, region: "")), "Status": "available",
         "Engine": .string(InstalledEngine.rdsName(of: global.engine)), "EngineVersion": .string(global.engineVersion),
         "EngineLifecycleSupport": global.annotations[attribute: "EngineLifecycleSupport"],
-        "DatabaseName": AWSValue(global.databaseName), "StorageEncrypted": .bool(primary.map { $0.keyName != nil } ?? (global.annotations[attribute: "StorageEncrypted"] == true)),
+        "DatabaseName": AWSValue(global.databaseName),
+        "StorageEncrypted": .bool(
+          primary.map { $0.keyName != nil } ?? (global.annotations[attribute: "StorageEncrypted"] == true)),
         "DeletionProtection": .bool(global.hasDeletionProtection), "GlobalClusterMembers": .list(members),
         "TagList": global.annotations.tagList,
       ]

@@ -13,7 +13,10 @@
           try await translating {
             try await body(request)
             guard title != "DeleteDBSecurityGroup" else { return [:] }
-            return ["DBSecurityGroup": describe(try service.catalog.securityGroup(request.requiredText(name), in: request.region))]
+            return [
+              "DBSecurityGroup": describe(
+                try service.catalog.securityGroup(request.requiredText(name), in: request.region))
+            ]
           }
         }
       }
@@ -23,18 +26,24 @@
             $0.requiredText(name), in: $0.region, description: $0.requiredText("DBSecurityGroupDescription"))
         },
         operation("AuthorizeDBSecurityGroupIngress", ["CIDRIP"]) {
-          try await service.setNetwork($0.requiredText("CIDRIP"), isAllowed: true, inSecurityGroup: $0.requiredText(name), in: $0.region)
+          try await service.setNetwork(
+            $0.requiredText("CIDRIP"), isAllowed: true, inSecurityGroup: $0.requiredText(name), in: $0.region)
         },
         operation("RevokeDBSecurityGroupIngress", ["CIDRIP"]) {
-          try await service.setNetwork($0.requiredText("CIDRIP"), isAllowed: false, inSecurityGroup: $0.requiredText(name), in: $0.region)
+          try await service.setNetwork(
+            $0.requiredText("CIDRIP"), isAllowed: false, inSecurityGroup: $0.requiredText(name), in: $0.region)
         },
-        operation("DeleteDBSecurityGroup", []) { try await service.deleteSecurityGroup($0.requiredText(name), in: $0.region) },
+        operation("DeleteDBSecurityGroup", []) {
+          try await service.deleteSecurityGroup($0.requiredText(name), in: $0.region)
+        },
         AWSOperation(.rds, "DescribeDBSecurityGroups", members: [name, "Filters", "MaxRecords", "Marker"]) { request in
           _ = try request.filters(allowing: [])
           return try await translating {
             let catalog = service.catalog
             let named = try request.given(name).map { [try catalog.securityGroup($0, in: request.region)] }
-            return try request.page(named ?? catalog.securityGroups(in: request.region), as: "DBSecurityGroups", key: \.name) {
+            return try request.page(
+              named ?? catalog.securityGroups(in: request.region), as: "DBSecurityGroups", key: \.name
+            ) {
               describe($0)
             }
           }

@@ -39,12 +39,17 @@
       }
     }
 
-    func write(to annotations: inout Annotations) { for (name, value) in values { annotations[attribute: name] = value } }
+    func write(to annotations: inout Annotations) {
+      for (name, value) in values { annotations[attribute: name] = value }
+    }
 
     private static func refuseMissingFeatures(_ request: AWSRequest) throws {
-      let exports = [request["EnableCloudwatchLogsExports"], request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"]]
+      let exports = [
+        request["EnableCloudwatchLogsExports"], request["CloudwatchLogsExportConfiguration"]["EnableLogTypes"],
+      ]
       guard exports.allSatisfy({ $0.list?.isEmpty != false }) else {
-        throw AWSError.rdsCombination("Log export is not supported. Omit EnableCloudwatchLogsExports and EnableLogTypes.")
+        throw AWSError.rdsCombination(
+          "Log export is not supported. Omit EnableCloudwatchLogsExports and EnableLogTypes.")
       }
     }
 

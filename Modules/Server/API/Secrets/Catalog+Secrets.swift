@@ -23,7 +23,9 @@
 
     /// Returns the secret with a name, an ARN, or an ARN without its random suffix.
     func secret(_ id: String, in region: String) -> Secret? {
-      func named(_ name: Substring) -> Secret? { secretDocuments["\(region):\(name)"].flatMap(Self.decode(secret:)).map(settled) }
+      func named(_ name: Substring) -> Secret? {
+        secretDocuments["\(region):\(name)"].flatMap(Self.decode(secret:)).map(settled)
+      }
       let prefix = "arn:aws:secretsmanager:\(region):\(APIContext.account):secret:"
       guard id.hasPrefix(prefix) else { return named(id[...]) }
       let name = id.dropFirst(prefix.count)

@@ -60,7 +60,9 @@
       return identity(with: [
         "Description": AWSValue(description), "CreatedDate": AWSValue(nanoseconds: created),
         "LastChangedDate": AWSValue(nanoseconds: changed), "DeletedDate": AWSValue(nanoseconds: deleted),
-        "OwningService": isManaged ? "rds" : .null, "RotationEnabled": .bool(schedule != nil), "RotationRules": schedule?.rules ?? .null, "NextRotationDate": AWSValue(nanoseconds: nextRotation), "Tags": .list(tagList),
+        "OwningService": isManaged ? "rds" : .null, "RotationEnabled": .bool(schedule != nil),
+        "RotationRules": schedule?.rules ?? .null, "NextRotationDate": AWSValue(nanoseconds: nextRotation),
+        "Tags": .list(tagList),
         member: .object(Dictionary(stages) { first, _ in first }),
       ])
     }

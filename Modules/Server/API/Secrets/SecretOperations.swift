@@ -201,7 +201,8 @@
 
     fileprivate mutating func applySettings(of request: AWSRequest) throws(AWSError) {
       guard request["KmsKeyId"].string?.isEmpty != false else {
-        throw .invalidSecretParameter("KmsKeyId is not supported; the default key of the service, if it has one, encrypts all secrets.")
+        throw .invalidSecretParameter(
+          "KmsKeyId is not supported; the default key of the service, if it has one, encrypts all secrets.")
       }
       guard let text = request["Description"].string else { return }
       guard text.unicodeScalars.count <= 2048 else {

@@ -32,7 +32,8 @@
       let secret = try request.secret(in: service.catalog)
       guard let cluster = service.catalog.owner(of: secret) else {
         throw AWSError(
-          "InvalidRequestException", "Only the master secret of a cluster can be rotated, because the service runs no functions.")
+          "InvalidRequestException",
+          "Only the master secret of a cluster can be rotated, because the service runs no functions.")
       }
       let schedule = try Secret.Schedule(request["RotationRules"])
       let id = request["ClientRequestToken"].string
@@ -67,7 +68,8 @@
         let catalog = service.catalog
         for cluster in catalog.clusters where !cluster.isDeleting {
           let backtrack = cluster.backtracks.last { $0.status == .completed }?.id
-          guard backtrack != nil || catalog.hasRotationSchedule(cluster), let secret = catalog.managedSecret(of: cluster)
+          guard backtrack != nil || catalog.hasRotationSchedule(cluster),
+            let secret = catalog.managedSecret(of: cluster)
           else { continue }
           if backtrack != secret.lastBacktrack {
             try? await service.change { $0.reapplyMasterSecret(of: cluster, after: backtrack) }

@@ -99,7 +99,9 @@ struct SourceOptions: ParsableArguments {
 
   /// Opens the backup, after a running cluster has archived what `point` needs.
   func open(for point: PointInTime? = nil) throws -> BackupSource {
-    try BackupSource(source, named: backup, for: point, sources: try moved.destinations(), keys: try keys.names()) { tell($0) }
+    try BackupSource(source, named: backup, for: point, sources: try moved.destinations(), keys: try keys.names()) {
+      tell($0)
+    }
   }
 }
 

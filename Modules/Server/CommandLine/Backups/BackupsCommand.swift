@@ -28,7 +28,9 @@ struct BackupsCommand: ParsableCommand {
 
     func run() throws {
       let moved = try source.moved.destinations()
-      for opened in try BackupSource.all(source.source, named: source.backup, sources: moved, keys: try source.keys.names(), onNote: { tell($0) }) {
+      for opened in try BackupSource.all(
+        source.source, named: source.backup, sources: moved, keys: try source.keys.names(), onNote: { tell($0) })
+      {
         let summary = try opened.summary()
         if json { print(try jsonLine(summary)) } else { show(summary, in: opened.history.place.address) }
       }
@@ -221,7 +223,9 @@ struct SnapshotCommand: ParsableCommand {
         return copy
       }
       progress.end()
-      print("snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)" + (key.map { ", encrypted with \($0)" } ?? ""))
+      print(
+        "snapshot \(name) was copied to \(target.address) as backup \(copy.identifier)"
+          + (key.map { ", encrypted with \($0)" } ?? ""))
     }
   }
   /// `borealis snapshot delete`.

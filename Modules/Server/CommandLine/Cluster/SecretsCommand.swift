@@ -18,7 +18,9 @@ struct SecretsCommand: ParsableCommand {
       Run it on any host. The other hosts and Regions and the backup receive a change. For the certificates that the \
       machines use among themselves, see `borealis certs`.
       """,
-    subcommands: [Show.self, Password.self, Rotate.self, RotatePassword.self, RotateAuthority.self, NoCommand<SecretsCommand>.self],
+    subcommands: [
+      Show.self, Password.self, Rotate.self, RotatePassword.self, RotateAuthority.self, NoCommand<SecretsCommand>.self,
+    ],
     defaultSubcommand: NoCommand<SecretsCommand>.self, aliases: ["secret"])
 
   struct Show: ParsableCommand {
@@ -53,7 +55,9 @@ struct SecretsCommand: ParsableCommand {
 
     func run() throws {
       let file = try ClusterFile.existing(in: directory)
-      guard let engine = try ServerEngine(file, in: directory) else { throw ControlError("a SQLite cluster has no password") }
+      guard let engine = try ServerEngine(file, in: directory) else {
+        throw ControlError("a SQLite cluster has no password")
+      }
       print(try engine.password())
     }
   }

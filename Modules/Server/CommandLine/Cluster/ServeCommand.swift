@@ -113,7 +113,8 @@ struct ServeCommand: AsyncParsableCommand {
         let named = written.wholeMatch(of: /([A-Za-z0-9_-]+)=(.+)/)
         let (name, key) = named.map { (String($0.1), String($0.2)) } ?? (LifecycleService.Options.defaultKey, written)
         guard options.keys.updateValue(try KeyName.normalized(key), forKey: name) == nil else {
-          throw ValidationError("--key is specified twice for the name '\(name)'; give the other keys names, as in orders=KEY")
+          throw ValidationError(
+            "--key is specified twice for the name '\(name)'; give the other keys names, as in orders=KEY")
         }
       }
       options.otherKeys = try otherKey.map(KeyName.normalized)

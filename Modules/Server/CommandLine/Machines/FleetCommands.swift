@@ -217,7 +217,12 @@ struct MachineCommand: ParsableCommand {
     guard let file = try ClusterFile.load(from: directory), let nodes = file.nodes else {
       throw ControlError("\(directory) is not the directory of a host, or of a cluster that uses --nodes")
     }
-    return (file, try FleetEditor(cluster: file.identifier, nodes: nodes, security: file.security(in: directory), keyProvider: { try? KeyName.provider($0) }))
+    return (
+      file,
+      try FleetEditor(
+        cluster: file.identifier, nodes: nodes, security: file.security(in: directory),
+        keyProvider: { try? KeyName.provider($0) })
+    )
   }
   /// Installs a machine's file, unless this is another machine.
   private static func install(_ path: String, _ root: RootOption) throws -> MachineSetup {
@@ -240,7 +245,8 @@ struct MachineCommand: ParsableCommand {
 extension MachineSetup {
   fileprivate func connect() throws -> FleetEditor {
     try FleetEditor(
-      cluster: cluster, nodes: listed(option("--nodes", in: "HOST_OPTIONS")), security: .mutualTLS(bundle: bundle), keyProvider: { try? KeyName.provider($0) })
+      cluster: cluster, nodes: listed(option("--nodes", in: "HOST_OPTIONS")), security: .mutualTLS(bundle: bundle),
+      keyProvider: { try? KeyName.provider($0) })
   }
   fileprivate func etcdEndpoints(_ editor: FleetEditor) throws -> [String] {
     try editor.etcdEndpoints ?? listed(option("--etcd", in: "HOST_OPTIONS"))

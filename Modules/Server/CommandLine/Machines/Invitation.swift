@@ -99,7 +99,8 @@ struct Invitation: Codable, Equatable {
         "--host-name": own.name, "--zone": own.zone, "--listen": own.at(Self.host),
         "--engine": port == nil ? nil : engine,
         "--port": port,
-        "--backup-to": backupTo, "--key": key, "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
+        "--backup-to": backupTo, "--key": key,
+        "--server-names": serverNames.map { $0.isEmpty ? "none" : $0.joined(separator: ",") },
       ], in: "HOST_OPTIONS")
     applyEtcd(to: &file, in: folder, data: data, hasRevocations: hasRevocations)
   }

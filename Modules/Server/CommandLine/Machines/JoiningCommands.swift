@@ -42,7 +42,10 @@ struct CertsCommand: ParsableCommand {
     help: ArgumentHelp(
       "A backup destination that all machines can reach, such as s3://bucket/prefix.", valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("Encrypt a new cluster at rest with this key, which every machine must have: \(KeyName.forms).", valueName: "key"))
+  @Option(
+    help: ArgumentHelp(
+      "Encrypt a new cluster at rest with this key, which every machine must have: \(KeyName.forms).", valueName: "key")
+  )
   var key: String?
   @OptionGroup var names: ServerNamesOption
   @Option(

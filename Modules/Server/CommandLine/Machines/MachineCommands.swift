@@ -37,7 +37,8 @@ struct NodeCommand: AsyncParsableCommand {
     OpenFileLimit.raise()
     if let addTo, !Files.exists(directory + "/node.json") {
       try await onThread(throwing: { [directory, listen, zone, security = security.security] in
-        let editor = try FleetEditor(cluster: "", nodes: listed(addTo), security: security, keyProvider: { try? KeyName.provider($0) })
+        let editor = try FleetEditor(
+          cluster: "", nodes: listed(addTo), security: security, keyProvider: { try? KeyName.provider($0) })
         try editor.add(nil, at: TCPAddress(listen).description, zone: zone, in: directory)
         try editor.announce(directory)
       })

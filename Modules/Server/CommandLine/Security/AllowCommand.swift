@@ -55,7 +55,8 @@ struct AllowCommand: ParsableCommand {
     var ranges = try ClusterFile.networks(list ?? [])
     for given in try ClusterFile.networks(networks.flatMap(listed)) {
       guard !remove || ranges.contains(given) else {
-        throw ControlError("\(given) is not an entry of the list; `borealis allow \(ShellWord.quoted(directory))` shows it")
+        throw ControlError(
+          "\(given) is not an entry of the list; `borealis allow \(ShellWord.quoted(directory))` shows it")
       }
       ranges = ranges.filter { $0 != given } + (remove ? [] : [given])
     }

@@ -47,7 +47,9 @@ extension AuditedCommand {
 }
 
 extension RestoreCommand: AuditedCommand {
-  var auditText: String { "restore to \(directory) at \(target.to)" + (options.key.map { " with the key \($0)" } ?? "") }
+  var auditText: String {
+    "restore to \(directory) at \(target.to)" + (options.key.map { " with the key \($0)" } ?? "")
+  }
 }
 extension CloneCommand: AuditedCommand {
   var auditText: String { "clone to \(directory) at \(target.at)" + (options.key.map { " with the key \($0)" } ?? "") }

@@ -65,7 +65,8 @@ struct KeyCommand: ParsableCommand {
 
     func run() throws {
       guard to == nil || !ControlClient.isManaged(directory) else {
-        throw ControlError("`borealis serve` manages this cluster; restart it with the new --key, and the former one as --other-key")
+        throw ControlError(
+          "`borealis serve` manages this cluster; restart it with the new --key, and the former one as --other-key")
       }
       let operation = SecurityOperation.rotateKey(to: try to.map(KeyName.normalized))
       let results = try ControlClient(directory: directory).perform(operation)
@@ -79,7 +80,9 @@ struct KeyCommand: ParsableCommand {
         tell("warning: these still need the former key at their next start, and change to the new one then: \(behind)")
       }
       if let holds = results["holds"], !holds.isEmpty, key != results["previous"] {
-        tell("warning: these clusters read the backup, so start them with --other-key \(key) from now on: \(printable(holds))")
+        tell(
+          "warning: these clusters read the backup, so start them with --other-key \(key) from now on: \(printable(holds))"
+        )
       }
     }
   }

@@ -13,7 +13,8 @@ struct ProtectionOptions: ParsableArguments {
   var key: String?
   @Option(
     help: ArgumentHelp(
-      "A further key for reading, such as the new key of a clone's source. You can repeat this option.", valueName: "key"))
+      "A further key for reading, such as the new key of a clone's source. You can repeat this option.",
+      valueName: "key"))
   var otherKey: [String] = []
   @Option(
     help: ArgumentHelp(
@@ -37,7 +38,8 @@ struct ProtectionOptions: ParsableArguments {
     file.setKey(file.key, reading: try otherKey.map(KeyName.normalized))
     if let key { try apply(key: KeyName.normalized(key), to: &file, in: directory) }
     if let allow {
-      file.allow = allow == "all" ? nil : allow == "none" ? [] : try ClusterFile.networks(listed(allow)).map(\.description)
+      file.allow =
+        allow == "all" ? nil : allow == "none" ? [] : try ClusterFile.networks(listed(allow)).map(\.description)
     }
     if let iamCredentials {
       file.iamCredentials = iamCredentials == "none" ? nil : URL(fileURLWithPath: iamCredentials).standardized.path
@@ -61,7 +63,9 @@ struct ProtectionOptions: ParsableArguments {
           """)
     }
     // The same key may have been moved, or may be known under another name.
-    do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch { throw ControlError("\(error). No data was changed") }
+    do { try Keyring(key: KeyName.provider(key)).verify(folder) } catch {
+      throw ControlError("\(error). No data was changed")
+    }
     file.setKey(key)
     try file.checkKeyLocation(in: directory)
   }
@@ -75,8 +79,10 @@ struct ProtectionOptions: ParsableArguments {
       let libraries = listed(parameters["shared_preload_libraries"] ?? "")
       guard isOn, !libraries.contains("pgaudit") else { return }
       let base = Files.parent(of: try PostgreSQLInstallation.find().directory)
-      guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") }) else {
-        throw ControlError("--audit-sql needs pgaudit; install it, for example with `apt-get install postgresql-15-pgaudit`")
+      guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") })
+      else {
+        throw ControlError(
+          "--audit-sql needs pgaudit; install it, for example with `apt-get install postgresql-15-pgaudit`")
       }
       parameters["shared_preload_libraries"] = (libraries + ["pgaudit"]).joined(separator: ",")
     case "mariadb":
@@ -84,7 +90,8 @@ struct ProtectionOptions: ParsableArguments {
       (parameters["server_audit_logging"], parameters["server_audit_events"]) = isOn ? ("ON", events) : (nil, nil)
     case "mysql":
       guard isOn else { return }
-      throw ControlError("--audit-sql is not available, because MySQL Community Server has no audit plugin; use MariaDB")
+      throw ControlError(
+        "--audit-sql is not available, because MySQL Community Server has no audit plugin; use MariaDB")
     default: file.auditSQL = isOn ? true : nil
     }
   }
@@ -104,7 +111,8 @@ struct SourceKeyOptions: ParsableArguments {
 extension KeyName {
   static var helpForCopies: ArgumentHelp {
     ArgumentHelp(
-      "Encrypt the copy with this key, or not at all with none. Default: the key of an encrypted source.", valueName: "key")
+      "Encrypt the copy with this key, or not at all with none. Default: the key of an encrypted source.",
+      valueName: "key")
   }
   /// Returns the key of a copy of `source`.
   static func ofCopy(_ written: String?, of source: BackupSource) throws -> String? {

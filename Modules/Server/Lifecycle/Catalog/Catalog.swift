@@ -63,6 +63,8 @@ struct RetainedBackup: Codable, Equatable, Sendable {
 extension Catalog {
   /// Has the database get a master password that it has had before, unless another one is pending.
   package mutating func reapply(password: String, toCluster id: String) {
-    update(cluster: id) { if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) } }
+    update(cluster: id) {
+      if $0.pendingPassword == nil { ($0.pendingPassword, $0.pendingOverlapSeconds) = (password, nil) }
+    }
   }
 }

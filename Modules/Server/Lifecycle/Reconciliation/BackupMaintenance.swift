@@ -32,7 +32,8 @@ struct BackupMaintenance {
     var failure = original == nil || original?.status == .failed ? "the original is not available" : nil
     if let history = original?.history {
       do {
-        try BackupSource(snapshot.source.backupLocation, named: history, keys: catalog.allKeys).replaceSnapshot(snapshot.id, at: .snapshot(id))
+        try BackupSource(snapshot.source.backupLocation, named: history, keys: catalog.allKeys).replaceSnapshot(
+          snapshot.id, at: .snapshot(id))
       } catch { failure = "\(error)" }
     }
     try supervisor.change { catalog in

@@ -57,7 +57,9 @@ final class ServiceDirectory: Sendable {
     guard options.keys.isEmpty || options.keys[LifecycleService.Options.defaultKey] != nil else {
       throw ControlError("the service has keys with names, but no default key; also specify --key without a name")
     }
-    for key in options.keys.values { try KeyName.check(key, isOutside: [path] + [options.backupDestination].compactMap(\.self)) }
+    for key in options.keys.values {
+      try KeyName.check(key, isOutside: [path] + [options.backupDestination].compactMap(\.self))
+    }
     guard Files.isExecutable(options.program) else {
       throw ControlError("\(options.program) is not a program; set the option `program` to the path of borealis")
     }
@@ -99,7 +101,8 @@ final class ServiceDirectory: Sendable {
   func openAudit(_ options: LifecycleService.Options, _ store: CatalogStore) throws(LifecycleError) -> AuditTrail {
     do {
       if let lost = store.current.clusters.first(where: { $0.keyName.map { options.keys[$0] == nil } == true }) {
-        throw ControlError("cluster \(lost.identifier) uses the key named \(lost.keyName ?? ""); specify it with --key NAME=KEY")
+        throw ControlError(
+          "cluster \(lost.identifier) uses the key named \(lost.keyName ?? ""); specify it with --key NAME=KEY")
       }
       try store.change { catalog in
         let former = Set(catalog.allKeys + options.otherKeys).subtracting(options.keys.values).sorted()

@@ -139,7 +139,9 @@ struct StepRunner {
     if !target.isSecondary {
       let database = isFirst && record.origin == nil ? record.databaseName : nil
       try process.perform(
-        ManagedOperation.masterUser(name: record.masterUsername, password: password, database: database, overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
+        ManagedOperation.masterUser(
+          name: record.masterUsername, password: password, database: database,
+          overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }

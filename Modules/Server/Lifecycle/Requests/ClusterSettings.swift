@@ -85,19 +85,23 @@ public struct ClusterSettings: Sendable {
   private func applySecurity(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
     if let keyName, keyName != cluster.keyName {
       guard catalog.cluster(id: cluster.id) == nil else {
-        throw LifecycleError(.invalidCombination, .cluster, "The key of a cluster cannot be changed. Restore it with another key.")
+        throw LifecycleError(
+          .invalidCombination, .cluster, "The key of a cluster cannot be changed. Restore it with another key.")
       }
       guard catalog.keys?[keyName] != nil else {
-        throw LifecycleError(.invalidValue, .cluster, "The service has no key named \(keyName.prefix(64)). Start it with --key.")
+        throw LifecycleError(
+          .invalidValue, .cluster, "The service has no key named \(keyName.prefix(64)). Start it with --key.")
       }
       cluster.keyName = keyName
     }
     if let acceptsIAMTokens { cluster.acceptsIAMTokens = acceptsIAMTokens ? true : nil }
     guard let securityGroups else { return }
     // On the loopback interface, the names of another provider's groups do no harm.
-    for name in securityGroups where !cluster.isOnLoopback && (try? catalog.securityGroup(name, in: cluster.region)) == nil {
+    for name in securityGroups
+    where !cluster.isOnLoopback && (try? catalog.securityGroup(name, in: cluster.region)) == nil {
       throw LifecycleError(
-        .invalidValue, .cluster, "Security group \(name.prefix(255)) was not found. Create it with CreateDBSecurityGroup.")
+        .invalidValue, .cluster,
+        "Security group \(name.prefix(255)) was not found. Create it with CreateDBSecurityGroup.")
     }
     cluster.securityGroups = securityGroups.isEmpty ? nil : securityGroups.map { $0.lowercased() }
   }

@@ -67,7 +67,10 @@ extension LifecycleService {
       if let password {
         try Catalog.check(password: password, engine: cluster.engine)
         try catalog.checkIsWritable(cluster, toDo: "change the master password")
-        guard settings.passwordOverlapSeconds == nil || cluster.pendingPassword == nil || cluster.pendingOverlapSeconds == nil else {
+        guard
+          settings.passwordOverlapSeconds == nil || cluster.pendingPassword == nil
+            || cluster.pendingOverlapSeconds == nil
+        else {
           throw cluster.stateError("has not applied the previous rotation of its password yet. Try again later.")
         }
         (cluster.pendingPassword, cluster.pendingOverlapSeconds) = (password, settings.passwordOverlapSeconds)

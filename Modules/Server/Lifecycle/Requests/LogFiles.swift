@@ -27,7 +27,10 @@ public struct LogFile: Equatable, Sendable {
     let secrets = SecretFolder(Files.parent(of: folder))
     let logs =
       engine == "mysql" || engine == "mariadb"
-      ? [("error/mysql-error.log", folder + "/log"), ("slowquery/mysql-slowquery.log", secrets.plaintextPath(for: folder + "/slow-log") + "/slow.log")]
+      ? [
+        ("error/mysql-error.log", folder + "/log"),
+        ("slowquery/mysql-slowquery.log", secrets.plaintextPath(for: folder + "/slow-log") + "/slow.log"),
+      ]
       : [("error/\(engine).log", folder + "/log")]
     return logs.flatMap { name, file in ["", ".1"].compactMap { LogFile(name: name + $0, path: file + $0, secrets) } }
   }

@@ -41,12 +41,14 @@ extension LifecycleService {
     async throws(LifecycleError)
   {
     guard let range = NetworkRange(network)?.description else {
-      throw LifecycleError(.invalidValue, nil, "'\(network.prefix(64))' is not a network. Use a form such as 10.0.1.0/24.")
+      throw LifecycleError(
+        .invalidValue, nil, "'\(network.prefix(64))' is not a network. Use a form such as 10.0.1.0/24.")
     }
     try await submit { catalog in
       var group = try catalog.securityGroup(name, in: region)
       guard isAllowed || group.networks.contains(range) else {
-        throw LifecycleError(.invalidValue, nil, "Security group \(group.name) has no entry \(range), so nothing was removed.")
+        throw LifecycleError(
+          .invalidValue, nil, "Security group \(group.name) has no entry \(range), so nothing was removed.")
       }
       group.networks = group.networks.filter { $0 != range } + (isAllowed ? [range] : [])
       guard group.networks.count <= 60 else {
@@ -62,7 +64,8 @@ extension LifecycleService {
       let group = try catalog.securityGroup(name, in: region)
       guard group.name != SecurityGroupRecord.defaultName, catalog.clusters(using: group).isEmpty else {
         throw LifecycleError(
-          .invalidState, nil, "Security group \(group.name) is the default group or is in use, so it cannot be deleted.")
+          .invalidState, nil, "Security group \(group.name) is the default group or is in use, so it cannot be deleted."
+        )
       }
       catalog.storedSecurityGroups?.removeAll { $0 == group }
     }
@@ -73,7 +76,8 @@ extension Catalog {
   /// Returns the security groups of a Region, including the default group.
   public func securityGroups(in region: String) -> [SecurityGroupRecord] {
     let (stored, name) = ((storedSecurityGroups ?? []).filter { $0.region == region }, SecurityGroupRecord.defaultName)
-    return stored.contains { $0.name == name } ? stored : stored + [.init(region: region, name: name, description: name)]
+    return stored.contains { $0.name == name }
+      ? stored : stored + [.init(region: region, name: name, description: name)]
   }
   /// Returns the security group with a name.
   public func securityGroup(_ name: String, in region: String) throws(LifecycleError) -> SecurityGroupRecord {
@@ -93,7 +97,8 @@ extension Catalog {
     return Set(groups.flatMap(\.networks)).sorted()
   }
   fileprivate mutating func put(_ group: SecurityGroupRecord) {
-    storedSecurityGroups = (storedSecurityGroups ?? []).filter { ($0.region, $0.name) != (group.region, group.name) } + [group]
+    storedSecurityGroups =
+      (storedSecurityGroups ?? []).filter { ($0.region, $0.name) != (group.region, group.name) } + [group]
   }
 }
 

@@ -31,7 +31,9 @@ struct AuditChainCheck {
     } else if let known = last?.hash, known != record.previous {
       add(problem: "record \(number - 1) or \(number) was changed")
     }
-    if number == head?.number, hash != head?.hash { add(problem: "record \(number) differs from the one that was stored") }
+    if number == head?.number, hash != head?.hash {
+      add(problem: "record \(number) differs from the one that was stored")
+    }
     (first, last, count) = (first ?? number, (number, hash), count + 1)
     keptFrom = max(keptFrom, record.keptFrom ?? 1)
   }
@@ -53,7 +55,9 @@ extension AuditTrail {
   }
 
   /// Opens the trail of a cluster in a backup destination, without a directory.
-  package static func stored(in place: BackupDestination, cluster: String, keys: [String]) throws(ControlError) -> AuditTrail {
+  package static func stored(in place: BackupDestination, cluster: String, keys: [String]) throws(ControlError)
+    -> AuditTrail
+  {
     var file = ClusterFile(identifier: cluster, readers: 0, size: InstanceClass.localSmall.name)
     file.setKey(nil, reading: keys)
     let trail = try AuditTrail(file, in: "/dev/null")

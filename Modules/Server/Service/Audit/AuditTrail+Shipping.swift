@@ -18,7 +18,8 @@ struct AuditHead: Codable, Equatable, Sendable {
 
   init(location: String, isEncrypted: Bool) {
     self.location = location
-    chain = hexadecimal(SystemClock.wallClock, digits: 16) + Crypto.random(4).hexDigits + (isEncrypted ? ".encrypted" : "")
+    chain =
+      hexadecimal(SystemClock.wallClock, digits: 16) + Crypto.random(4).hexDigits + (isEncrypted ? ".encrypted" : "")
   }
   /// Appends records to the chain, and returns their objects; the same input always gives the same objects.
   mutating func append(_ records: [AuditRecord]) -> [(name: String, bytes: [UInt8])] {
@@ -39,7 +40,9 @@ struct AuditHead: Codable, Equatable, Sendable {
 // Records move from `audit/pending` to `audit/sending`, which is removed after the head names it as stored.
 extension AuditTrail {
   func head() throws(ControlError) -> AuditHead? {
-    try Files.text(of: folder + "/head").map { text throws(ControlError) in try StoredJSON.decode(text, at: folder + "/head") }
+    try Files.text(of: folder + "/head").map { text throws(ControlError) in
+      try StoredJSON.decode(text, at: folder + "/head")
+    }
   }
   private func save(_ head: AuditHead) async throws {
     try await onThread(throwing: { [self] in
@@ -129,7 +132,8 @@ extension AuditTrail {
     try await save(head)
   }
   /// Returns false if a copy of this directory has continued the chain, or if the chain has lost its data key.
-  private func canContinue(_ head: AuditHead, with records: [AuditRecord], in sink: any BackupSink) async throws -> Bool {
+  private func canContinue(_ head: AuditHead, with records: [AuditRecord], in sink: any BackupSink) async throws -> Bool
+  {
     guard try await (sink as? any KeyedBackupSink)?.maintainKey() ?? true else { return false }
     guard let found = try await sink.list(hexadecimal(head.number + 1, digits: 16), after: nil, limit: 1).first else {
       return true
@@ -151,7 +155,8 @@ extension AuditTrail {
     let (objects, limit) = (try await sink.listAll(""), now - min(now, Duration.days(retentionDays).nanoseconds))
     let expired = objects.prefix { UInt64($0.name.suffix(16), radix: 16) ?? .max < limit }
     guard !expired.isEmpty else { return }
-    var record = AuditRecord("retention", caller: "", "the records that are older than \(retentionDays) days are deleted")
+    var record = AuditRecord(
+      "retention", caller: "", "the records that are older than \(retentionDays) days are deleted")
     let next = objects.dropFirst(expired.count).first.flatMap { UInt64($0.name.prefix(16), radix: 16) }
     record.keptFrom = next ?? head.number + 1
     await onThread { [self, record] in add(record) }

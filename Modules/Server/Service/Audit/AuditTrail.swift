@@ -96,7 +96,9 @@ package final class AuditTrail: Sendable {
   /// Why records have been lost in the last hour, or are not in the destination yet.
   package var problem: String? {
     state.withLock { state in
-      let loss = state.lastLoss.flatMap { SystemClock.now < $0.at.advanced(byMilliseconds: 3_600_000) ? $0.reason : nil }
+      let loss = state.lastLoss.flatMap {
+        SystemClock.now < $0.at.advanced(byMilliseconds: 3_600_000) ? $0.reason : nil
+      }
       return loss.map { "audit records were lost: \($0)" } ?? state.shippingProblem
     }
   }

@@ -80,7 +80,8 @@ extension PostgreSQLAdapter {
       { instance, line in
         // The fields are the time, the server, the user, the client, two numbers, and then the event.
         guard line.utf8.count > 18, line.utf8.prefix(8).allSatisfy({ (48...57).contains($0) }),
-          case let fields = line.split(separator: ",", maxSplits: 6, omittingEmptySubsequences: false), fields.count == 7
+          case let fields = line.split(separator: ",", maxSplits: 6, omittingEmptySubsequences: false),
+          fields.count == 7
         else { return nil }
         return AuditRecord("sql", caller: "user=\(fields[2]) from \(fields[3]) on \(instance)", String(fields[6]))
       }

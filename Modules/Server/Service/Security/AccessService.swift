@@ -50,7 +50,9 @@ final class AccessService: Sendable {
     if known.names == names, SystemClock.now < known.until { return known.ranges }
     let found = names.map(NetworkRange.addresses(of:))
     // A failure of the name service must not lock out the readers of other machines.
-    let all = NetworkRange.ofThisMachine + found.joined() + (found.contains([]) ? known.ranges : [])
+    // A client on this machine connects from an endpoint's own address, which need not be that of an interface.
+    let endpoints = (engine.network?.addresses ?? []).compactMap(NetworkRange.init)
+    let all = NetworkRange.ofThisMachine + endpoints + found.joined() + (found.contains([]) ? known.ranges : [])
     let ranges = Set(all).sorted { $0.description < $1.description }
     state.withLock { $0.own = (names, ranges, SystemClock.now.advanced(byMilliseconds: 10_000)) }
     return ranges
@@ -58,7 +60,9 @@ final class AccessService: Sendable {
   /// Why IAM authentication cannot work, if it is enabled; blocks.
   var tokenProblem: String? {
     guard let keys = state.withLock({ $0.keys }) else { return nil }
-    guard !keys.all.isEmpty else { return "all IAM tokens are refused, because \(keys.path) has no readable access key" }
+    guard !keys.all.isEmpty else {
+      return "all IAM tokens are refused, because \(keys.path) has no readable access key"
+    }
     return engine.adapter.whyLoginsCannotBeChecked(engine).map { "all IAM tokens are refused, because \($0)" }
   }
   /// Returns whether the overlap of a password rotation has to be cleaned up, as it may after a restore.
@@ -112,7 +116,9 @@ final class AccessService: Sendable {
         if let client, (NetworkRange.loopback + networks).contains(where: { $0.contains(client) }) { return nil }
         let reason = "the address \(address) is not in the cluster's allow-list"
         return Route.Refusal {
-          let dialogue: any RefusalDialogue = await onThread { adapter.refusalDialogue(self, reason: reason, isDenied: true) }
+          let dialogue: any RefusalDialogue = await onThread {
+            adapter.refusalDialogue(self, reason: reason, isDenied: true)
+          }
           return dialogue
         }
       }

@@ -28,7 +28,8 @@ actor KeyService {
       keyring,
       onChange: { problem in
         guard let problem else { return cluster.post("keyAvailable", "the key can be used again") }
-        cluster.post("keyUnavailable", "\(problem); the cluster keeps running, but could not start again", level: .error)
+        cluster.post(
+          "keyUnavailable", "\(problem); the cluster keeps running, but could not start again", level: .error)
       }, onRevoked: onRevoked)
   }
   private var machines: MachineKeys? { settings.cluster.fleet.machineKeys }
@@ -60,7 +61,8 @@ actor KeyService {
       try machines?.check(key)
       return key
     })
-    for (host, result) in await settings.launcher.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) }) ?? [] {
+    for (host, result) in await settings.launcher.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) }) ?? []
+    {
       guard case .failure(let error) = result, error.code == .refused else { continue }
       throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
     }
@@ -72,7 +74,9 @@ actor KeyService {
     behind += await settings.cluster.status().nodes.filter { !$0.isRunning && machines == nil }.map {
       "storage node \($0.identifier)"
     }
-    return ["key": name, "previous": old, "behind": behind.joined(separator: ", "), "holds": holds.joined(separator: ", ")]
+    return [
+      "key": name, "previous": old, "behind": behind.joined(separator: ", "), "holds": holds.joined(separator: ", "),
+    ]
   }
   /// Rewraps everything of this directory, and returns the owners of the holds on its backup.
   private func adopt(_ name: String) async throws -> [String] {

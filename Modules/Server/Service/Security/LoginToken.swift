@@ -51,7 +51,9 @@ struct LoginToken {
       throw Refusal(reason: "the user is not in database_users of the token's access key")
     }
     guard now <= signed + min(lifetime, Self.lifetimeMax) else { throw Refusal(reason: "the token has expired") }
-    guard signed <= now + Self.clockSkew else { throw Refusal(reason: "the token is from the future; check the clocks") }
+    guard signed <= now + Self.clockSkew else {
+      throw Refusal(reason: "the token is from the future; check the clocks")
+    }
   }
 
   /// Returns the signatures that the AWS SDKs compute, which differ in the letter case of the host.

@@ -58,7 +58,9 @@ actor PasswordService {
 
   private func load() async throws -> (pending: String?, stored: String?) {
     let (text, pending, stored) = try await onThread(throwing: { [secrets] in
-      guard let text = try secrets.text(ServerSecrets.rotationName) else { return (String?.none, String?.none, String?.none) }
+      guard let text = try secrets.text(ServerSecrets.rotationName) else {
+        return (String?.none, String?.none, String?.none)
+      }
       return (text, try secrets.text(ServerSecrets.pendingName), ServerSecrets.password(in: secrets.read()))
     })
     rotation = try text.map { try StoredJSON.decode($0, at: "the file secrets/\(ServerSecrets.rotationName)") }
@@ -139,7 +141,8 @@ actor PasswordService {
   private func apply(_ password: String, of user: String, overlap: Int) async throws {
     // The end is stored first, so that no crash leaves two passwords valid for ever.
     if overlap > 0 { try await save { $0.overlapEnds = SystemClock.wallClock + UInt64(overlap + 2) * 1_000_000_000 } }
-    do { try await engine.adapter.setPassword(password, of: user, overlap: overlap, engine, in: cluster) } catch let error
+    do { try await engine.adapter.setPassword(password, of: user, overlap: overlap, engine, in: cluster) } catch let
+      error
       as SQLError
     {
       // The statement may contain the password.
@@ -156,7 +159,9 @@ actor PasswordService {
       guard let address = EngineAddress(reported: instance.address) else { continue }
       while .now < deadline {
         let isRejected = await onThread { [engine, superuser] in
-          guard user != superuser else { return engine.engine.accepts(password: password, at: address, of: engine.cluster) == false }
+          guard user != superuser else {
+            return engine.engine.accepts(password: password, at: address, of: engine.cluster) == false
+          }
           let verifiers = try? engine.adapter.verifiers(of: user, on: instance.identifier, engine)
           return verifiers?.contains { $0.matches(password) } == false
         }
@@ -190,7 +195,8 @@ actor PasswordService {
       && cluster.recentEvents.contains { event in
         if case .backup(.backtracked) = event.kind { event.time + 60_000_000_000 > reviewed.time } else { false }
       }
-    return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: isNew, wasBacktracked: wasBacktracked)
+    return rotation.step(
+      now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: isNew, wasBacktracked: wasBacktracked)
   }
   private func work(_ writer: String?) async throws {
     let (step, (pending, stored)) = (try await nextStep(writer), try await load())

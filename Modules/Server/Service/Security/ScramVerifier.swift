@@ -17,7 +17,8 @@ struct ScramVerifier {
   }
   /// Returns whether a password fits, as it is or in the normal form that PostgreSQL hashes; blocks.
   func matches(_ password: String) -> Bool {
-    let forms = [password] + (password.allSatisfy(\.isASCII) ? [] : [password.precomposedStringWithCompatibilityMapping])
+    let forms =
+      [password] + (password.allSatisfy(\.isASCII) ? [] : [password.precomposedStringWithCompatibilityMapping])
     return forms.contains { form in
       let clientKey = Crypto.hmac(Crypto.pbkdf2(form, salt: salt, iterations: iterations), "Client Key")
       return Crypto.areEqual(Crypto.sha256(clientKey), storedKey)

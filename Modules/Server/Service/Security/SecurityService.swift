@@ -24,7 +24,9 @@ final class SecurityService: Sendable {
   private let state: Guarded<State>
 
   /// Creates the service; `stop` is called if the key has been revoked.
-  init(_ settings: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void) {
+  init(
+    _ settings: DefinitionService, _ access: AccessService?, _ audit: AuditTrail, stop: @escaping @Sendable () -> Void
+  ) {
     let state = Guarded(State())
     (self.settings, self.access, self.audit, self.state) = (settings, access, audit, state)
     passwords = settings.engine.map { PasswordService(settings, $0) }
@@ -51,7 +53,9 @@ final class SecurityService: Sendable {
     }
     if let keys, cluster.fleet.machineKeys != nil {
       tasks.append(
-        settings.repeating { [settings] in if await keys.isBehind { try? await settings.inTurn { try await keys.follow() } } })
+        settings.repeating { [settings] in
+          if await keys.isBehind { try? await settings.inTurn { try await keys.follow() } }
+        })
     }
     state.withLock { [tasks] in $0.tasks = tasks }
   }
@@ -82,7 +86,9 @@ final class SecurityService: Sendable {
     var problems = accessProblems + [audit.problem, await passwords?.problem].compactMap(\.self)
     problems += await keys?.problems ?? []
     // Every host reports the problems of the storage machines.
-    problems += (security.problems ?? []).filter { theirs in !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") } }
+    problems += (security.problems ?? []).filter { theirs in
+      !problems.contains { theirs.hasSuffix($0) && $0.hasPrefix("storage") }
+    }
     security.problems = problems.isEmpty ? nil : problems
     status.security = security
     return status
@@ -93,7 +99,8 @@ final class SecurityService: Sendable {
   private func addKeyOperations(to hooks: inout ManagementService.Hooks) {
     @Sendable func encrypted() throws(ManagementError) -> KeyService {
       if let keys { return keys }
-      throw ManagementError(.refused, "the cluster is not encrypted; `borealis restore --key` creates an encrypted copy")
+      throw ManagementError(
+        .refused, "the cluster is not encrypted; `borealis restore --key` creates an encrypted copy")
     }
     hooks.operations[SecurityOperation.rotateKeyName] = { [settings] arguments, _ in
       try DefinitionService.check(arguments, has: [], mayHave: ["key"])
@@ -154,9 +161,12 @@ final class SecurityService: Sendable {
     hooks.operations[SecurityOperation.rotateSecretName] = { [settings, passwords] arguments, _ in
       guard let passwords else { throw refusal }
       try DefinitionService.check(arguments, has: [], mayHave: ["overlap", "interval"])
-      let (overlap, interval) = (arguments["overlap"].map { Int($0) ?? -1 }, arguments["interval"].map { Int($0) ?? -1 })
+      let (overlap, interval) = (
+        arguments["overlap"].map { Int($0) ?? -1 }, arguments["interval"].map { Int($0) ?? -1 }
+      )
       guard (0...30 * 86_400).contains(overlap ?? 0), (0...1000 * 86_400).contains(interval ?? 0) else {
-        throw ManagementError(.invalidArgument, "the overlap must be at most 30 days, and the interval at most 1000 days")
+        throw ManagementError(
+          .invalidArgument, "the overlap must be at most 30 days, and the interval at most 1000 days")
       }
       let behind = try await settings.inTurn {
         try await interval == 0 ? passwords.removeSchedule() : passwords.rotate(overlap: overlap, interval: interval)
@@ -193,7 +203,9 @@ final class SecurityService: Sendable {
         try? access.update(snapshot.accepted, snapshot.definition, machines: machineNames)
         throw ManagementError(.refused, "\(error). Nothing was changed")
       }
-      let keys = ["allow", "iamCredentials"].map(file.key(of:)).filter { file.settings[$0] != snapshot.accepted.settings[$0] }
+      let keys = ["allow", "iamCredentials"].map(file.key(of:)).filter {
+        file.settings[$0] != snapshot.accepted.settings[$0]
+      }
       try settings.store.change(Dictionary(uniqueKeysWithValues: keys.map { ($0, file.settings[$0]) }), settings.keeper)
     }
   }

@@ -25,7 +25,8 @@ extension PostgreSQLAdapter {
   private func administer<T>(_ cluster: Cluster, _ body: (any SQLConnection) async throws -> T) async throws -> T {
     let connection = try await cluster.writer.connect()
     defer { connection.close() }
-    for setting in ["search_path = pg_catalog, pg_temp", "default_transaction_read_only = off", "lock_timeout = '10s'"] {
+    for setting in ["search_path = pg_catalog, pg_temp", "default_transaction_read_only = off", "lock_timeout = '10s'"]
+    {
       try await connection.run("SET \(setting)")
     }
     return try await body(connection)
@@ -74,7 +75,9 @@ extension PostgreSQLAdapter {
       try await connection.run("COMMIT")
     }
   }
-  func endExpiredOverlaps(in cluster: Cluster) async throws { try await administer(cluster) { try await $0.run(Self.cleanup) } }
+  func endExpiredOverlaps(in cluster: Cluster) async throws {
+    try await administer(cluster) { try await $0.run(Self.cleanup) }
+  }
 }
 
 #if MySQL

@@ -29,7 +29,10 @@ struct TokenEndpoints: Equatable, Sendable {
 
 extension TokenEndpoints {
   /// Collects the addresses; `machines` are the names of all machines, and `servers` the addresses of the local ones.
-  init(_ file: ClusterFile, _ definition: ClusterDefinition?, _ engine: ServerEngine, machines: [String], servers: [EngineAddress]) {
+  init(
+    _ file: ClusterFile, _ definition: ClusterDefinition?, _ engine: ServerEngine, machines: [String],
+    servers: [EngineAddress]
+  ) {
     if let network = engine.network {
       // A Region of a service listens on 127.B.C.250 if its cluster has the network A.B.C.
       let first = network.prefix.prefix { $0 != "." }

@@ -17,6 +17,7 @@ struct BenchCommand: ParsableCommand {
     subcommands: [
       BenchVolumeCommand.self, BenchSQLiteCommand.self, BenchPostgreSQLCommand.self, BenchMySQLCommand.self,
       BenchTimeCommand.self, BenchCapacityCommand.self, BenchFleetCommand.self, BenchGlobalCommand.self,
+      BenchEncryptionCommand.self,
     ])
 }
 

@@ -66,10 +66,10 @@
     public func passwordFile(of cluster: String) -> String {
       directories.secrets(of: cluster) + "/" + ServerSecrets.passwordName
     }
-  /// Returns the master user's password, or nil before the first start; blocks.
-  ///
-  /// Unlike the contents of `passwordFile(of:)`, the result is never encrypted.
-  public func password(of cluster: String) throws(ServerError) -> String? { try storedPassword(of: cluster) }
+    /// Returns the master user's password, or nil before the first start; blocks.
+    ///
+    /// Unlike the contents of `passwordFile(of:)`, the result is never encrypted.
+    public func password(of cluster: String) throws(ServerError) -> String? { try storedPassword(of: cluster) }
     /// Returns the path of a cluster's CA certificate, for clients that verify the server.
     public func authorityFile(of cluster: String) -> String { directories.secrets(of: cluster) + "/ca.crt" }
     /// Returns the path of a cluster's CA certificate.

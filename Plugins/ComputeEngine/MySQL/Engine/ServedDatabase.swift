@@ -188,7 +188,9 @@
         configuration.requiresTLS = options.encryptsLocally || !address.host.hasPrefix("127.")
         (configuration.parameters, configuration.overrides) = (engine.parameters.current, options.overrides)
         let folder = engine.directories.folder(of: cluster)
-        (configuration.access, configuration.encryptedFolder) = (engine.access.current, folder.isEncrypted ? folder : nil)
+        (configuration.access, configuration.encryptedFolder) = (
+          engine.access.current, folder.isEncrypted ? folder : nil
+        )
         configuration.slowLogDirectory = try folder.prepared(engine.directories.home(cluster, instance) + "/slow-log")
         configuration.onLog = start.log
         return try MySQLServer(

@@ -9,7 +9,9 @@
     /// The line that the library writes when it is in effect.
     static let announcement = "Borealis access control is loaded"
     /// The library beside the program or from the Debian package, if there is one.
-    static var path: String? { [SystemInfo.sibling(named: name), "/usr/lib/borealis/" + name].first(where: Files.exists) }
+    static var path: String? {
+      [SystemInfo.sibling(named: name), "/usr/lib/borealis/" + name].first(where: Files.exists)
+    }
 
     /// Returns the error of a server that needs the library and does not have it.
     static func absence(on subject: String) -> ServerError {
@@ -37,7 +39,9 @@
         && (settings.flavor == .mariadb || installation.pluginDirectory != nil)
     }
     /// Whether the parameters ask for MariaDB's audit plugin.
-    private var isAudited: Bool { settings.flavor == .mariadb && parameters.keys.contains { $0.hasPrefix("server_audit") } }
+    private var isAudited: Bool {
+      settings.flavor == .mariadb && parameters.keys.contains { $0.hasPrefix("server_audit") }
+    }
 
     /// The variables with which the server is started; its working directory is `local`.
     var environment: [String] {

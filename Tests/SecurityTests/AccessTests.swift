@@ -1,0 +1,112 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+import BorealisTestSupport
+import Testing
+
+@testable import BorealisService
+
+@Suite struct AccessTests {
+  @Test func networksContainTheirAddresses() throws {
+    let network = try #require(NetworkRange("10.0.1.77/24"))
+    #expect("\(network)" == "10.0.1.0/24")
+    for (text, isInside) in [
+      ("10.0.1.255", true), ("::ffff:10.0.1.5", true), ("10.0.2.0", false), ("10.0.0.0/8", false), ("::1", false),
+    ] {
+      #expect(network.contains(try #require(NetworkRange(text))) == isInside, "\(text)")
+    }
+    for text in ["", "10.0.0.0/33", "10.0.0.0/", "10.0.0/8", "all", "10.0.0.0/8 trust", "::/129"] {
+      #expect(NetworkRange(text) == nil, "\(text)")
+    }
+  }
+
+  @Test func tokensNameOnlyTheEndpointsOfTheirCluster() {
+    var endpoints = TokenEndpoints()
+    (endpoints.groups, endpoints.prefixes) = ([.init(hosts: ["DB1", "*.shop.example"], ports: [5432])], ["10.88.1"])
+    for host in ["db1", "a.shop.example", "10.88.1.2"] { #expect(endpoints.contains(host: host, port: 5432)) }
+    for host in ["db2", "shop.example", "a.b.shop.example", "10.88.10.2", "10.88.1.example"] {
+      #expect(!endpoints.contains(host: host, port: 5432), "\(host)")
+    }
+    #expect(!endpoints.contains(host: "db1", port: 5433))
+  }
+
+  @Test func malformedRequestsAndTokensAreRefused() throws {
+    let message: [UInt8] = [2, 1, 7, 0x60, 0x81, 10, 2, 1, 3, 4, 1, 97, 0x80, 2, 98, 99]
+    let request = try #require(BindRequest(message[...]))
+    #expect((request.name, request.password) == ("a", "bc"))
+    #expect(request.response(refusal: nil) == [0x30, 12, 2, 1, 7, 0x61, 7, 0x0A, 1, 0, 4, 0, 4, 0])
+    for end in message.indices { #expect(BindRequest(message[..<end]) == nil) }
+    #expect(BindRequest([2, 0x84, 255, 255, 255, 255]) == nil)
+    for text in ["", "?", "db/?a=b", "db:99999/?a=b", "db:1/x?a=b", "db:1/?a=%zz", "db:1/?a=b&a=c"] {
+      #expect(throws: LoginToken.Refusal.self, "\(text)") { try LoginToken(text) }
+    }
+    #expect(throws: LoginToken.Refusal.self) {
+      try LoginToken("db:1/?&=&X-Amz-Credential=/").verify(for: "a", keys: [:], now: 0)
+    }
+  }
+
+  @Test func aWriterCompletesARotationBeforeAnythingElse() {
+    var rotation = PasswordRotation()
+    func step(at now: UInt64, pending: Bool = false, new: Bool = false, backtracked: Bool = false) -> PasswordRotation
+      .Step?
+    {
+      rotation.step(now: now * 1_000_000_000, hasPending: pending, isNewWriter: new, wasBacktracked: backtracked)
+    }
+    // Without a schedule or an overlap, a password that an operator has changed in the database stays.
+    #expect([step(at: 99, new: true), step(at: 99, new: true, backtracked: true)] == [nil, .reapply])
+    (rotation.overlapEnds, rotation.intervalSeconds) = (10_000_000_000, 20)
+    #expect(
+      [step(at: 9), step(at: 10), step(at: 30), step(at: 9, new: true)] == [nil, .endOverlap, .endOverlap, .reapply])
+    rotation.overlapEnds = nil
+    #expect([step(at: 19), step(at: 20), step(at: 20, pending: true, new: true)] == [nil, .rotate, .complete])
+  }
+}
+
+@Suite struct AuditTrailTests {
+  private let directory: TemporaryDirectory
+  private let trail: AuditTrail
+
+  init() throws {
+    directory = try TemporaryDirectory()
+    trail = try AuditTrail(ClusterFile(identifier: "shop", readers: 0, size: "local.small"), in: directory.path)
+  }
+  private func add(_ text: String, daysAgo: Int = 0) async throws {
+    var record = AuditRecord("request", caller: "test", text)
+    record.time -= Duration.days(daysAgo).nanoseconds
+    trail.add(record)
+    try await trail.ship()
+  }
+  private func texts() async throws -> [String] {
+    #expect(try await trail.verify { _ in }.problems == [])
+    return try await trail.records(since: 0) { Issue.record("\($0)") }.map(\.text)
+  }
+
+  @Test(arguments: [false, true])
+  func aCrashDuringShippingStoresEachRecordOnce(wasHeadSaved: Bool) async throws {
+    try await add("first")
+    trail.add(AuditRecord("request", caller: "test", "second"))
+    let (folder, pending) = (directory.path + "/audit", Files.bytes(of: directory.path + "/audit/pending"))
+    let head = Files.bytes(of: folder + "/head")
+    try await trail.ship()
+    try Files.write(pending, to: folder + "/sending", mode: 0o600)
+    if !wasHeadSaved { try Files.write(head, to: folder + "/head", mode: 0o600) }
+    try await add("third")
+    #expect(try await texts() == ["first", "second", "third"])
+    #expect(try await trail.verify { _ in }.otherChains == 0)
+  }
+
+  @Test func lossesAreRecorded() async throws {
+    try await add("first")
+    try Files.write("{\"time\":1,\"ki", to: directory.path + "/audit/pending", mode: 0o600)
+    for _ in 0..<2 { trail.noteLoss("the disk is full") }
+    try await add("second")
+    #expect(Set(try await texts()) == ["first", "1 record was lost", "2 records were lost", "second"])
+    #expect(trail.problem?.contains("the disk is full") == true)
+  }
+
+  @Test func expiredRecordsAreDeletedWithoutBreakingTheChain() async throws {
+    for days in [100, 91, 89] { try await add("\(days)", daysAgo: days) }
+    try await trail.removeExpired()
+    #expect(try await texts() == ["89", "the records that are older than 90 days are deleted"])
+  }
+}
