@@ -133,7 +133,7 @@ install_aws() {
 
 install_key_services() {
   local conda
-  if [ ! -x "$root/.build-moto/bin/moto_server" ] && ! has moto_server; then
+  if [ ! -x "$root/.build-moto/bin/moto_server" ]; then
     python3 -c 'import ensurepip' 2>/dev/null || packages+=(python3-venv)
     install_packages
     python3 -m venv --clear "$root/.build-moto"

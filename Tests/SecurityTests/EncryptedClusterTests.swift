@@ -24,7 +24,10 @@ private struct QueueingBackend: WrappingStorageBackend {
 private struct LeakingBackend: WrappingStorageBackend {
   let base: any StorageBackend
   let disk: any StorageBackend
-  func begin(_ job: StorageJob, for lane: any LogLane) -> Bool { disk.begin(job, for: lane) }
+  let leaks: Guarded<Bool>
+  func begin(_ job: StorageJob, for lane: any LogLane) -> Bool {
+    (leaks.withLock { $0 } ? disk : base).begin(job, for: lane)
+  }
 }
 
 @Suite(.serialized) struct EncryptedClusterTests {
@@ -63,14 +66,19 @@ private struct LeakingBackend: WrappingStorageBackend {
     #expect(try await cluster.writer.rows("SELECT * FROM t").count == 20)
     await cluster.stop()
 
+    let leaks = Guarded(false)
     cluster = try await Cluster.start(
       ClusterConfiguration("shop") {
         storage(in: leaking.path) { disk throws(StorageBackendError) in
-          LeakingBackend(base: try EncryptedStorageBackend(disk, key: key), disk: disk)
+          LeakingBackend(base: try EncryptedStorageBackend(disk, key: key), disk: disk, leaks: leaks)
         }
         Backup.off
       })
     try await fill(cluster)
+    #expect(filesWithMark(in: leaking.path) == [])
+    // The bug begins late, because the node cannot read back what it has written without encryption.
+    leaks.withLock { $0 = true }
+    for _ in 0..<2 { _ = try? await cluster.writer.execute("INSERT INTO t VALUES (?)", Self.mark) }
     #expect(filesWithMark(in: leaking.path).contains { $0.hasSuffix("/log") })
     await cluster.stop()
   }

@@ -106,10 +106,11 @@ package final class Keyring: DataEncryption {
       }
     }
     if let first = failures.first, first.key == envelope.keyName { throw first }
-    if all.count == 1, let only = failures.first, only.code != .wrongKey { throw only }
-    throw KeyProviderError(
-      .wrongKey, key: all[0].name,
-      "the data was encrypted with the key \(envelope.keyName.debugDescription); specify that key")
+    let origin = "the data was encrypted with the key \(envelope.keyName.debugDescription)"
+    if all.count == 1, let only = failures.first, only.code != .wrongKey {
+      throw KeyProviderError(only.code, key: only.key, "\(only.detail); \(origin)")
+    }
+    throw KeyProviderError(.wrongKey, key: all[0].name, "\(origin); specify that key")
   }
   /// Returns the envelope as the current key wraps it; without `isForced`, only a change of the key's name counts.
   func current(_ envelope: KeyEnvelope, isForced: Bool) throws(KeyProviderError) -> KeyEnvelope {
