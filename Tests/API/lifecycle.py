@@ -426,7 +426,7 @@ def refusals(service: Service) -> None:
     refused("DBInstanceNotFound", rds.describe_db_instances, DBInstanceIdentifier="absent")
     refused("DBClusterSnapshotNotFoundFault", rds.delete_db_cluster_snapshot, DBClusterSnapshotIdentifier="absent")
     refused("InvalidAction", rds.describe_db_proxies)
-    refused("UnknownOperationException", service.client("secretsmanager").cancel_rotate_secret, SecretId="absent")
+    refused("UnknownOperationException", service.client("secretsmanager").stop_replication_to_replica, SecretId="a")
     message = refused("InvalidParameterCombination", rds.delete_db_cluster, SkipFinalSnapshot=True, **shop)
     expect("disable deletion protection" in message, message)
     rds.modify_db_cluster(DeletionProtection=False, **shop)

@@ -68,9 +68,8 @@ import Testing
           try String(contentsOf: file, encoding: .utf8), file.deletingPathExtension().lastPathComponent
         )
         for line in text.utf8.split(separator: 10).map({ String(decoding: $0, as: UTF8.self) }) {
-          guard line.contains("let version"), let match = line.firstMatch(of: /let version\w*: UInt\d+ = (\d+)/) else {
-            continue
-          }
+          guard line.contains(" version"), let match = line.firstMatch(of: /(?:let|var) version\w*: UInt\d+ = (\d+)/)
+          else { continue }
           let version = try #require(UInt8(match.output.1))
           #expect(
             Self.versioned[stem]?.allows(version, at: FormatLevel.supported) == true,

@@ -115,7 +115,7 @@ import Testing
       try await eventually("both Regions report their release") {
         eu.status.regions.map(\.release) == [ProcessStatus.currentRelease, ProcessStatus.currentRelease]
       }
-      #expect(eu.status.formatLevel == 1)
+      #expect(eu.status.formatLevel == FormatLevel.supported)
       #expect(eu.status.regions.allSatisfy { $0.highestFormatLevel == FormatLevel.supported })
       let unknown = RPCMessage(kind: .notice, topic: .replication, sender: eu.desk.peer, number: 0, body: [1, 200])
       eu.desk.transport.send(unknown.encoded, to: us.desk.peer, isBulk: true, mayReachApplications: false)

@@ -232,6 +232,10 @@ def rotation(binary: str) -> None:
         expect(
             "No such file" in shop.ask("key rotate", "--to", key + ".missing", fails=True), "a missing key was taken"
         )
+        old, key = key, new_key(fleet, "uninterrupted")
+        shop.ask("key rotate", "--to", key)
+        os.unlink(old[5:])
+        shop.ask("key check")
         for number in range(1, 1 + int(os.environ.get("BOREALIS_KILLS", "6"))):
             old, key = key, new_key(fleet, str(number))
             command = [binary, "key", "rotate", shop.directory, "--to", key]

@@ -176,7 +176,7 @@ package final class Keyring: DataEncryption {
   func add(_ holder: any EnvelopeHolder) {
     state.withLock { $0.holders = $0.holders.filter { $0.value != nil } + [Holder(value: holder)] }
   }
-  private var users: (holders: [any EnvelopeHolder], folders: [SecretFolder]) {
+  var users: (holders: [any EnvelopeHolder], folders: [SecretFolder]) {
     let (holders, folders) = state.withLock { ($0.holders.compactMap(\.value), $0.folders) }
     return (holders, folders.filter(\.isMaintained))
   }

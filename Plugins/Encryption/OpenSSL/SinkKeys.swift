@@ -121,7 +121,10 @@ final class SinkKeys: EnvelopeHolder {
         for old in copies where old != new && (isForced || old.keyName != new.keyName) {
           try await base.delete(Self.name(of: old))
         }
-        writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
+        // The archiver has a sink of its own for the same objects, and must no longer depend on the former key.
+        for case let sink as SinkKeys in keyring.users.holders {
+          sink.writing.withLock { if $0?.envelope.check == new.check { $0?.envelope = new } }
+        }
       }
       return !cached.isEmpty
     }
