@@ -4,8 +4,8 @@ public import BorealisKeyProvider
 
 /// Encrypts a cluster at rest: its storage nodes, backups, temporary files, server logs and secrets.
 ///
-///     let cluster = try await Cluster.start("orders") {
-///       Storage(.directory("/srv/orders"))
+///     let configuration = ClusterConfiguration("orders") {
+///       Storage(.files(at: "/srv/orders"))
 ///       Encryption(key: .file("/etc/orders.key"))
 ///     }
 ///
