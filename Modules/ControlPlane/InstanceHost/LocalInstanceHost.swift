@@ -111,8 +111,16 @@ package final class LocalInstanceHost: InstanceHost {
   }
 
   package func archive() async throws(BackupError) -> (history: UInt64, head: ArchivePosition) {
-    let (history, head) = try await runningArchiver().flush()
-    return (history.number, head)
+    while true {
+      let archiver = try runningArchiver()
+      do throws(BackupError) {
+        let (history, head) = try await archiver.flush()
+        return (history.number, head)
+      } catch {
+        // A pause or a failover opens the volume again, and the next archiver continues the same log.
+        guard let next = state.withLock({ $0.archiver }), next !== archiver, !Task.isCancelled else { throw error }
+      }
+    }
   }
   package func detach() async throws(BackupError) -> Bool { try await runningArchiver().detach() }
   private func runningArchiver() throws(BackupError) -> LogArchiverHost {

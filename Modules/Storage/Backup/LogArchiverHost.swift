@@ -132,7 +132,7 @@ package actor LogArchiverHost {
   /// The start of each job's current call to the destination.
   private var calls: [String: Instant] = [:]
   private var isTroubleTold = false
-  private var isHandingOver = false
+  private var (isHandingOver, isStopped) = (false, false)
   private var naps: [String: Task<Void, Never>] = [:]
 
   /// Has the writer keep its records from now on; `start` begins to archive them.
@@ -226,7 +226,7 @@ package actor LogArchiverHost {
     volume.access.transport.unregister(peer)
     // The hold on the log stays, so that the nodes keep what the next writer still has to archive.
     let ending = tasks
-    tasks = []
+    (tasks, isStopped) = ([], true)
     // Whoever stops a cluster may remove its directory next.
     if isOrderly { _ = await withTimeLimit(milliseconds: 5000) { for task in ending { await task.value } } }
   }
@@ -279,7 +279,7 @@ package actor LogArchiverHost {
     where SystemClock.now.nanoseconds(since: max(begin, trouble.since)) > Self.patience {
       throw BackupError(.sink, "the backup is stalled: \(trouble.text)")
     }
-    guard !tasks.isEmpty, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
+    guard !isStopped, (try? await Task.sleep(for: .milliseconds(1))) != nil else {
       throw BackupError(.cluster, "the writer stopped before its log was archived; try again")
     }
   }
