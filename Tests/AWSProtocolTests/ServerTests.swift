@@ -59,9 +59,17 @@
 
     @Test func slowAndIdleConnectionsAreClosed() async throws {
       var limits = HTTPServer.Limits()
-      (limits.idleTime, limits.transferTime) = (.milliseconds(100), .seconds(2))
+      limits.transferTime = .milliseconds(200)
       try await withServer(limits) { port async throws in
-        #expect(try await statuses("POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", port) == [408])
+        // On a busy machine, the timeout can close a connection before the client has sent anything.
+        var found: [Int] = []
+        for _ in 0..<100 where found.isEmpty {
+          found = (try? await statuses("POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nx", port)) ?? []
+        }
+        #expect(found == [408])
+      }
+      (limits.idleTime, limits.transferTime) = (.milliseconds(100), .hours(1))
+      try await withServer(limits) { port async throws in
         #expect(try await statuses("GET / HTTP/1.1\r\n\r\n", port) == [403])
       }
     }
