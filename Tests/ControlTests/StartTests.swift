@@ -201,6 +201,8 @@ struct StartTests {
         Writer()
       }
       var cluster = try await Cluster.start(configuration)
+      // Without a complete base backup, the next start would also warn about the backup.
+      try await cluster.archive()
       await cluster.stop()
       try FileManager.default.removeItem(atPath: directory + "/zone-c/node-2")
       cluster = try await Cluster.start(configuration)
