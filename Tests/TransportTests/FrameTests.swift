@@ -31,6 +31,20 @@ import Testing
     #expect(try Hello(Self.sample[0]) == Hello(versions: 1...1, lane: .bulk, cluster: "orders"))
   }
 
+  @Test func aMessageForSeveralPeersIsEncodedOnceFromLevel2() throws {
+    func batch(mayShare: Bool) -> [Frame] {
+      var batch = FrameBatch()
+      for (peer, bytes): (UInt64, [UInt8]) in [(1, [1, 2, 3]), (2, [1, 2, 3]), (3, [4])] {
+        batch.add(bytes, for: PeerID(rawValue: peer), mayShare: mayShare)
+      }
+      return batch.frames
+    }
+    let path = try #require(Bundle.module.url(forResource: "Fixtures/frames-2.hex", withExtension: nil))
+    let digits = try String(contentsOf: path, encoding: .utf8).filter(\.isHexDigit)
+    #expect(encoded(batch(mayShare: true)).map { hexadecimal(UInt64($0), digits: 2) }.joined() == digits)
+    #expect(batch(mayShare: false).map(\.kind) == [.message, .message, .message])
+  }
+
   @Test("A greeting carries the release after the fields that release 0.2.0 reads, and may grow further")
   func greetingWithARelease() throws {
     let hello = Hello(versions: 1...1, lane: .bulk, cluster: "orders", release: "0.3.0+1.abc")

@@ -18,6 +18,7 @@ package enum Format: CaseIterable, Sendable {
   package func level(of number: UInt8) -> Int? {
     switch (self, number) {
     case (.frameKind, 1...6): 1
+    case (.frameKind, 7): 2
     case (.messageKind, 1...34): 1
     case (.messageKind, 35...36): 2
     case (.recordKind, 1...3): 1

@@ -10,6 +10,7 @@ extension PageReads {
       ahead.postpone()
       return nil
     }
+    ahead.fit(latency: segments.shortestLatency)
     return ahead.next()
   }
 

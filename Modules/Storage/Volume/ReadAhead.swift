@@ -4,7 +4,8 @@ import BorealisCore
 ///
 /// A few places of reading are remembered, the one not used for the longest time makes room. A reader is taken to be
 /// reading on when it has read `proof` pages in order; pages left out in between, as the inner pages of a tree are, do
-/// not matter. Then `window` pages beyond it are wanted, and asked for in runs when half of them are used up.
+/// not matter. Then `window` pages beyond it are wanted, and asked for in runs when half of them are used up. Where the
+/// nodes are far away, the window of a long scan grows, so that the pages in flight cover a round trip.
 struct ReadAhead: Sendable {
   private struct Stream: Sendable {
     var object: ObjectID
@@ -23,10 +24,16 @@ struct ReadAhead: Sendable {
   private static let streamsMax = 8
   /// Pages asked for in one message.
   static let runMax = 32
+  /// The read latency that one `window` covers, in nanoseconds, and the most windows that a reader may have.
+  private static let (windowLatency, windowsMax): (UInt64, UInt64) = (500_000, 4)
 
   /// Pages ahead of a reader; 0: none ever.
   private(set) var window = 0
   private let windowMax: Int
+  /// An eighth of the pages of the cache, which is the most that reading ahead may take.
+  private var share = 0
+  /// The multiple of `window` that the latency of reads calls for.
+  private var windows = 1
   private var streams: [Stream] = []
   private var clock: UInt64 = 0
   /// The stream that wants pages.
@@ -38,8 +45,15 @@ struct ReadAhead: Sendable {
     windowMax = window
     fit(capacity: capacity)
   }
-  /// Fits the window to the pages of the cache: an eighth of them is the most that reading ahead may take.
-  mutating func fit(capacity: Int) { window = min(windowMax, capacity / 8) }
+  /// Fits the window to the pages of the cache.
+  mutating func fit(capacity: Int) {
+    share = capacity / 8
+    window = min(windowMax, share)
+  }
+  /// Fits the window of long scans to the time that the read of one page takes, in nanoseconds.
+  mutating func fit(latency: UInt64) { windows = Int(min(Self.windowsMax, latency / Self.windowLatency + 1)) }
+  /// The pages ahead of one reader; beyond `window`, never more than it has read in order.
+  private func window(of stream: Stream) -> Int { min(share, window * windows, max(window, stream.inOrder)) }
 
   /// A page is being read.
   mutating func note(_ page: PageID) {
@@ -64,7 +78,7 @@ struct ReadAhead: Sendable {
     streams[oldest] = new
   }
   private func wants(_ i: Int, half: Bool) -> Bool {
-    let stream = streams[i]
+    let (stream, window) = (streams[i], window(of: streams[i]))
     guard stream.inOrder >= ReadAhead.proof, stream.next < .max - UInt64(2 * window) else { return false }
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
   }
@@ -88,7 +102,7 @@ struct ReadAhead: Sendable {
       return nil
     }
     let start = max(streams[i].asked, streams[i].next)
-    let end = min(start + UInt64(ReadAhead.runMax), streams[i].next + UInt64(window))
+    let end = min(start + UInt64(ReadAhead.runMax), streams[i].next + UInt64(window(of: streams[i])))
     streams[i].asked = end
     let object = streams[i].object
     return PageID(object: object, index: start)..<PageID(object: object, index: end)

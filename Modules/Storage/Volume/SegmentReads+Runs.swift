@@ -5,7 +5,7 @@ import BorealisWire
 // wrong with it, its pages are then asked for one by one, with hedging and retries, if anybody wants them.
 extension SegmentReads {
   /// Runs under way at once: bounds what a silent network may leave pending.
-  static let runsMax = 8
+  static let runsMax = 16
 
   /// A run under way.
   struct Run: Sendable {

@@ -123,6 +123,8 @@ struct SegmentReads: Sendable {
     for entry in latencies where entry.node == node { return entry.smoothed }
     return SegmentReads.latencyUnknown
   }
+  /// The smoothed latency of the fastest node that has been asked, or 0 if none has.
+  var shortestLatency: UInt64 { latencies.lazy.map(\.smoothed).min() ?? 0 }
   private mutating func measure(_ node: NodeID, _ nanoseconds: UInt64) {
     for i in latencies.indices where latencies[i].node == node {
       latencies[i].smoothed = latencies[i].smoothed - latencies[i].smoothed / 8 + nanoseconds / 8

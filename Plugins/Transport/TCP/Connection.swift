@@ -29,6 +29,8 @@ struct Connection {
   private var verifiedBy: TLSContext?
   private var isApplication = false
   private var bytesOfStranger = 0
+  /// The peers that the next message is for, before the one in its own frame.
+  private var recipients: [PeerID] = []
 
   /// Takes the socket over, and returns when the connection has ended: why, and whether it had been of use.
   static func run(_ socket: Int32, dialled: (address: TCPAddress, lane: Lane)?, _ exchange: Exchange)
@@ -122,7 +124,7 @@ struct Connection {
     }
     var messages: [Outgoing] = []
     // All that has come is one burst: a node flushes once for it.
-    defer { if !messages.isEmpty { exchange.deliver(messages) } }
+    defer { if !messages.isEmpty { exchange.deliver(messages, from: outlet) } }
     while let frame = try reader.next() {
       if frame.kind == .refuse {
         throw FrameError(reason: "the peer refused the connection: \(Self.printable(frame.body))", isTheirs: true)
@@ -133,8 +135,12 @@ struct Connection {
       }
       if frame.kind == .message {
         if frame.body.isEnvelope(above: FormatLevel.supported) { exchange.countUnknownMessage(at: outlet) }
-        let message = Outgoing(to: frame.peer, bytes: frame.body)
-        if !isApplication || exchange.filter(fromApplication: message) { messages.append(message) }
+        recipients.append(frame.peer)
+        for peer in recipients {
+          let message = Outgoing(to: peer, bytes: frame.body)
+          if !isApplication || exchange.filter(fromApplication: message) { messages.append(message) }
+        }
+        recipients.removeAll(keepingCapacity: true)
       } else {
         try heed(frame)
       }
@@ -171,6 +177,11 @@ struct Connection {
       }
       try exchange.learn(frame.peer, at: outlet)
     case .unregister: exchange.forget(frame.peer, at: outlet)
+    case .recipient:
+      guard recipients.count < Frame.recipientsMax else {
+        throw FrameError(reason: "the peer named more than \(Frame.recipientsMax + 1) recipients of one message")
+      }
+      recipients.append(frame.peer)
     case .ping:
       if !isReady, let dialled { exchange.note(.connected, of: dialled.address, dialled.lane) }
       isReady = true

@@ -237,10 +237,12 @@ final class Exchange: Sendable {
   // MARK: Peers
 
   /// Delivers what has come together; the thread that brings records flushes them itself, and so wakes no other.
-  func deliver(_ messages: [Outgoing]) {
+  ///
+  /// The nodes of this process finish that flush together, so their acknowledgements return to `outlet` in one packet.
+  func deliver(_ messages: [Outgoing], from outlet: Outlet) {
     guard messages.contains(where: { EnvelopeKind(of: $0.bytes) == .append }), let flusher = flusher.withLock({ $0 })
     else { return local.send(messages) }
-    flusher.flushingOnThisThread { local.send(messages) }
+    outlet.gathering { flusher.flushingOnThisThread { local.send(messages) } }
   }
 
   /// Tells all others that a peer is here, or no longer; within the lock, so that they hear of changes in order.

@@ -14,8 +14,12 @@ struct Frame: Hashable, Sendable {
     case ping
     /// The last frame: why the sender ends the connection, for people.
     case refuse
+    /// The next message is also for `peer`, so that the nodes of one process need only one copy of it.
+    case recipient
   }
   static let headerBytes = 20
+  /// The most frames of the kind `recipient` before one message.
+  static let recipientsMax = 63
   /// Bytes of a body: those of the largest envelope, and before the other end has greeted.
   static let (bodyMax, strangerBodyMax) = (64 << 20, 1024)
 
@@ -31,6 +35,25 @@ struct Frame: Hashable, Sendable {
     let head = bytes.withUnsafeBytes { CRC32C.checksum(UnsafeRawBufferPointer(rebasing: $0[start...])) }
     bytes.appendInteger(CRC32C.checksum(body, seed: head))
     bytes += body
+  }
+}
+
+/// The messages that are sent together on one connection.
+struct FrameBatch {
+  private(set) var frames: [Frame] = []
+  /// The number of further recipients of the last message.
+  private var recipients = 0
+
+  /// Appends a message; with `mayShare`, one with the same bytes as the previous message shares that frame's body.
+  mutating func add(_ bytes: [UInt8], for peer: PeerID, mayShare: Bool) {
+    // Arrays that share their storage compare in constant time.
+    if mayShare, recipients < Frame.recipientsMax, let last = frames.last, last.body == bytes {
+      frames[frames.count - 1] = Frame(kind: .recipient, peer: last.peer)
+      recipients += 1
+    } else {
+      recipients = 0
+    }
+    frames.append(Frame(kind: .message, peer: peer, body: bytes))
   }
 }
 

@@ -15,9 +15,19 @@ final class Outlet: Sendable {
     var plain: [UInt8] = []
     /// Whether the connection's thread knows that bytes wait.
     var isWatched = false
+    /// The thread that is in `gathering`, or 0.
+    var gatherer: UInt = 0
   }
   /// Bytes of a buffer that are kept for the next frame.
   private static let keptBytes = 1 << 20
+
+  private static var thread: UInt {
+    #if canImport(Darwin)
+      UInt(bitPattern: pthread_self())
+    #else
+      UInt(pthread_self())
+    #endif
+  }
 
   let tls: TLSSession?
   /// Becomes readable when bytes begin to wait.
@@ -37,24 +47,45 @@ final class Outlet: Sendable {
 
   /// Adds a frame to the outbox; false where a message finds no room, or the connection is over.
   @discardableResult
-  func add(_ frame: Frame) -> Bool {
+  func add(_ frame: Frame) -> Bool { add(CollectionOfOne(frame)) == 0 }
+  /// Adds frames to the outbox and encrypts them together; returns how many were dropped.
+  ///
+  /// A message and the frames of its further recipients are added or dropped as a whole.
+  func add(_ frames: some Collection<Frame>) -> Int {
     state.withLock { state in
-      let waiting = state.outbox.count - state.sent
-      guard state.socket >= 0, frame.body.count <= Frame.bodyMax else { return false }
-      // Other frames are small and few, and the other end could not do without them.
-      if frame.kind == .message, waiting > 0, waiting + frame.body.count > limit { return false }
-      guard let tls else {
-        frame.encode(into: &state.outbox)
-        return true
+      guard state.socket >= 0 else { return frames.count }
+      let (isPlain, waiting) = (tls == nil, state.outbox.count - state.sent)
+      var bytes: [UInt8] = []
+      if isPlain { swap(&bytes, &state.outbox) } else { swap(&bytes, &state.plain) }
+      var (first, dropped) = (frames.startIndex, 0)
+      let start = bytes.count
+      for i in frames.indices where frames[i].kind != .recipient {
+        let (queued, size) = (waiting + bytes.count - start, frames[i].body.count)
+        // Other frames are small and few, and the other end could not do without them.
+        if size > Frame.bodyMax || frames[i].kind == .message && queued > 0 && queued + size > limit {
+          dropped += frames[first...i].count
+        } else {
+          for frame in frames[first...i] { frame.encode(into: &bytes) }
+        }
+        first = frames.index(after: i)
       }
-      var plain: [UInt8] = []
-      swap(&plain, &state.plain)
-      frame.encode(into: &plain)
-      let isEncrypted = plain.withUnsafeBytes { tls.encrypt($0, into: &state.outbox) }
-      plain.removeAll(keepingCapacity: plain.capacity <= Self.keptBytes)
-      state.plain = plain
-      return isEncrypted
+      guard let tls else {
+        swap(&bytes, &state.outbox)
+        return dropped
+      }
+      let isEncrypted = bytes.withUnsafeBytes { tls.encrypt($0, into: &state.outbox) }
+      bytes.removeAll(keepingCapacity: bytes.capacity <= Self.keptBytes)
+      state.plain = bytes
+      return isEncrypted ? dropped : frames.count
     }
+  }
+
+  /// Runs `body`, and sends what this thread adds meanwhile with one system call afterward.
+  func gathering(_ body: () -> Void) {
+    state.withLock { $0.gatherer = Self.thread }
+    body()
+    state.withLock { $0.gatherer = 0 }
+    flush()
   }
 
   /// Gives the socket what it takes now; whether bytes are left.
@@ -62,6 +93,7 @@ final class Outlet: Sendable {
   func flush() -> Bool {
     state.withLock { state in
       guard state.socket >= 0, state.sent < state.outbox.count else { return false }
+      if state.gatherer != 0, state.gatherer == Self.thread { return true }
       let (socket, from) = (state.socket, state.sent)
       let count = state.outbox.withUnsafeBytes {
         borealis_tcp_send(socket, $0.baseAddress?.advanced(by: from), $0.count - from)

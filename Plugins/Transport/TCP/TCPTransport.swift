@@ -144,29 +144,41 @@ public final class TCPTransport: Transport {
     guard !exchange.local.isListening(peer) else { return exchange.local.send(bytes, to: peer) }
     enqueue(bytes, for: peer)?.flush()
   }
-  /// Sends them with one call of the system for each connection.
+  /// Sends them with one system call for each connection, and the same bytes for several of its peers only once.
   public func send(_ messages: [Outgoing]) {
-    var (own, outlets) = ([Outgoing](), [Outlet]())
+    var own: [Outgoing] = []
+    var batches: [(outlet: Outlet, batch: FrameBatch)] = []
+    let mayShare = Format.frameKind.allows(Frame.Kind.recipient.rawValue, at: exchange.formatLevel)
     for message in messages {
       count(message.bytes)
       if exchange.local.isListening(message.to) {
         own.append(message)
-      } else if let outlet = enqueue(message.bytes, for: message.to), !outlets.contains(where: { $0 === outlet }) {
-        outlets.append(outlet)
+      } else if let outlet = outlet(for: message.bytes, to: message.to) {
+        let i = batches.firstIndex { $0.outlet === outlet } ?? batches.count
+        if i == batches.count { batches.append((outlet, FrameBatch())) }
+        batches[i].batch.add(message.bytes, for: message.to, mayShare: mayShare)
+      } else {
+        dropped.wrappingAdd(1, ordering: .relaxed)
       }
     }
-    for outlet in outlets { outlet.flush() }
+    for (outlet, batch) in batches { dropped.wrappingAdd(UInt64(outlet.add(batch.frames)), ordering: .relaxed) }
+    for (outlet, _) in batches { outlet.flush() }
     if !own.isEmpty { exchange.local.send(own) }
   }
   private func count(_ bytes: [UInt8]) {
     messages.wrappingAdd(1, ordering: .relaxed)
     bytesSent.wrappingAdd(UInt64(bytes.count), ordering: .relaxed)
   }
+  private func outlet(for bytes: [UInt8], to peer: PeerID, on lane: Lane? = nil, includingApplications: Bool = true)
+    -> Outlet?
+  {
+    guard !bytes.isEnvelope(above: exchange.formatLevel) else { return nil }
+    return exchange.outlet(to: peer, lane ?? Lane(of: bytes), includingApplications: includingApplications)
+  }
   private func enqueue(_ bytes: [UInt8], for peer: PeerID, on lane: Lane? = nil, includingApplications: Bool = true)
     -> Outlet?
   {
-    if !bytes.isEnvelope(above: exchange.formatLevel),
-      let outlet = exchange.outlet(to: peer, lane ?? Lane(of: bytes), includingApplications: includingApplications),
+    if let outlet = outlet(for: bytes, to: peer, on: lane, includingApplications: includingApplications),
       outlet.add(Frame(kind: .message, peer: peer, body: bytes))
     {
       return outlet

@@ -91,7 +91,7 @@ struct BenchSQLiteCommand: ParsableCommand {
     let large = Benchmark(names: names) { [largeSize] in
       try SQLiteBenchmarks.large(in: $0 + "/large", mebibytes: largeSize, $1)
     }
-    let slow = ["scan-1g", "reader-add"] + names
+    let slow = ["scan-1g", "scan-1g-delayed", "reader-add"] + names
     try Benchmark.run(
       Benchmark.sqlite + [large], only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
   }
@@ -147,7 +147,7 @@ struct Benchmark: Sendable {
     Benchmark(names: ["bulk-1m"]) { try SQLiteBenchmarks.bulk(in: $0 + "/bulk", $1) },
     Benchmark(names: ["reader-lag"]) { try SQLiteBenchmarks.readerLag(in: $0 + "/lag", $1) },
     Benchmark(names: ["failover"]) { try SQLiteBenchmarks.failover(in: $0 + "/failover", $1) },
-    Benchmark(names: ["scan-1g", "reader-add"]) { try SQLiteBenchmarks.scan(in: $0 + "/scan", $1) },
+    Benchmark(names: ["scan-1g", "scan-1g-delayed", "reader-add"]) { try SQLiteBenchmarks.scan(in: $0 + "/scan", $1) },
   ]
 
   static let volume: [Benchmark] = [

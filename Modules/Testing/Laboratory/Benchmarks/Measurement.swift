@@ -19,6 +19,8 @@ struct Measurement: Codable {
   var note: String?
   /// pgbench's scale, 15 MB each: the same name stands for another figure at another one.
   var scale: Int?
+  /// What the whole machine used for each transaction, or for each megabyte of a load.
+  var usage: MachineUsage?
 
   static func json(_ m: Measurement) -> String {
     let encoder = JSONEncoder()
@@ -34,6 +36,7 @@ struct Measurement: Codable {
     var text = "\(name) \(number(value)) \(unit)"
     if let peer { text += "   peer \(number(peer)) \(unit)" }
     if let ratio { text += "   ratio \(number(ratio))" }
+    if let usage { text += "   \(usage.summary)" }
     if let scale { text += "   scale \(scale)" }
     if let target { text += "   target: \(target)" }
     if let note { text += "   (\(note))" }

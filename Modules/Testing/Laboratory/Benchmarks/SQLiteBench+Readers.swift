@@ -34,9 +34,30 @@ extension SQLiteBenchmarks {
     }
     let scan = Measurement(
       name: "scan-1g", value: Double(size) / best[0] / 1_048_576, unit: "MiB/s",
-      peer: Double(size) / best[1] / 1_048_576, ratio: best[1] / best[0], target: "ratio >= 0.5",
+      peer: Double(size) / best[1] / 1_048_576, ratio: best[1] / best[0], target: "ratio >= 0.8",
       note: note("%.2f s, local %.2f s, %.0f MiB", best[0], best[1], Double(size) / 1_048_576))
-    return [scan, try readerAdd(bench, size, row: rows / 2)]
+    return [scan, try delayedScan(bench, size), try readerAdd(bench, size, row: rows / 2)]
+  }
+  /// The same scan on a new reader whose requests take 2 ms to reach the nodes, and on one without that delay.
+  private static func delayedScan(_ bench: SQLiteBench, _ size: UInt64) throws -> Measurement {
+    var times: [[Double]] = [[], []]
+    for turn in 0..<10 {
+      let transport = DelayedTransport(bench.fleet.transport, delayMicroseconds: turn % 2 == 0 ? 2000 : 0)
+      defer { transport.stop() }
+      let own = bench.volume.access
+      let access = VolumeAccess(
+        volume: own.volume, topology: own.topology, transport: transport, metadataStore: own.metadataStore,
+        limits: own.limits)
+      let reader = try VolumeReaderHost(on: access, following: bench.volume.epoch)
+      defer { reader.close() }
+      let session = try SQLiteSession(SQLiteVFS(reader: reader), "/scan.db")
+      times[turn % 2].append(
+        try SQLiteBench.seconds { _ = try session.query("SELECT count(*), sum(length(v)) FROM t") })
+    }
+    let rates = times.map { Double(size) / 1_048_576 / $0.sorted()[$0.count / 2] }
+    return Measurement(
+      name: "scan-1g-delayed", value: rates[0], unit: "MiB/s", peer: rates[1], ratio: rates[0] / rates[1],
+      target: "ratio >= 0.8", note: "on a new reader, with 2 ms of delay, median of 5; peer: without the delay")
   }
   private static func readerAdd(_ bench: SQLiteBench, _ size: UInt64, row: Int) throws -> Measurement {
     var times: [Double] = []

@@ -14,6 +14,11 @@ struct BenchMySQLCommand: ParsableCommand {
 
       The names of the comparisons begin with write-only and read-write. The other benchmarks are failover-planned, \
       failover-crash, reader-lag and reader-add.
+
+      The benchmark deployed-write-only starts clusters with `borealis up` and its default settings, with storage in \
+      one process and in three node processes with TLS. It compares both with a plain server, with two \
+      semi-synchronous replicas and with five, and reports the CPU time, network bytes and disk bytes of the whole \
+      machine for each transaction.
       """)
 
   @Flag(help: "Print one JSON object per line.") var json = false
@@ -29,6 +34,7 @@ struct BenchMySQLCommand: ParsableCommand {
   @Option(help: "The number of failovers of each kind, and of new readers.") var runs = 5
   @Option(help: "The database size for reader-add, in GiB. It requires about nine times as much free disk space.")
   var gibibytes = 5
+  @Option(help: "The number of rounds of deployed-write-only, which reports medians.") var rounds = 3
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
@@ -36,7 +42,7 @@ struct BenchMySQLCommand: ParsableCommand {
     guard (1...86_400).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 86400") }
     guard (1...128).contains(clients) else { throw ValidationError("--clients must be from 1 to 128") }
     guard (1...1024).contains(gibibytes) else { throw ValidationError("--gibibytes must be from 1 to 1024") }
-    guard runs > 0 else { throw ValidationError("--runs must be at least 1") }
+    guard runs > 0, rounds > 0 else { throw ValidationError("--runs and --rounds must be at least 1") }
   }
   func run() throws {
     #if MySQL

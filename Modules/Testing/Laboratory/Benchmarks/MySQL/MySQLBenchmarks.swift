@@ -14,6 +14,7 @@
     let seconds: Int
     let clients: Int
     let runs: Int
+    let rounds: Int
     let gibibytes: Int
     let effort: Effort
     let interruption = Interruption()
@@ -23,7 +24,7 @@
       let effort = command.trial.effort
       installation = try MySQLInstallation.find(command.engine == "mysql" ? .mysql : .mariadb)
       sysbenchPath = try Self.find("sysbench")
-      (seconds, runs) = (effort(command.seconds), effort(command.runs))
+      (seconds, runs, rounds) = (effort(command.seconds), effort(command.runs), effort(command.rounds))
       (clients, gibibytes) = (command.clients, command.gibibytes)
       self.effort = effort
       wanted = command.only?.split(separator: ",").map(String.init)
@@ -40,6 +41,7 @@
     var all: [Benchmark] {
       let names = Self.workloads.flatMap { workload in baselines.map { "\(workload.name)-\($0.rawValue)" } }
       return [
+        Benchmark(names: ["deployed-write-only"]) { work, _ in try wait { try await deployed(in: work + "/deployed") } },
         benchmark(names) { try await compare($0, $1, in: $2) },
         benchmark(["failover-planned"], readers: 1) { cluster, _, _ in try await failover(cluster, isPlanned: true) },
         benchmark(["failover-crash"], readers: 2) { cluster, _, _ in try await failover(cluster, isPlanned: false) },
@@ -75,6 +77,20 @@
         let sysbench = Sysbench(benchmarks: self, address: address, user: options.superuser, password: password)
         return try await body(cluster, sysbench, directory)
       }
+    }
+    /// Runs statements with the installed client, and returns their rows with tabs between the columns.
+    @discardableResult
+    func sql(_ text: String, on address: EngineAddress, user: String = "root", password: String = "") async throws
+      -> [String]
+    {
+      let flavor = installation.flavor
+      guard let client = MySQLInstallation.client(.shell, for: flavor) else {
+        throw BenchError("the \(flavor.title) client is not installed; install the program \(flavor.name)")
+      }
+      let login = ["--no-defaults", "--protocol=TCP", "-h", address.host, "-P", "\(address.port)", "-u", user]
+      let program = Program(
+        path: client.path, arguments: login + ["-N", "-B", "-e", text], environment: ["MYSQL_PWD=\(password)"])
+      return try await interruption.output(of: program, seconds: 660)
     }
     /// Fills the tables of the cluster, and waits until the storage nodes have processed them.
     func prepare(_ cluster: Cluster, _ sysbench: Sysbench) async throws {
@@ -143,7 +159,7 @@
         for side in sides + sides.reversed() {
           let group = side.flatMap { groups[$0 == .local] }
           for replica in group?.replicas ?? [] {
-            try await peers.sql("SET GLOBAL sync_relay_log = \(side == .sameDurability ? "1" : "DEFAULT")", on: replica)
+            try await sql("SET GLOBAL sync_relay_log = \(side == .sameDurability ? "1" : "DEFAULT")", on: replica)
           }
           try await settle(cluster)
           let client = group.map { Sysbench(benchmarks: self, address: $0.source) } ?? sysbench

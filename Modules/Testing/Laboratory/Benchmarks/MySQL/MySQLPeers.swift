@@ -32,62 +32,52 @@
     /// Starts a server without replicas.
     func startPlain() async throws -> Group {
       let source = try await start("plain", ["--log-bin=binlog"])
-      try await sql("CREATE DATABASE main", on: source)
+      try await benchmarks.sql("CREATE DATABASE main", on: source)
       return Group(source: source)
     }
-    /// Starts a source with five replicas, three of which must acknowledge each commit.
-    func startSemiSynchronous() async throws -> Group {
+    /// Starts a source with replicas, enough of which acknowledge each commit that a majority of all servers has it.
+    func startSemiSynchronous(replicas count: Int = 5) async throws -> Group {
       let source = try await start(
-        "source",
+        "source-of-\(count)",
         [
           "--log-bin=binlog", "--plugin-load-add=semisync_source.so", "--rpl-semi-sync-source-enabled=ON",
-          "--rpl-semi-sync-source-wait-for-replica-count=3", "--rpl-semi-sync-source-timeout=\(UInt32.max)",
+          "--rpl-semi-sync-source-wait-for-replica-count=\((count + 1) / 2)",
+          "--rpl-semi-sync-source-timeout=\(UInt32.max)",
         ])
       var group = Group(source: source)
-      for number in 1...5 {
+      for number in 1...count {
         // A replica acknowledges from its relay log, so a binary log would only slow the baseline down.
         let replica = try await start(
-          "replica-\(number)",
+          "replica-\(number)-of-\(count)",
           ["--skip-log-bin", "--plugin-load-add=semisync_replica.so", "--rpl-semi-sync-replica-enabled=ON"])
-        try await sql(
+        try await benchmarks.sql(
           """
           CHANGE REPLICATION SOURCE TO SOURCE_HOST = '\(source.host)', SOURCE_PORT = \(source.port), \
           SOURCE_USER = 'root', SOURCE_AUTO_POSITION = 1, GET_SOURCE_PUBLIC_KEY = 1; START REPLICA
           """, on: replica)
         group.replicas.append(replica)
       }
-      try await benchmarks.interruption.until("five replicas are connected") { try await isSemiSynchronous(source) }
-      try await sql("CREATE DATABASE main", on: source)
+      try await benchmarks.interruption.until("all replicas are connected") { try await isSemiSynchronous(group) }
+      try await benchmarks.sql("CREATE DATABASE main", on: source)
       return group
     }
     /// Waits until the replicas have applied everything, and checks that replication has stayed semi-synchronous.
     func catchUp(_ group: Group) async throws {
       guard !group.replicas.isEmpty else { return }
-      let position = try await sql("SELECT @@GLOBAL.gtid_executed", on: group.source).joined()
+      let position = try await benchmarks.sql("SELECT @@GLOBAL.gtid_executed", on: group.source).joined()
       for replica in group.replicas {
-        guard try await sql("SELECT WAIT_FOR_EXECUTED_GTID_SET('\(position)', 600)", on: replica) == ["0"] else {
+        guard try await benchmarks.sql("SELECT WAIT_FOR_EXECUTED_GTID_SET('\(position)', 600)", on: replica) == ["0"] else {
           throw BenchError("the replica at \(replica) did not catch up within ten minutes")
         }
       }
-      guard try await isSemiSynchronous(group.source) else {
+      guard try await isSemiSynchronous(group) else {
         throw BenchError("a replica disconnected, or replication became asynchronous during the benchmark")
       }
     }
-    /// Runs statements with the installed client, and returns their rows with tabs between the columns.
-    @discardableResult
-    func sql(_ text: String, on address: EngineAddress) async throws -> [String] {
-      let flavor = benchmarks.installation.flavor
-      guard let client = MySQLInstallation.client(.shell, for: flavor) else {
-        throw BenchError("the \(flavor.title) client is not installed; install the program \(flavor.name)")
-      }
-      let login = ["--no-defaults", "--protocol=TCP", "-h", address.host, "-P", "\(address.port)", "-u", "root"]
-      return try await benchmarks.interruption.output(
-        of: Program(path: client.path, arguments: login + ["-N", "-B", "-e", text]), seconds: 660)
-    }
 
-    private func isSemiSynchronous(_ source: EngineAddress) async throws -> Bool {
-      let status = try await sql("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_%'", on: source)
-      return ["status\tON", "clients\t5", "no_times\t0", "no_tx\t0"].allSatisfy {
+    private func isSemiSynchronous(_ group: Group) async throws -> Bool {
+      let status = try await benchmarks.sql("SHOW GLOBAL STATUS LIKE 'Rpl_semi_sync_source_%'", on: group.source)
+      return ["status\tON", "clients\t\(group.replicas.count)", "no_times\t0", "no_tx\t0"].allSatisfy {
         status.contains("Rpl_semi_sync_source_" + $0)
       }
     }

@@ -44,21 +44,4 @@
       return try await benchmarks.interruption.output(of: program, seconds: seconds)
     }
   }
-
-  extension Interruption {
-    /// Runs a program and returns its output; an interruption, a cancellation or a timeout kills the program.
-    func output(of program: Program, seconds: Int) async throws -> [String] {
-      let lines = Guarded<[String]>([])
-      let child = try ChildProcess(
-        program, failing: SystemError.self, onLine: { line in lines.withLock { $0.append(line) } })
-      defer { child.signal(SIGKILL) }
-      try await until("\(program.name) ends", seconds: seconds, everyMilliseconds: 50) { child.ending != nil }
-      let ending = await onThread { child.waitForEnd(milliseconds: 1000) }
-      let written = lines.withLock { $0 }
-      guard ending == .exited(0) else {
-        throw BenchError((["\(program.name) failed"] + written.suffix(8)).joined(separator: "\n  "))
-      }
-      return written
-    }
-  }
 #endif

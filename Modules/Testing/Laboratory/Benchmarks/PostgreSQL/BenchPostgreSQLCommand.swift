@@ -11,6 +11,11 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       copy, and a primary with five synchronous standbys (ANY 3, which gives the same durability as the cluster). \
       All three use the same disk, memory, connections and scale factor. Ctrl-C stops all servers and removes their \
       files.
+
+      The benchmarks named deployed- start clusters with `borealis up` and its default settings, with storage in one \
+      process and in three node processes with TLS. They compare both with a plain server, with two standbys (ANY 1) \
+      and with five (ANY 3), and report the CPU time, network bytes and disk bytes of the whole machine for each \
+      transaction or megabyte.
       """)
 
   @Flag(help: "Print one JSON object per line.") var json = false
@@ -35,11 +40,12 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       """)
   var loadScale = 60
   @Option(help: "The number of failovers in failover-pg and failover-planned-pg.") var runs = 5
+  @Option(help: "The number of rounds of the deployed- benchmarks, which report medians.") var rounds = 3
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
-    guard seconds > 0, scale > 0, loadScale > 0, runs > 0 else {
-      throw ValidationError("--seconds, --scale, --load-scale and --runs must be at least 1")
+    guard seconds > 0, scale > 0, loadScale > 0, runs > 0, rounds > 0 else {
+      throw ValidationError("--seconds, --scale, --load-scale, --runs and --rounds must be at least 1")
     }
   }
   func run() throws {
@@ -54,7 +60,11 @@ struct BenchPostgreSQLCommand: ParsableCommand {
     let loads = Benchmark(names: PostgreSQLBenchmarks.loadNames) { [loadScale] directory, _ in
       try PostgreSQLBenchmarks.loads(options, scale: effort(loadScale), in: directory + "/loads")
     }
-    try Benchmark.run(Benchmark.postgresql(options) + [loads], only: only, leavingOut: [], in: path, json: json, effort)
+    let deployed = Benchmark(names: PostgreSQLBenchmarks.deployedNames) { [rounds] directory, _ in
+      try wait { try await PostgreSQLBenchmarks.deployed(options, rounds: effort(rounds), in: directory + "/deployed") }
+    }
+    let all = [deployed.stating(scale: options.scale)] + Benchmark.postgresql(options) + [loads]
+    try Benchmark.run(all, only: only, leavingOut: [], in: path, json: json, effort)
   }
 }
 

@@ -74,7 +74,7 @@ struct PGBench: Sendable {
 
   private static let minutes: UInt64 = 60_000
   private var target: String {
-    "host=\(address.host) port=\(address.port) user=postgres dbname=postgres sslmode=disable"
+    "host=\(address.host) port=\(address.port) user=postgres dbname=postgres sslmode=allow"
   }
   private func run(_ program: String, _ arguments: [String], _ milliseconds: UInt64) async throws -> [String] {
     try interruption.check()

@@ -72,7 +72,7 @@ struct BenchCluster: Sendable {
     return String(line)
   }
   /// Removes the files, once nothing is mounted there.
-  private static func remove(_ directory: String) async throws {
+  static func remove(_ directory: String) async throws {
     for _ in 0..<1000 {
       let mounts = (try? String(contentsOfFile: "/proc/self/mounts", encoding: .utf8)) ?? ""
       guard mounts.contains(directory) else { return await removeFiles(directory) }
@@ -118,9 +118,9 @@ final class LocalServers: Sendable {
     }
     return try await start("primary", data: "data")
   }
-  /// Gives the primary five standbys, three of which have every commit before it is acknowledged.
-  func addStandbys() async throws -> PGBench {
-    let names = (1...5).map { "s\($0)" }
+  /// Gives the primary standbys, enough of which confirm each commit that a majority of all servers has it.
+  func addStandbys(_ count: Int = 5) async throws -> PGBench {
+    let names = (1...count).map { "s\($0)" }
     // Not the default: without it, or slots, a standby that is behind for a moment could not go on.
     let keep = ["wal_keep_size": "1GB"]
     await stopAll(inGoodOrder: true)
@@ -133,22 +133,22 @@ final class LocalServers: Sendable {
       try await blocking { try primary.copy(to: path) }
     }
     await stopAll(inGoodOrder: true)
+    let quorum = "ANY \((count + 1) / 2) (\(names.joined(separator: ",")))"
     let clients = try await start(
-      "primary", data: "data",
-      parameters: keep.merging(["synchronous_standby_names": "ANY 3 (\(names.joined(separator: ",")))"]) { $1 })
+      "primary", data: "data", parameters: keep.merging(["synchronous_standby_names": quorum]) { $1 })
     for name in names { _ = try await start(name, data: name, role: .standby(of: clients.address, authority: nil)) }
     let deadline = ContinuousClock.now + .seconds(60)
-    while try await !Self.allStream(clients) {
+    while try await !Self.allStream(clients, count) {
       guard ContinuousClock.now < deadline else { throw BenchError("the standbys did not start streaming") }
       try await Task.sleep(for: .milliseconds(100))
     }
     return clients
   }
 
-  /// Whether all five standbys are there: what was measured without some of them is worth nothing.
-  static func allStream(_ clients: PGBench) async throws -> Bool {
+  /// Whether all standbys are there: what was measured without some of them is worth nothing.
+  static func allStream(_ clients: PGBench, _ count: Int = 5) async throws -> Bool {
     try await clients.sql(
-      "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'") == ["5"]
+      "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND sync_state = 'quorum'") == ["\(count)"]
   }
 
   private func start(

@@ -47,7 +47,7 @@ extension PostgreSQLBenchmarks {
     }
   }
 
-  private static func seconds(_ body: () async throws -> Void) async rethrows -> Double {
+  static func seconds(_ body: () async throws -> Void) async rethrows -> Double {
     let start = ContinuousClock.now
     try await body()
     return (ContinuousClock.now - start).seconds

@@ -1,0 +1,82 @@
+import Borealis
+import BorealisSystem
+import Foundation
+
+/// A cluster that `borealis up` runs with its default settings, which include the backup.
+struct DeployedCluster: Sendable {
+  /// Where the six copies are.
+  enum Storage: String, CaseIterable, Sendable {
+    /// In three `borealis node` processes, which are reached with mutual TLS.
+    case nodes
+    /// In the process of the cluster.
+    case process
+  }
+
+  /// The writer endpoint.
+  let address: EngineAddress
+  /// The password of the superuser.
+  let password: String
+
+  /// Runs `body` with one cluster for each of `storages`, and then stops them and removes their files.
+  static func with<T: Sendable>(
+    _ storages: [Storage], engine: String, in directory: String, _ interruption: Interruption,
+    _ body: ([Storage: DeployedCluster]) async throws -> T
+  ) async throws -> T {
+    let processes = Guarded<[FleetProcess]>([])
+    let result: Result<T, any Error>
+    do {
+      var clusters: [Storage: DeployedCluster] = [:]
+      for storage in storages {
+        tell("borealis up, with storage in \(storage == .nodes ? "three node processes" : "its own process")")
+        clusters[storage] = try await start(storage, engine, in: directory, processes, interruption)
+      }
+      result = .success(try await body(clusters))
+    } catch { result = .failure(error) }
+    await onThread {
+      // A cluster stops before its storage nodes, and unmounts its volume.
+      for process in processes.withLock({ $0 }).reversed() {
+        process.terminate()
+        process.kill(after: 120_000)
+      }
+    }
+    try await BenchCluster.remove(directory)
+    return try result.get()
+  }
+
+  private static func start(
+    _ storage: Storage, _ engine: String, in directory: String, _ processes: Guarded<[FleetProcess]>,
+    _ interruption: Interruption
+  ) async throws -> DeployedCluster {
+    func launch(_ arguments: [String]) throws -> FleetProcess {
+      let process = try FleetProcess(arguments)
+      processes.withLock { $0.append(process) }
+      return process
+    }
+    try Files.makeDirectory(directory, mode: 0o711)
+    guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no free port is available") }
+    let home = directory + "/" + storage.rawValue
+    var arguments = ["up", home, "--name", BenchCluster.name, "--engine", engine, "--readers", "0"]
+    arguments += ["--class", "local.medium", "--port", "\(port)"]
+    if storage == .nodes {
+      let bundle = directory + "/bundle.pem"
+      try ClusterAuthority(at: directory + "/authority.pem").makeBundle(for: .node, named: "bench", at: bundle)
+      let nodes = try ["a", "b", "c"].map {
+        try launch(["node", "\(directory)/node-\($0)", "--listen", "127.0.0.1:0", "--zone", $0, "--bundle", bundle])
+      }
+      let addresses = try await onThread { Result { try nodes.map { try $0.address(interruption) } } }.get()
+      arguments += ["--nodes", addresses.joined(separator: ","), "--bundle", bundle]
+    }
+    let cluster = try launch(arguments)
+    let borealis = SystemInfo.sibling(named: "borealis")
+    let environment = ProcessInfo.processInfo.environment["LD_LIBRARY_PATH"].map { ["LD_LIBRARY_PATH=\($0)"] } ?? []
+    let status = Program(path: borealis, arguments: ["status", home], environment: environment)
+    try await interruption.until("the cluster in \(home) runs", seconds: 600, everyMilliseconds: 250) {
+      try cluster.check()
+      return (try? await interruption.output(of: status, seconds: 60)) != nil
+    }
+    let secret = Program(path: borealis, arguments: ["secrets", "password", home], environment: environment)
+    return DeployedCluster(
+      address: EngineAddress(host: "127.0.0.1", port: port),
+      password: try await interruption.output(of: secret, seconds: 60).joined())
+  }
+}

@@ -1,0 +1,28 @@
+import Foundation
+import Testing
+
+@testable import BorealisLaboratory
+
+/// How the benchmarks named `deployed-` compute their figures.
+@Suite struct DeployedFigureTests {
+  @Test func theKernelsCountersAreParsed() {
+    let usage = MachineUsage(
+      processors: "cpu  100 1 20 9000 500 3 6 77 0 0\ncpu0 50 0 10 4500 250 1 3 38 0 0\n",
+      interfaces: "Inter-| Receive\n  wlo1: 5 1 0\n    lo:123456 10 0 0\n", disk: "  7 0 56 1 9 2 2048 5 0 4 6\n")
+    #expect(usage.cpuMicroseconds == 130e6 / Double(sysconf(Int32(_SC_CLK_TCK))))
+    #expect(usage.networkBytes == 123_456 && usage.diskBytes == 1_048_576)
+    #expect(MachineUsage(processors: "", interfaces: "", disk: "").diskBytes == nil)
+  }
+
+  @Test func aRatioIsTheMedianOfTheRatiosWithinEachRound() {
+    func turns(_ rates: [Double]) -> [DeployedComparison.Turn] {
+      rates.map { DeployedComparison.Turn(rate: $0, usage: MachineUsage(cpuMicroseconds: 1000 / $0)) }
+    }
+    let lines = DeployedComparison.measurements(
+      "work", unit: "tps", [("nodes", false, turns([10, 20, 40])), ("plain", true, turns([5, 40, 20]))],
+      targets: ["nodes-to-plain": "ratio >= 1"])
+    #expect(lines.map(\.name) == ["work-nodes", "work-plain", "work-nodes-to-plain"])
+    #expect(lines.map(\.value) == [20, 20, 20] && lines[0].usage?.cpuMicroseconds == 50)
+    #expect(lines[2].ratio == 2 && lines[2].target == "ratio >= 1")
+  }
+}

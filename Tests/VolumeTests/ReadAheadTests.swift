@@ -1,0 +1,25 @@
+import BorealisCore
+import Testing
+
+@testable import BorealisVolume
+
+@Suite struct ReadAheadTests {
+  /// Reads pages in order, and returns how far beyond the last one storage was asked at most.
+  private func lead(pages: UInt64, latency: UInt64, capacity: Int = 8192) -> UInt64 {
+    var (ahead, most) = (ReadAhead(window: 128, capacity: capacity), UInt64(0))
+    ahead.fit(latency: latency)
+    for index in 0..<pages {
+      ahead.note(PageID(object: ObjectID(1), index: index))
+      while let run = ahead.next() { most = max(most, run.upperBound.index - index - 1) }
+    }
+    return most
+  }
+
+  @Test func theWindowOfALongScanGrowsWithTheLatency() {
+    #expect([20_000, 700_000, 2_000_000, 80_000_000].map { lead(pages: 5000, latency: $0) } == [128, 256, 512, 512])
+  }
+  @Test func aShortScanAndASmallCacheKeepItSmall() {
+    #expect(lead(pages: 100, latency: 2_000_000) == 128)
+    #expect(lead(pages: 5000, latency: 2_000_000, capacity: 1600) == 200)
+  }
+}
