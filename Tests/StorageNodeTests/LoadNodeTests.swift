@@ -96,6 +96,49 @@ struct LoadNodeTests {
     try expectPages(c, log)
   }
 
+  @Test("compressed pages stay in place, and the node reserves the space that they need when they change")
+  func compressed() throws {
+    let c = try TestCluster(1) { $0.chunkSize = 8 << 10 }
+    c.create()
+    var (log, images) = (TestLog(), CompressedImage(pageSize: 512))
+    for page in Self.pages {
+      let isCompressed = Self.image(page).withUnsafeBytes { images.compress($0) }
+      log.append(page, .delta, Array(images.payload), isCompressed: isCompressed)
+    }
+    give(c, log)
+    c.pass(milliseconds: 15_000)
+    let copied = c.nodes[0].machine.statistics.pagesCoalesced - c.nodes[0].machine.statistics.pagesKept
+    #expect(copied == 0 && kept(c) >= 4)
+    #expect(c.nodes[0].machine.reservedBytes >= 300 * 400)
+    var chance = DeterministicGenerator(seed: 1)
+    try c.nodes[0].restart(now: c.now, using: &chance)
+    #expect(c.nodes[0].machine.reservedBytes >= 300 * 400)
+    try expectPages(c, log)
+
+    let before = log.last
+    for page in Self.pages { log.write(page, at: 3, [0]) }
+    discard([], c, &log)
+    give(c, log, after: before)
+    c.pass(milliseconds: 15_000)
+    #expect(kept(c) == 0 && c.nodes[0].machine.reservedBytes == 0)
+    try expectPages(c, log)
+  }
+
+  @Test("a load that is removed before it is coalesced is not written to the page file")
+  func removedEarly() throws {
+    let c = try TestCluster(1) { $0.chunkSize = 8 << 10 }
+    c.create()
+    var log = TestLog()
+    for page in Self.pages { log.append(page, .image, Self.image(page)) }
+    for page in Self.pages { log.append(page, .discard, []) }
+    for _ in 0..<120 { log.write(999, at: 0, [7]) }
+    give(c, log)
+    c.pass(milliseconds: 3000)
+    let counters = c.nodes[0].machine.statistics
+    #expect(counters.pagesCoalesced - counters.pagesKept <= 40 && kept(c) == 0)
+    try expectPages(c, log)
+  }
+
   // MARK: The files as this format was written first; they are never edited
 
   private static let fixture = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "Fixtures/kept-1")

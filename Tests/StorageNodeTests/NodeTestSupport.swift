@@ -260,12 +260,13 @@ struct TestLog {
   }
 
   @discardableResult
-  mutating func append(_ page: UInt64, _ kind: RecordKind, _ payload: [UInt8]) -> LSN {
+  mutating func append(_ page: UInt64, _ kind: RecordKind, _ payload: [UInt8], isCompressed: Bool = false) -> LSN {
     let lsn = next
-    let header = RecordHeader(
+    var header = RecordHeader(
       lsn: lsn, previousInVolume: last, previousInGroup: last, previousOfPage: .zero,
       page: PageID(object: ObjectID(1), index: page), group: group, epoch: VolumeEpoch(epoch), kind: kind,
       isConsistencyPoint: true, timestamp: 1, payloadSize: payload.count)
+    header.isCompressed = isCompressed
     var bytes: [UInt8] = []
     payload.withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
     places[page, default: []].append(entries.count)

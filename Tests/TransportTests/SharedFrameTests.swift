@@ -22,12 +22,16 @@ import Testing
       let proxy = try LinkProxy(to: try #require(far.address))
       let near = try network.host(dialling: proxy.address)
       near.raiseFormatLevel(to: level)
-      try blockUntil("both lanes are connected") { near.trouble(with: proxy.address) == nil && near.peers().count == boxes.count }
+      try blockUntil("both lanes are connected") {
+        near.trouble(with: proxy.address) == nil && near.peers().count == boxes.count
+      }
       let (shared, own) = ([UInt8](repeating: 7, count: 10_000), [UInt8](repeating: 8, count: 3))
       let messages = boxes.indices.map { Outgoing(to: Self.peer($0), bytes: shared) }
       near.send(messages + [Outgoing(to: Self.peer(1), bytes: own)])
       try blockUntil("all messages arrive") { boxes[1].messages.withLock { $0.count } == 2 }
-      for (i, box) in boxes.enumerated() { #expect(box.messages.withLock { $0 } == (i == 1 ? [shared, own] : [shared])) }
+      for (i, box) in boxes.enumerated() {
+        #expect(box.messages.withLock { $0 } == (i == 1 ? [shared, own] : [shared]))
+      }
       // Level 2 needs a second frame only because there are more peers than one frame may have.
       let copies = level == 1 ? boxes.count : 2
       #expect((copies * 10_000..<copies * 10_000 + 30_000).contains(proxy.overheard.count))

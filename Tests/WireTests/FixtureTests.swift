@@ -31,10 +31,24 @@ import Testing
         name: "v1-message-35-pullBaseline.hex", bytes: Self.withLists[0].encoded(Samples.header, with: Self.list)),
       Fixture(name: "v1-message-36-baseline.hex", bytes: Self.withLists[1].encoded(Samples.header, with: Self.list)),
       Fixture(name: "v2-message-07-prepare.hex", bytes: Message.prepare.encoded(Samples.headerWithOpening)),
+      Fixture(name: "v2-record-compressed.hex", bytes: Self.compressedRecord),
       Fixture(name: "v1-configuration-steady.hex", bytes: Samples.steady.encoded()),
       Fixture(name: "v1-configuration-transition.hex", bytes: Samples.transition.encoded()),
     ]
 
+  /// A record whose block was made by the reference implementation of LZ4.
+  private static var compressedRecord: [UInt8] {
+    let payload: [UInt8] = [
+      255, 255, 255, 255, 240, 5, 114, 111, 119, 32, 48, 32, 111, 102, 32, 116, 104, 101, 32, 116, 97, 98, 108, 101, 59,
+      32, 20, 0, 31, 49, 20, 0, 0, 31, 50, 20, 0, 0, 31, 51, 20, 0, 0, 15, 80, 0, 137, 31, 7, 1, 0, 255, 20, 80, 7, 7,
+      7, 7, 7,
+    ]
+    guard var header = Samples.record(.image).withUnsafeBytes({ try? RecordHeader.decode($0) }) else { return [] }
+    (header.kind, header.isCompressed, header.payloadSize) = (.delta, true, payload.count)
+    var bytes: [UInt8] = []
+    payload.withUnsafeBytes { header.encode(payload: $0, into: &bytes) }
+    return bytes
+  }
   private static let withLists = [
     Message.pullBaseline(cursor: nil, baseline: LSN(800), limit: 65536), Samples.laterPart,
   ]
@@ -106,6 +120,19 @@ import Testing
   @Test func envelopesWithAnOpeningDecode() throws {
     let (header, message) = try Message.decode(try load("v2-message-07-prepare.hex"))
     #expect(header == Samples.headerWithOpening && message == .prepare)
+  }
+
+  @Test func aCompressedImageReplacesTheWholePage() throws {
+    let bytes = try load("v2-record-compressed.hex")
+    var page = [UInt8](repeating: 0xEE, count: 1024)
+    try bytes.withUnsafeBytes { raw in
+      let header = try RecordHeader.decode(raw)
+      #expect(header.isCompressed && header.page == Samples.page)
+      let payload = UnsafeRawBufferPointer(rebasing: raw[RecordHeader.encodedSize...])
+      try page.withUnsafeMutableBytes { try RecordPayload.apply(kind: header.kind, payload: payload, to: $0) }
+    }
+    let rows = (0..<12).flatMap { "row \($0 % 4) of the table; ".utf8 } + [UInt8](repeating: 7, count: 300)
+    #expect(page == rows + [UInt8](repeating: 0, count: 1024 - rows.count))
   }
 
   @Test func recordsDecode() throws {

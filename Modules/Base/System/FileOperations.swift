@@ -17,6 +17,11 @@ package enum FileOperations<Failure: SystemFailure> {
 
   /// Whether there is anything at the path.
   package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+  /// The device that holds a path, or nil if the path cannot be examined.
+  package static func device(of path: String) -> UInt64? {
+    var status = stat()
+    return stat(path, &status) == 0 ? UInt64(truncatingIfNeeded: status.st_dev) : nil
+  }
   /// Whether there is a program at the path that this user may run.
   package static func isExecutable(_ path: String) -> Bool { access(path, X_OK) == 0 }
 

@@ -31,7 +31,7 @@ package enum Format: CaseIterable, Sendable {
     case (.recordHeader, 1), (.rpcMessage, 1), (.regionMessage, 1): 1
     case (.journalHeader, 1), (.flushBlock, 1), (.indexBlock, 1), (.pageSlot, 1): 1
     case (.superblock, 1), (.inodeRecord, 1), (.layerFoot, 1), (.mirrorMark, 1), (.regionState, 1): 1
-    case (.layerFoot, 2): 2
+    case (.layerFoot, 2), (.recordHeader, 2): 2
     default: nil
     }
   }

@@ -42,6 +42,8 @@ public struct RecordHeader: Hashable, Sendable {
   public var timestamp: UInt64
   /// Bytes of payload after the header.
   public var payloadSize: Int
+  /// Whether the payload is a `CompressedImage`; the kind is `delta` then.
+  package var isCompressed = false
 
   /// Makes a header.
   public init(
@@ -68,9 +70,11 @@ public struct RecordHeader: Hashable, Sendable {
 
 extension RecordHeader {
   // Layout: 0 crc32c(4..<length) | 4 length | 8 lsn | 16 prevVolume | 24 prevGroup | 32 prevPage | 40 object
-  // | 48 page index | 56 epoch | 60 group | 64 kind | 65 flags (bit 0: consistency point) | 66 version (1)
+  // | 48 page index | 56 epoch | 60 group | 64 kind | 65 flags (bit 0: consistency point) | 66 version (1 or 2)
   // | 67 zero | 68 zero u32 | 72 timestamp | 80 payload.
   static let version: UInt8 = 1
+  /// The version of records with a compressed image.
+  package static let versionCompressed: UInt8 = 2
 
   /// Appends header and payload to `buffer`; `payload.count` must equal `payloadSize`.
   public func encode(payload: UnsafeRawBufferPointer, into buffer: inout [UInt8]) {
@@ -95,7 +99,7 @@ extension RecordHeader {
       raw.storeBytes(of: group.value.littleEndian, toByteOffset: 60, as: UInt32.self)
       raw.storeBytes(of: kind.rawValue, toByteOffset: 64, as: UInt8.self)
       raw.storeBytes(of: isConsistencyPoint ? 1 : 0, toByteOffset: 65, as: UInt8.self)
-      raw.storeBytes(of: RecordHeader.version, toByteOffset: 66, as: UInt8.self)
+      raw.storeBytes(of: isCompressed ? Self.versionCompressed : Self.version, toByteOffset: 66, as: UInt8.self)
       raw.storeBytes(of: 0, toByteOffset: 67, as: UInt8.self)
       raw.storeBytes(of: 0, toByteOffset: 68, as: UInt32.self)
       raw.storeBytes(of: timestamp.littleEndian, toByteOffset: 72, as: UInt64.self)
@@ -139,8 +143,11 @@ extension RecordHeader {
       let body = UnsafeRawBufferPointer(rebasing: bytes[(offset + 4)..<(offset + length)])
       guard CRC32C.checksum(body) == u32(0) else { throw DecodeError(.checksumMismatch, "record", offset: offset) }
     }
-    guard bytes[offset + 66] == version else { throw DecodeError(.unsupportedVersion, "record", offset: offset + 66) }
-    guard let kind = RecordKind(rawValue: bytes[offset + 64]) else {
+    let isCompressed = bytes[offset + 66] == versionCompressed
+    guard isCompressed || bytes[offset + 66] == version else {
+      throw DecodeError(.unsupportedVersion, "record", offset: offset + 66)
+    }
+    guard let kind = RecordKind(rawValue: bytes[offset + 64]), !isCompressed || kind == .delta else {
       throw DecodeError(.invalidField, "record.kind", offset: offset + 64)
     }
     let flags = bytes[offset + 65]
@@ -152,10 +159,12 @@ extension RecordHeader {
     guard volume < lsn, group <= volume, page <= group, lsn != .max else {
       throw DecodeError(.invalidField, "record.backLinks", offset: offset + 8)
     }
-    return RecordHeader(
+    var header = RecordHeader(
       lsn: lsn, previousInVolume: volume, previousInGroup: group, previousOfPage: page,
       page: PageID(object: ObjectID(u64(40)), index: u64(48)), group: ProtectionGroupID(u32(60)),
       epoch: VolumeEpoch(u32(56)), kind: kind, isConsistencyPoint: flags & 1 != 0, timestamp: u64(72),
       payloadSize: length - encodedSize)
+    header.isCompressed = isCompressed
+    return header
   }
 }

@@ -3,7 +3,8 @@ public import BorealisCore
 /// Applying a record's payload to a page image.
 ///
 /// A delta is a sequence of ranges, each `u32 offset | u32 length | bytes`, ascending, not overlapping, not empty.
-/// An image is the page's bytes with trailing zeros left out. A discard has no payload.
+/// An image is the page's bytes with trailing zeros left out. A discard has no payload. From format level 2 on, a
+/// delta may instead hold a compressed image, which replaces the whole page.
 public enum RecordPayload {
   /// Bytes that a range of a delta costs besides its contents.
   public static let rangeOverhead = 8
@@ -19,6 +20,10 @@ public enum RecordPayload {
   public static func validate(
     kind: RecordKind, payload: UnsafeRawBufferPointer, pageSize: Int
   ) throws(DecodeError) {
+    if let block = CompressedImage.block(kind: kind, payload: payload) {
+      guard LZ4.size(of: block, limit: pageSize) != nil else { throw DecodeError(.invalidField, "record.compressed") }
+      return
+    }
     switch kind {
     case .discard:
       guard payload.isEmpty else { throw DecodeError(.trailingBytes, "record.discard") }
@@ -46,6 +51,10 @@ public enum RecordPayload {
     kind: RecordKind, payload: UnsafeRawBufferPointer, to page: UnsafeMutableRawBufferPointer
   ) throws(DecodeError) {
     try validate(kind: kind, payload: payload, pageSize: page.count)
+    if let block = CompressedImage.block(kind: kind, payload: payload), let size = LZ4.decompress(block, into: page) {
+      UnsafeMutableRawBufferPointer(rebasing: page[size...]).initializeMemory(as: UInt8.self, repeating: 0)
+      return
+    }
     switch kind {
     case .discard:
       page.initializeMemory(as: UInt8.self, repeating: 0)

@@ -74,7 +74,7 @@ package final class GrowthLimit: Sendable {
       onChange(
         wasShort
           ? nil
-          : "free space for table growth: \(capacity.free) is free, accepted rows still need "
+          : "free space for table growth: \(capacity.free) is free, accepted rows may still need "
             + "\(ByteCount(owed)), and \(ByteCount(kept)) is reserved for the WAL")
       return finding.isShort
     }

@@ -6,6 +6,7 @@ import BorealisFileStorageBackend
 import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageFleet
+import BorealisSystem
 import BorealisStorageNode
 import BorealisSystem
 
@@ -33,6 +34,7 @@ extension StorageFleet {
       return backend
     }
     fleet.diskSize.withLock { $0 = { DirectoryBackupSink.bytesOfDisk(at: path($0)) } }
+    fleet.diskIdentity.withLock { $0 = { Files.device(of: path($0)) } }
     return fleet
   }
 

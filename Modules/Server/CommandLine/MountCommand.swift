@@ -73,8 +73,12 @@ struct MountCommand: AsyncParsableCommand {
     options.threads = threads
     options.threadsMax = max(options.threadsMax, threads)
     let disk = directory
-    let copies = mounted.copies
-    options.leaveRoom { MountCapacity(ofDiskWith: disk, copies: copies) }
+    let (copies, reserved) = (mounted.copies, mounted.files.reservedBytes)
+    options.leaveRoom {
+      var room = MountCapacity(ofDiskWith: disk, copies: copies)
+      room.free = ByteCount(room.free.value - min(room.free.value, reserved()))
+      return room
+    }
     // Whoever mounts blocks for a moment; nothing else runs in this process yet.
     let mount = try FUSEMounter().mount(mounted.files, at: point, options: options)
     var mounts = [mount]

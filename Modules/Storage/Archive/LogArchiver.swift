@@ -107,8 +107,9 @@ package struct LogArchiver: Sendable {
     guard record.page.object != .catalog else { return }
     if plantedBug == .archiveLosesRecord, record.kind == .discard { return }
     let start = cut.payloads.count
-    cut.payloads.append(contentsOf: payload)
-    cut.records.append(
-      .init(page: record.page, lsn: record.lsn, kind: record.kind, payload: start..<cut.payloads.count))
+    CompressedImage.expanding(kind: record.kind, payload: payload) { kind, payload in
+      cut.payloads.append(contentsOf: payload)
+      cut.records.append(.init(page: record.page, lsn: record.lsn, kind: kind, payload: start..<cut.payloads.count))
+    }
   }
 }

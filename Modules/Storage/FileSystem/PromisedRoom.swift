@@ -36,17 +36,23 @@ package final class PromisedRoom: Sendable {
     var periodEnd = Instant.zero
   }
   private let pageSize: UInt64
+  private let reserved: @Sendable () -> UInt64
   private let state = Mutex(State())
 
   /// Makes an empty account for a volume with pages of that size.
-  package init(pageSize: Int) { self.pageSize = UInt64(pageSize) }
+  ///
+  /// - Parameter reserved: Returns the space that the volume's compressed pages need when they are changed.
+  package init(pageSize: Int, reserved: @escaping @Sendable () -> UInt64 = { 0 }) {
+    (self.pageSize, self.reserved) = (UInt64(pageSize), reserved)
+  }
 
   /// The bytes by which files have grown so far; the number never falls.
   package var granted: UInt64 { state.withLock { $0.granted } }
 
   /// What one copy of the volume will still take, even if no file grows any more.
   package func bytes(now: Instant) -> ByteCount {
-    state.withLock { state in
+    let reserved = reserved()
+    return state.withLock { state in
       if now >= state.periodEnd {
         state.periodEnd = now.advanced(byMilliseconds: Self.foldingSeconds * 1000)
         state.zeros = Zeros(recent: 0, older: state.zeros.recent)
@@ -55,7 +61,7 @@ package final class PromisedRoom: Sendable {
           return aged.isSettled ? nil : aged
         }
       }
-      return ByteCount(UInt64(state.unwritten) * pageSize + state.zeros.recent + state.zeros.older)
+      return ByteCount(UInt64(state.unwritten) * pageSize + state.zeros.recent + state.zeros.older + reserved)
     }
   }
 

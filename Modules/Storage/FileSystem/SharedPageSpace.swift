@@ -13,6 +13,14 @@ extension Volume: SharedPageSpace {
   package var freeBytes: UInt64? { access.freeBytes() }
 }
 
+extension VolumeFileSystem {
+  /// Returns the space that the compressed pages of one copy may still need on this machine's disks.
+  package var reservedBytes: @Sendable () -> UInt64 {
+    guard let volume = target as? Volume else { return { 0 } }
+    return volume.access.reservedBytes
+  }
+}
+
 /// The time for which pages that a commit has replaced are left alone, for those who still read the state before it.
 ///
 /// A large commit makes every open read point expire. Its user goes on for as long as the pages that it reads stay as

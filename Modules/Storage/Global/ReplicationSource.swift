@@ -127,7 +127,9 @@ struct ReplicationSource {
     log.read { record, payload in
       if record.page.object.isShared {
         if record.lsn != expected { PageChanges.append(.next(record.lsn), to: &changes) }
-        PageChanges.append(.change(record.page, record.kind, payload: payload), to: &changes)
+        CompressedImage.expanding(kind: record.kind, payload: payload) {
+          PageChanges.append(.change(record.page, $0, payload: $1), to: &changes)
+        }
         expected = record.isConsistencyPoint ? nil : record.lsn.advanced(by: 1)
         lastDiscard = record.kind == .discard ? record.page : nil
       } else if record.page == Inheritance.headerPage {

@@ -30,11 +30,20 @@ package struct NodeReport: Sendable {
 }
 
 extension StorageFleet {
+  /// The free space of a node's disk, less what the compressed pages of all nodes on that disk may still need.
+  package func availableBytes(on place: NodePlacement) -> UInt64? {
+    guard let free = host(place.node)?.freeBytes else { return nil }
+    let disk = diskIdentity.withLock { $0 }
+    let own = disk(place)
+    let reserved = placements.filter { disk($0) == own }.reduce(0) { $0 + (host($1.node)?.reservedBytes ?? 0) }
+    return free - min(free, reserved)
+  }
+
   /// Measures the disks of the nodes that run in this process; blocks for as long as a disk hangs.
   package func measureDisks() -> [NodeID: DiskSpace] {
     var disks: [NodeID: DiskSpace] = [:]
     for place in placements {
-      guard let free = host(place.node)?.freeBytes else { continue }
+      guard let free = availableBytes(on: place) else { continue }
       disks[place.node] = (free, diskSize.withLock { $0 }(place))
     }
     return disks

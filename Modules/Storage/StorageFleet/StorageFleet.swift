@@ -56,6 +56,8 @@ public final class StorageFleet: Sendable {
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
   package let diskSize = Guarded<@Sendable (NodePlacement) -> UInt64?>({ _ in nil })
+  /// Identifies the disk of a node; by default, all nodes share one.
+  package let diskIdentity = Guarded<@Sendable (NodePlacement) -> UInt64?>({ _ in nil })
   /// The way to the nodes, without what only this object knows.
   private let plainAccess: VolumeAccess
 
@@ -263,9 +265,10 @@ public final class StorageFleet: Sendable {
     access.readTimeout = sharing.withLock { $0.readTimeout }
     access.whyDown = { [self] in startFailure(of: $0)?.detail }
     access.freeBytes = { [self] in
-      let free = topology.compactMap { host($0.node)?.freeBytes }.sorted()
+      let free = topology.compactMap { availableBytes(on: $0) }.sorted()
       return free.isEmpty ? nil : free[(free.count - 1) / 2]
     }
+    access.reservedBytes = { [self] in topology.compactMap { host($0.node)?.reservedBytes }.max() ?? 0 }
     return access
   }
 }

@@ -28,7 +28,7 @@ struct RecordPlace: Hashable, Sendable {
 /// counted from the page table when a node opens.
 struct KeptChunks: Sendable {
   private struct Chunk: Sendable {
-    var bytes = 0
+    var (bytes, pages) = (0, 0)
     /// Numbers in the page table of the versions that were installed here; some may be others' by now.
     var versions: [Range<UInt32>] = []
   }
@@ -36,6 +36,8 @@ struct KeptChunks: Sendable {
   private var chunks: [Chunk] = []
   /// Bytes of all versions that stand in the log.
   private(set) var bytes = 0
+  /// The number of those versions.
+  private(set) var pages = 0
   /// Slots whose last version has gone since they were last taken.
   var vacated: [UInt32] = []
 
@@ -45,6 +47,7 @@ struct KeptChunks: Sendable {
   var slotCount: Int { chunks.count }
   func slot(of place: RecordPlace) -> UInt32 { UInt32(clamping: place.position / chunkSize) }
   func bytes(in slot: UInt32) -> Int { Int(slot) < chunks.count ? chunks[Int(slot)].bytes : 0 }
+  func pages(in slot: UInt32) -> Int { Int(slot) < chunks.count ? chunks[Int(slot)].pages : 0 }
   /// Numbers in the page table among which those of a slot's versions are.
   func candidates(in slot: UInt32) -> [UInt32] { Array(chunks[Int(slot)].versions.joined()) }
 
@@ -52,7 +55,8 @@ struct KeptChunks: Sendable {
     let slot = Int(slot(of: place))
     while chunks.count <= slot { chunks.append(Chunk()) }
     chunks[slot].bytes += place.length
-    bytes += place.length
+    chunks[slot].pages += 1
+    (bytes, pages) = (bytes + place.length, pages + 1)
     // Numbers are mostly given out one after the other.
     if let last = chunks[slot].versions.last, last.upperBound == number || last.lowerBound == number + 1 {
       chunks[slot].versions[chunks[slot].versions.count - 1] =
@@ -64,7 +68,8 @@ struct KeptChunks: Sendable {
   mutating func remove(at place: RecordPlace) {
     let slot = slot(of: place)
     chunks[Int(slot)].bytes -= place.length
-    bytes -= place.length
+    chunks[Int(slot)].pages -= 1
+    (bytes, pages) = (bytes - place.length, pages - 1)
     guard chunks[Int(slot)].bytes == 0 else { return }
     chunks[Int(slot)] = Chunk()
     vacated.append(slot)

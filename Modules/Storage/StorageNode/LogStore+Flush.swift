@@ -220,10 +220,13 @@ extension LogStore {
     swap(&open, &index)
     let groups = open.summary()
     highest = noteHighest(groups)
+    let saved = open.savedBytes(pageSize: configuration.pageSize)
+    // Its slot is given up even if it was written with zeros: that costs less than copying so many compressed pages.
+    let isCold = old.isCold || saved >= chunkSize && diskRoom == .enough
     chunks.append(
       Chunk(
         sequence: old.sequence, slot: old.slot, used: old.used, flushes: old.flushes, groups: groups,
-        recordCount: open.count, open: open, isCold: old.isCold))
+        recordCount: open.count, open: open, isCold: isCold, savedBytes: saved))
     active = nil
   }
 

@@ -19,7 +19,7 @@ struct LoadSlots: Sendable {
   var isLoading = false
   /// Looks at the log since the last load has ended.
   var quietLooks = 0
-  /// What was flushed since the last look.
+  /// What was flushed since the last look, with compressed images at the size of their pages.
   var recent = (bytes: 0, flushes: 0)
   var keptCount = 0
   /// Slots whose space is to be given back, and those that are giving it back.
@@ -41,10 +41,14 @@ extension LogStore {
   }
   /// The chunk being filled is full: it tells what the next one will be.
   mutating func noteFull(_ chunk: Active) {
+    let saved = index.savedBytes(pageSize: configuration.pageSize)
+    let used = chunk.used + saved
     loads.isLoading =
-      diskRoom == .enough && isOfLoad(used: chunk.used, flushes: chunk.flushes, records: chunk.written)
-      && index.entries.reduce(0) { $0 + ($1.kind == .image ? Int($1.length) : 0) } >= chunk.used / 2
+      diskRoom == .enough && isOfLoad(used: used, flushes: chunk.flushes, records: chunk.written)
+      && index.entries.reduce(saved) { $0 + ($1.kind == .image ? Int($1.length) : 0) } >= used / 2
   }
+  /// The bytes by which the compressed images in the log are smaller than their pages.
+  var savedBytes: Int { chunks.reduce(index.savedBytes(pageSize: configuration.pageSize)) { $0 + $1.savedBytes } }
   /// Sees whether a load has ended; called about once a second.
   mutating func lookAtLoad() {
     if diskRoom != .enough || !areLarge(flushes: loads.recent.flushes, bytes: loads.recent.bytes) {
@@ -73,7 +77,8 @@ extension LogStore {
   /// The place of a record that may stay there as its page's version; nil where folding has to copy it.
   func placeToKeep(_ entry: RecordEntry) -> RecordPlace? {
     let payload = Int(entry.length) - RecordHeader.encodedSize
-    guard entry.kind == .image, (configuration.pageSize / 4...configuration.pageSize).contains(payload) else {
+    let least = entry.isCompressed ? 0 : configuration.pageSize / 4
+    guard entry.kind == .image, (least...configuration.pageSize).contains(payload) else {
       return nil
     }
     let sequence = chunk(at: entry.position)

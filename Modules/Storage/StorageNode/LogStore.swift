@@ -64,6 +64,8 @@ package struct LogStore: ~Copyable, Sendable {
     var isUnreadable = false
     /// Whether it is of a load: folding leaves its images where they are.
     var isCold = false
+    /// The bytes by which its compressed images are smaller than their pages; 0 if it was sealed before the node started.
+    var savedBytes = 0
 
     var isSealed: Bool { open == nil }
     func group(_ id: ProtectionGroupID) -> ChunkGroup? {
@@ -194,6 +196,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// newer.
   @discardableResult package mutating func insert(_ header: RecordHeader, position: UInt64) -> Bool {
     guard index.insert(RecordEntry(header, position: position)) else { return false }
+    if header.isCompressed { loads.recent.bytes += configuration.pageSize - header.payloadSize }
     if index.lastDepth & busyMask == 0 { countChanges(PageStore.Key(group: header.group, page: header.page)) }
     return true
   }

@@ -20,6 +20,8 @@ struct OpenIndex: Sendable {
   private(set) var entries: [RecordEntry] = []
   /// The groups, in order of their first record.
   private(set) var runs: [Run] = []
+  /// The number of compressed images, and the bytes of their payloads.
+  private var compressed = (count: 0, bytes: 0)
   /// For each entry the next older one of its page.
   private var older: [UInt32] = []
   /// For each entry that is a page's newest: how many the page has.
@@ -41,6 +43,8 @@ struct OpenIndex: Sendable {
   init() { table = [UInt32](repeating: Self.none, count: 256) }
 
   var count: Int { entries.count }
+  /// The bytes by which the compressed images are smaller than their pages.
+  func savedBytes(pageSize: Int) -> Int { max(0, compressed.count * pageSize - compressed.bytes) }
 
   /// Forgets all entries, keeps the memory.
   mutating func removeAll() {
@@ -51,6 +55,7 @@ struct OpenIndex: Sendable {
     for i in table.indices { table[i] = Self.none }
     for i in marks.indices { marks[i] = 0 }
     pageCount = 0
+    compressed = (0, 0)
     lastRun = 0
   }
 
@@ -99,6 +104,9 @@ struct OpenIndex: Sendable {
     }
     if entry.lsn < runs[lastRun].minLSN { runs[lastRun].minLSN = entry.lsn }
     runs[lastRun].bytes += UInt64(entry.length)
+    if entry.isCompressed {
+      compressed = (compressed.count + 1, compressed.bytes + Int(entry.length) - RecordHeader.encodedSize)
+    }
     entries.append(entry)
     link(entry, number)
     return true

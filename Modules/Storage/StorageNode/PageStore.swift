@@ -148,13 +148,15 @@ package struct PageStore: ~Copyable, Sendable {
   private func verify(
     record raw: UnsafeRawBufferPointer, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?
   ) -> Result<StoredPage, StoreReadError> {
-    guard let found = try? RecordHeader.decode(raw, at: 0), found.encodedSize == raw.count, found.kind == .image,
-      found.payloadSize <= pageSize, (found.group, found.page, found.lsn) == (wanted.group, wanted.page, wanted.lsn)
+    guard let found = try? RecordHeader.decode(raw, at: 0), found.encodedSize == raw.count,
+      found.kind == .image || found.isCompressed, found.payloadSize <= pageSize,
+      (found.group, found.page, found.lsn) == (wanted.group, wanted.page, wanted.lsn)
     else { return .failure(.damaged) }
     if let buffer {
-      buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: raw[RecordHeader.encodedSize...]))
-      UnsafeMutableRawBufferPointer(rebasing: buffer[found.payloadSize...]).initializeMemory(
-        as: UInt8.self, repeating: 0)
+      let payload = UnsafeRawBufferPointer(rebasing: raw[RecordHeader.encodedSize...])
+      guard (try? RecordPayload.apply(kind: found.kind, payload: payload, to: buffer)) != nil else {
+        return .failure(.damaged)
+      }
     }
     return .success(StoredPage(lsn: found.lsn, isAbsent: false))
   }

@@ -25,13 +25,15 @@ package struct RecordEntry: Hashable, Sendable {
   package var epoch: VolumeEpoch
   /// `RecordKind.rawValue`; checked when an index is read.
   var rawKind: UInt8
-  /// Bit 0: consistency point.
+  /// Bit 0 marks a consistency point, and bit 1 a compressed image.
   var flags: UInt8
 
-  /// What the payload is.
+  /// What the record does; a compressed image is an `image` here.
   package var kind: RecordKind { RecordKind(rawValue: rawKind) ?? .delta }
   /// Whether it is the last record of its mini-transaction.
   package var isConsistencyPoint: Bool { flags & 1 != 0 }
+  /// Whether the payload is a `CompressedImage`.
+  var isCompressed: Bool { flags & 2 != 0 }
   /// What recovery wants to know of it.
   package var link: RecordLink {
     RecordLink(
@@ -48,8 +50,8 @@ package struct RecordEntry: Hashable, Sendable {
     length = UInt32(truncatingIfNeeded: header.encodedSize)
     group = header.group
     epoch = header.epoch
-    rawKind = header.kind.rawValue
-    flags = header.isConsistencyPoint ? 1 : 0
+    rawKind = (header.isCompressed ? .image : header.kind).rawValue
+    flags = (header.isConsistencyPoint ? 1 : 0) | (header.isCompressed ? 2 : 0)
   }
 }
 
@@ -94,7 +96,7 @@ extension RecordEntry {
     epoch = VolumeEpoch(u32(56))
     rawKind = raw[offset + 60]
     flags = raw[offset + 61]
-    guard RecordKind(rawValue: rawKind) != nil, flags & ~1 == 0, positions.contains(position),
+    guard RecordKind(rawValue: rawKind) != nil, flags & ~3 == 0, positions.contains(position),
       length >= UInt32(RecordHeader.encodedSize), UInt64(length) <= positions.upperBound - position
     else { return nil }
   }

@@ -5,7 +5,8 @@ import BorealisWire
 // Cleaning: the last versions of a kept chunk are copied to the page file, so that its space comes back.
 //
 // Most kept chunks need none, since what was loaded together goes together. While the node is busy it cleans only to
-// keep dead bytes below live ones. When it is quiet, it cleans every chunk of which a third is dead.
+// keep dead bytes below live ones. When it is quiet, it cleans every chunk of which a third is dead. A compressed
+// image counts as a whole page here, because its copy is one.
 
 /// A kept chunk that is being cleaned.
 struct Cleaning: Sendable {
@@ -20,7 +21,7 @@ extension StorageNode {
 
   /// Whether dead bytes in kept chunks are so many that cleaning goes before folding.
   private var isCleaningUrgent: Bool {
-    let live = store.pages.kept.bytes
+    let live = store.pages.kept.pages * store.pages.pageSize
     let dead = store.log.loads.keptCount * store.log.chunkSize - live
     return store.log.diskRoom == .enough && dead > max(live, 2 * Int(clamping: configuration.logLimit))
   }
@@ -35,7 +36,7 @@ extension StorageNode {
     guard isCleaningUrgent || !isFoldDue && isWelcome else { return }
     var sparsest: (slot: UInt32?, bytes: Int) = (nil, store.log.chunkSize * 2 / 3)
     for slot in 0..<UInt32(store.pages.kept.slotCount) where store.log.isKept(slot) {
-      let bytes = store.pages.kept.bytes(in: slot)
+      let bytes = store.pages.kept.pages(in: slot) * store.pages.pageSize
       if bytes < sparsest.bytes { sparsest = (slot, bytes) }
     }
     guard let slot = sparsest.slot else { return mayClean = false }

@@ -208,7 +208,9 @@ extension StorageNode {
         passes -= 1
         continue
       }
-      let newest = max(point.through, min(point.reach, coalescePoint(i, now: now), horizon))
+      // An image that can stay in place costs no write now. If its page is removed in a later chunk, it never does.
+      let stays = store.log.diskRoom == .enough && foldEntries.last.flatMap { store.log.placeToKeep($0) } != nil
+      let newest = stays ? point.through : max(point.through, min(point.reach, coalescePoint(i, now: now), horizon))
       let isWhole = foldEntries.last?.kind != .delta || current.isOfLoad
       switch foldPage(i, first.page, through: newest, chunk: current.sequence, mayBeWhole: isWhole) {
       case .noted: passes -= StorageNodeLimits.foldedPages / StorageNodeLimits.notedPages

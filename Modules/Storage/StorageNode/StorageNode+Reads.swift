@@ -238,7 +238,7 @@ extension StorageNode {
         let payload = UnsafeRawBufferPointer(
           rebasing: raw[(offset + RecordHeader.encodedSize)..<(offset + Int(entry.length))])
         do throws(DecodeError) {
-          try RecordPayload.apply(kind: entry.kind, payload: payload, to: target)
+          try RecordPayload.apply(kind: entry.isCompressed ? .delta : entry.kind, payload: payload, to: target)
           return true
         } catch { return false }
       }

@@ -28,6 +28,13 @@ extension StorageNode {
     heed(freeBytes: store.log.backend.freeBytes)
   }
 
+  /// The disk space that compressed pages will need in addition once they are changed or copied.
+  ///
+  /// It must not be given to new data, or a change that makes no file grow could fill the disk.
+  package var reservedBytes: UInt64 {
+    UInt64(max(0, store.pages.kept.pages * store.pages.pageSize - store.pages.kept.bytes) + store.log.savedBytes)
+  }
+
   /// From now on the node does not ask its disk for room, which may hang: the caller tells it, about once a second.
   package mutating func handOverSpaceWatch() { space.handOver() }
 

@@ -31,6 +31,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Whether the background thread sleeps beyond the next regular tick; changed only under the node's lock.
   private let isResting = Atomic<Bool>(false)
   private let isRunning = Atomic<Bool>(true)
+  /// The node's `reservedBytes` at its last tick.
+  private let reserved = Atomic<UInt64>(0)
   private let threads = Mutex<[WorkerThread]>([])
   private let tickMilliseconds: UInt64
   private let queuesLogJobs: Bool
@@ -239,6 +241,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// Bytes that are free on the node's disk; nil where its backend does not know.
   package var freeBytes: UInt64? { backend.freeBytes?.value }
+  /// The part of the free space that the node's compressed pages may still need; never blocks.
+  package var reservedBytes: UInt64 { reserved.load(ordering: .relaxed) }
 
   /// The node's counters, as it told them last.
   public var statistics: StorageNodeStatistics {
@@ -382,6 +386,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
         let hasLogWork = node.withLock { node in
           node.wallClockSeconds = Self.wallClockSeconds
           node.tick(now: now, into: &out)
+          reserved.store(node.reservedBytes, ordering: .relaxed)
           takeReads(from: &node, into: &reads)
           return node.hasLogWork
         }

@@ -72,6 +72,8 @@ public struct VolumeWriterConfiguration: Sendable {
   ///
   /// At most an eighth of the cache.
   public var readAheadPages = 0
+  /// Whether page images are compressed, which needs format level 2.
+  package var compressesImages = false
   /// LSNs that it leaves out where a secondary Region may need some for records of its own; 0: it leaves none out.
   package var gap: UInt64 = 0
   /// Whether the opening has voided less than LAL, so that only the log that the volume mirrors may go on.

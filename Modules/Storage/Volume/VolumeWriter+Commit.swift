@@ -8,8 +8,8 @@ extension VolumeWriter {
   ///
   /// - Parameters:
   ///   - timestamp: wall clock in nanoseconds since 1970, kept in the consistency point.
-  ///   - isAwaited: false: nobody waits for it now; it is sent with what comes after it, when somebody waits for
-  ///     anything, or by a tick.
+  ///   - isAwaited: false: nobody waits for it now; it is sent with what comes after it, when a caller waits for
+  ///     it or for a later one, or by a tick within about 25 ms.
   /// - Returns: the LSN of its consistency point. Where nothing needed a record (only discards of pages never written),
   ///   the last LSN issued before.
   /// - Throws: `.wouldBlock`: nothing was applied, try again after `hasRoom`; `.tooLarge`; `.fenced`; `.closed`;
@@ -334,12 +334,20 @@ extension VolumeWriter {
   ) {
     let group = Int(catalog.entries[entry].group)
     let previous = frame.map { pages.cache.lsn($0) } ?? .zero
-    let start = beginRecord(page, group: group, kind: .image, previous: previous, now: now, into: &e)
-    let trimmed = DeltaEncoder.trimmedCount(bytes)
-    groups[group].open.append(contentsOf: UnsafeRawBufferPointer(rebasing: bytes[..<trimmed]))
+    let image = UnsafeRawBufferPointer(rebasing: bytes[..<DeltaEncoder.trimmedCount(bytes)])
+    // A short image is typical of a small commit, whose latency matters more than its bytes.
+    let isCompressed = image.count >= bytes.count / 2 && images?.compress(image) == true
+    let kind: RecordKind = isCompressed ? .delta : .image
+    let start = beginRecord(
+      page, group: group, kind: kind, isCompressed: isCompressed, previous: previous, now: now, into: &e)
+    if isCompressed, let payload = images?.payload {
+      groups[group].open.append(contentsOf: payload)
+    } else {
+      groups[group].open.append(contentsOf: image)
+    }
     catalog.touch(page, entry: entry)
     guard let frame = frame ?? pages.insert(page, lsn: lastRecord, head: vdl) else {
-      noteBlind(page, group: group, kind: .image, start: start)
+      noteBlind(page, group: group, kind: kind, start: start)
       return
     }
     let target = pages.cache.bytes(frame)
@@ -367,7 +375,8 @@ extension VolumeWriter {
 
   /// Gives the next LSN to a record of `group` and begins it in the group's open batch; returns where it begins.
   mutating func beginRecord(
-    _ page: PageID, group: Int, kind: RecordKind, previous: LSN, now: Instant, into e: inout VolumeEffects
+    _ page: PageID, group: Int, kind: RecordKind, isCompressed: Bool = false, previous: LSN, now: Instant,
+    into e: inout VolumeEffects
   ) -> Int {
     seal()
     if groups[group].open.count >= configuration.batchBytesMax { sendBatch(group, now: now, into: &e) }
@@ -376,10 +385,11 @@ extension VolumeWriter {
     // An object that was discarded and is written again may lie in another group, which has no older version of the
     // page.
     let previousOfPage = previous <= groups[group].lastIssued ? previous : .zero
-    let header = RecordHeader(
+    var header = RecordHeader(
       lsn: lsn, previousInVolume: lastRecord, previousInGroup: groups[group].lastIssued, previousOfPage: previousOfPage,
       page: page, group: ProtectionGroupID(UInt32(group)), epoch: epoch, kind: kind, isConsistencyPoint: false,
       payloadSize: 0)
+    header.isCompressed = isCompressed
     let start = header.beginEncoding(into: &groups[group].open)
     groups[group].lastIssued = lsn
     lastRecord = lsn
@@ -415,6 +425,7 @@ extension VolumeWriter {
       append(record, isConsistencyPoint: true)
     }
     if isAwaited {
+      awaited = lastRecord
       for i in touched.indices { sendIfDue(touched[i], now: now, into: &e) }
     } else {
       hasUnsent = true

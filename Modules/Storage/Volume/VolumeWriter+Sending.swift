@@ -4,6 +4,8 @@ import BorealisWire
 extension VolumeWriter {
   /// Batches sent again to one member in one tick.
   static var resendBatchesMax: Int { 16 }
+  /// The shortest time between two batches of a group that are neither full nor awaited.
+  static var deferralNanoseconds: UInt64 { 20_000_000 }
 
   func envelope(_ group: Int) -> MessageHeader {
     MessageHeader(
@@ -22,6 +24,7 @@ extension VolumeWriter {
     guard !groups[group].open.isEmpty else { return }
     if groups[group].open.count < configuration.batchBytesMax {
       if groups[group].isUnderWay(now: now, timeout: configuration.resendAfter) { return }
+      if isDeferred(group, now: now) { return }
       if isHolding(now: now) {
         // Nobody waits for what is in it: the wait to come, or a tick, sends it.
         if !waiters.isEmpty { e.timer = e.timer ?? hold.takeTimer() }
@@ -29,6 +32,13 @@ extension VolumeWriter {
       }
     }
     sendBatch(group, now: now, into: &e)
+  }
+  /// Whether an open batch that nothing waits for collects more records, because the group's last one was just sent.
+  ///
+  /// Each batch costs every copy a flush, and a bulk load would otherwise send a small one with each acknowledgement.
+  private func isDeferred(_ group: Int, now: Instant) -> Bool {
+    groups[group].openFirst > awaited && !isBlocked && !isMirroring && !pages.isReading
+      && now.nanoseconds(since: groups[group].lastSentAt) < Self.deferralNanoseconds
   }
   private func isHolding(now: Instant) -> Bool {
     configuration.holdsForWoken && bytesInFlight < configuration.bytesInFlightMax / 2 && hold.isHolding(now: now)

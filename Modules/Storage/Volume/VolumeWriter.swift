@@ -45,6 +45,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   let openedIsNew: Bool
   /// Whether each change is sent as the whole page.
   let wholePages: Bool
+  /// The compressor of page images, or nil if they are sent as they are.
+  var images: CompressedImage?
   /// No record lies between the last kept one and this LSN: LAL counts from here until VDL has passed it.
   let firstLSN: LSN
 
@@ -95,6 +97,8 @@ public struct VolumeWriter: ~Copyable, Sendable {
   var hold = CommitHold()
   /// Something was committed that nobody waited for: the next wait sends it.
   var hasUnsent = false
+  /// The highest LSN that a caller waits for, or has said it will wait for.
+  var awaited = LSN.zero
 
   // Pages
   var pages: PageReads
@@ -138,6 +142,7 @@ public struct VolumeWriter: ~Copyable, Sendable {
     opening = opened.opening
     openedIsNew = opened.isNew
     wholePages = configuration.payload == .pageImages
+    if configuration.compressesImages, !wholePages { images = CompressedImage(pageSize: configuration.pageSize) }
     isMirroring = configuration.isMirroring
     firstLSN = opened.nextLSN
     nextLSN = opened.nextLSN
@@ -226,9 +231,10 @@ public struct VolumeWriter: ~Copyable, Sendable {
     if fenced { throw VolumeError(.fenced, operation: "wait", outcome: .unknown, lsn: lsn) }
     guard lsn <= lastRecord else { throw VolumeError(.invalidArgument, operation: "wait", lsn: lsn) }
     waiters.insert(lsn, id: waiter)
+    awaited = max(awaited, lsn)
     let isLast = configuration.holdsForWoken && hold.noteReturned(now: now)
     if isLast || hasUnsent {
-      hasUnsent = false
+      hasUnsent = awaited < lastRecord
       for group in activeGroups { sendIfDue(group, now: now, into: &e) }
     } else if configuration.holdsForWoken, hold.isHolding(now: now) {
       e.timer = e.timer ?? hold.takeTimer()

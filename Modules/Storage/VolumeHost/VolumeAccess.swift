@@ -45,6 +45,10 @@ public struct VolumeAccess: Sendable {
   public var whyDown: @Sendable (NodeID) -> String? = { _ in nil }
   /// Bytes that are free on the disks of most nodes, each; nil where that is not known.
   package var freeBytes: @Sendable () -> UInt64? = { nil }
+  /// The space that the compressed pages of one copy may still need on nodes of this process; never blocks.
+  ///
+  /// `freeBytes` and the reports of other machines already exclude it, but a direct measurement of a disk does not.
+  package var reservedBytes: @Sendable () -> UInt64 = { 0 }
   /// Nanoseconds after which a read fails, where the nodes' store may pause for longer than a disk does; else nil.
   package var readTimeout: UInt64?
   /// Opens the pages that a volume's header says it inherits, and blocks while it does.

@@ -264,6 +264,8 @@ extension VolumeWriterHost {
     configuration.sendWindowBytes = min(configuration.sendWindowBytes, access.limits.stagedBytes / 2)
     configuration.readAheadPages = ReadAheadThread.bytes / metadata.pageSize
     configuration.readTimeout = access.readTimeout ?? configuration.readTimeout
+    let level = max(metadata.formatLevel, (access.transport as? any FormatLevelSource)?.formatLevel ?? 0)
+    configuration.compressesImages = Format.recordHeader.allows(RecordHeader.versionCompressed, at: level)
     configuration.policy = options.policy
     configuration.topology = access.topology
     configuration.repair = options.repair

@@ -113,7 +113,7 @@ public final class VolumeWriterHost: MessageReceiver {
   }
   /// Applies a mini-transaction like `commit`, but defers sending it.
   ///
-  /// It is sent when a caller waits for its LSN or a later one, or otherwise after a few milliseconds. This groups
+  /// It is sent when a caller waits for its LSN or a later one, or otherwise within about 25 ms. This groups
   /// consecutive commits into fewer batches and avoids waking other threads.
   public func commitLater(_ transaction: borrowing MiniTransaction) throws(VolumeError) -> LSN {
     try commit(transaction, isAwaited: false)

@@ -58,6 +58,11 @@ extension Simulation {
     contents.reserveCapacity(bytes + 8)
     while contents.count < bytes { contents.appendInteger(clientChance.next()) }
     contents.removeLast(contents.count - bytes)
+    if options.compressesImages, bytes == options.pageSize {
+      // The first two bytes decide from where on the page repeats itself, and with which period.
+      let period = Int(contents[0] % 64) + 1
+      for i in max(period, bytes * Int(contents[1]) / 256)..<bytes { contents[i] = contents[i - period] }
+    }
     return Oracle.Write(page: page, offset: offset, bytes: contents, isDiscard: false)
   }
 

@@ -206,6 +206,7 @@ extension Simulation {
   private func writerConfiguration() -> VolumeWriterConfiguration {
     var c = VolumeWriterConfiguration()
     c.holdsForWoken = options.holdsForWoken
+    c.compressesImages = options.compressesImages
     c.pageSize = options.pageSize
     c.extentPages = options.extentPages
     c.firstExtentPages = options.firstExtentPages

@@ -52,6 +52,8 @@ public struct SimulationOptions: Sendable {
   public var thinkTime: UInt64
   /// Whether writers hold open batches for clients that were just woken.
   public var holdsForWoken: Bool
+  /// Whether writers compress page images, and clients write pages that compress.
+  package var compressesImages: Bool
   /// Whether commits are sent when somebody waits, and some are waited for by nobody, as those of a file system are.
   public var commitsLater: Bool
   /// What clients do.
@@ -146,6 +148,7 @@ public struct SimulationOptions: Sendable {
       slowPerMille: rate(.delay, 5...60), lossPerMille: rate(.loss, 2...80),
       duplicatePerMille: rate(.duplication, 5...100), corruptPer100000: rate(.corruption, 10...200))
     holdsForWoken = g.chance(1, in: 2)
+    compressesImages = seed % 3 == 2
     commitsLater = g.chance(1, in: 4)
     baselinePages = apart.chance(1, in: 2) ? Int(apart.within(2...8)) : 256
     if !faults.isEmpty, apart.chance(1, in: 4) { self.faults.insert(.metadataAmnesia) }
@@ -160,6 +163,7 @@ public struct SimulationOptions: Sendable {
       + " extent \(extentPages) (first \(firstExtentPages)), group \(groupPages), chunk \(chunkBytes >> 10) KiB,"
       + " cache \(cachePages), LAL \(allocationLimit), readers \(readers), clients \(clients), faults \(faults.names)"
       + (holdsForWoken ? ", group commit waits for woken clients" : "") + (commitsLater ? ", deferred sending" : "")
+      + (compressesImages ? ", compressed images" : "")
       + (fullDisksAtStart > 0 ? ", \(fullDisksAtStart) disks full at the start" : "")
       + (disksVanish ? ", node files are deleted" : "") + (isBackedUp ? ", backup enabled" : "")
       + (losesBackupObjects ? ", backup objects are lost" : "")

@@ -123,7 +123,8 @@ public final class NodeServer: Sendable {
   package var measurements: (zone: String, freeBytes: UInt64?, nodes: [(name: String, StorageNodeStatistics?)]) {
     let fleet = state.withLock { $0.fleet }
     let hosts = (fleet?.topology ?? []).map { (name: "\($0.node)", host: fleet?.host($0.node)) }
-    return (options.zone, hosts.compactMap { $0.host?.freeBytes }.min(), hosts.map { ($0.name, $0.host?.statistics) })
+    let free = fleet?.topology.compactMap { fleet?.availableBytes(on: $0) }.min()
+    return (options.zone, free, hosts.map { ($0.name, $0.host?.statistics) })
   }
 
   private var membership: Membership? { state.withLock { $0.membership } }
@@ -302,7 +303,7 @@ public final class NodeServer: Sendable {
     let alerts = fleet.alerts + rollbacks.alerts
     report.alerts = alerts.isEmpty ? nil : alerts
     report.totalBytes = DirectoryBackupSink.bytesOfDisk(at: options.directory)
-    report.freeBytes = fleet.topology.compactMap { fleet.host($0.node)?.freeBytes }.min()
+    report.freeBytes = fleet.topology.compactMap { fleet.availableBytes(on: $0) }.min()
     report.nodes = fleet.topology.map { place in
       MachineState.Node(
         number: place.node.value, running: fleet.host(place.node).map(Self.describe),

@@ -29,7 +29,8 @@ extension SQLiteBenchmarks {
       let ours = try SQLiteBench.seconds { try sessions[0].execute(sql) }
       results.append(
         Measurement(
-          name: name, value: ours, unit: "s", peer: peer, ratio: peer / ours, target: "ratio >= 0.3",
+          name: name, value: ours, unit: "s", peer: peer, ratio: peer / ours,
+          target: name == "load-4g" ? "ratio >= 0.4" : "ratio >= 0.3",
           note: "\(size) MiB, one transaction; peer: local file, journal DELETE"))
       if !effort.isTrial { Settling.wait() }
     }
@@ -43,7 +44,7 @@ extension SQLiteBenchmarks {
     let (p99, peer) = (beside.microseconds(0.99), alone.microseconds(0.99))
     return results + [
       Measurement(
-        name: "beside-4g", value: p99, unit: "us", peer: peer, ratio: p99 / peer, target: "ratio <= 2",
+        name: "beside-4g", value: p99, unit: "us", peer: peer, ratio: p99 / peer, target: "<= 3000 us",
         note: note(
           "p99 of one-row commits during the UPDATE, which took %.1f s; peer: without the UPDATE; p50 %.0f and %.0f us",
           seconds,

@@ -54,7 +54,7 @@
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
         let record = try order.prepare(data, in: path, account)
-        let promised = PromisedRoom(pageSize: files.pageSize)
+        let promised = PromisedRoom(pageSize: files.pageSize, reserved: files.reservedBytes)
         limit = view == nil ? GrowthLimit(engine.options, promised: promised) { start.onWait($0 ?? "") } : nil
         let scratch = try order.temporaryFiles(in: files, on: path, account)
         let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)

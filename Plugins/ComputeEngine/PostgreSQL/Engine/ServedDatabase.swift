@@ -58,7 +58,7 @@ final class ServedDatabase: Sendable {
       if isNew { try order.engine.checkVolume(view.files, of: order.cluster, isFreeFor: Self.folder) }
       // What a reader writes is in its overlay, which has a limit of its own.
       let onWait = order.onWait
-      let promised = PromisedRoom(pageSize: view.files.pageSize)
+      let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
       let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try order.initialize(view.files, in: path, account, limit) }
       // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files.

@@ -1,5 +1,7 @@
 import Borealis
+import BorealisService
 import BorealisSystem
+import BorealisMachines
 import Foundation
 
 /// A cluster that `borealis up` runs with its default settings, which include the backup.

@@ -21,7 +21,9 @@
         }
         let peers = MySQLPeers(self, in: directory + "/peers", bufferPoolBytes: bufferPoolBytes)
         let result: Result<[Measurement], any Error>
-        do { result = .success(try await compare(sides, with: peers, in: directory)) } catch { result = .failure(error) }
+        do { result = .success(try await compare(sides, with: peers, in: directory)) } catch {
+          result = .failure(error)
+        }
         await peers.stop()
         return try result.get()
       }

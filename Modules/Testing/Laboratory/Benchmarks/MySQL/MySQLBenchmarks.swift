@@ -41,7 +41,8 @@
     var all: [Benchmark] {
       let names = Self.workloads.flatMap { workload in baselines.map { "\(workload.name)-\($0.rawValue)" } }
       return [
-        Benchmark(names: ["deployed-write-only"]) { work, _ in try wait { try await deployed(in: work + "/deployed") } },
+        Benchmark(names: ["deployed-write-only"]) { work, _ in try wait { try await deployed(in: work + "/deployed") }
+        },
         benchmark(names) { try await compare($0, $1, in: $2) },
         benchmark(["failover-planned"], readers: 1) { cluster, _, _ in try await failover(cluster, isPlanned: true) },
         benchmark(["failover-crash"], readers: 2) { cluster, _, _ in try await failover(cluster, isPlanned: false) },

@@ -66,7 +66,8 @@
       guard !group.replicas.isEmpty else { return }
       let position = try await benchmarks.sql("SELECT @@GLOBAL.gtid_executed", on: group.source).joined()
       for replica in group.replicas {
-        guard try await benchmarks.sql("SELECT WAIT_FOR_EXECUTED_GTID_SET('\(position)', 600)", on: replica) == ["0"] else {
+        guard try await benchmarks.sql("SELECT WAIT_FOR_EXECUTED_GTID_SET('\(position)', 600)", on: replica) == ["0"]
+        else {
           throw BenchError("the replica at \(replica) did not catch up within ten minutes")
         }
       }

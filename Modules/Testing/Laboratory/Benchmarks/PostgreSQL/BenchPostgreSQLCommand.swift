@@ -1,4 +1,5 @@
 import ArgumentParser
+import BorealisControl
 import Foundation
 
 /// `borealis bench postgresql`.
@@ -61,7 +62,9 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       try PostgreSQLBenchmarks.loads(options, scale: effort(loadScale), in: directory + "/loads")
     }
     let deployed = Benchmark(names: PostgreSQLBenchmarks.deployedNames) { [rounds] directory, _ in
-      try wait { try await PostgreSQLBenchmarks.deployed(options, rounds: effort(rounds), in: directory + "/deployed") }
+      try wait {
+        try await PostgreSQLBenchmarks.deployed(options, rounds: effort(rounds), in: directory + "/deployed")
+      }
     }
     let all = [deployed.stating(scale: options.scale)] + Benchmark.postgresql(options) + [loads]
     try Benchmark.run(all, only: only, leavingOut: [], in: path, json: json, effort)

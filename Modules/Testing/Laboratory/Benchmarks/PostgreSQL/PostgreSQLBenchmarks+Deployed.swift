@@ -103,7 +103,8 @@ extension PostgreSQLBenchmarks {
         "nodes-to-two-standbys": "ratio >= 1.2", "nodes-to-five-standbys": "ratio >= 2",
         "process-to-five-standbys": "ratio >= 3",
       ]
-      lines += try await comparison.run("deployed-tpcb-\(count)", unit: "tps", turns, targets: count > 1 ? targets : [:])
+      lines += try await comparison.run(
+        "deployed-tpcb-\(count)", unit: "tps", turns, targets: count > 1 ? targets : [:])
     }
     if options.wants("deployed-rows") {
       for server in servers {

@@ -16,11 +16,12 @@ extension PostgreSQLBenchmarks {
   /// The same work on a plain server, on one copy and on six, one after the other; none of them is backed up.
   static func loads(_ options: PGBenchOptions, scale: Int, in directory: String) throws -> [Measurement] {
     try wait {
-      let plain = try await LocalServers.with(options, in: directory + "/local") { servers in
-        try await work(options, scale: scale, try await servers.startPrimary()) {}
+      let (plain, plainLatency) = try await LocalServers.with(options, in: directory + "/local") { servers in
+        let clients = try await servers.startPrimary()
+        return (try await work(options, scale: scale, clients) {}, try await besideLoad(options, scale: scale, clients))
       }
       var lines: [Measurement] = []
-      for (policy, most) in [(SingleCopyPolicy(), 2), (AuroraPolicy(), 6)] as [(any ReplicationPolicy, Int)] {
+      for (policy, most) in [(SingleCopyPolicy(), 1.6), (AuroraPolicy(), 2.5)] as [(any ReplicationPolicy, Double)] {
         lines += try await BenchCluster.with(
           options.interruption, in: directory + "/cluster", replication: policy, backup: .off, effort: options.effort
         ) {
@@ -29,7 +30,15 @@ extension PostgreSQLBenchmarks {
           let times = try await work(options, scale: scale, bench.clients) {
             if options.wants("scan-after-load-pg") { more.append(try await scanAfterLoad(bench)) }
           }
-          if options.wants("beside-load-pg") { more.append(try await besideLoad(options, scale: scale, bench.clients)) }
+          if let ours = try await besideLoad(options, scale: scale, bench.clients), let peer = plainLatency {
+            more.append(
+              Measurement(
+                name: "beside-load-pg", value: ours.loading, unit: "us", peer: peer.loading,
+                ratio: ours.loading / peer.loading, target: "ratio <= 3",
+                note: note(
+                  "p99 of one-row commits during CREATE TABLE AS (%.0f us without it); peer: a plain server", ours.quiet
+                )))
+          }
           let own = zip(times, plain).map { ours, peer in
             Measurement(
               name: ours.name, value: ours.seconds, unit: "s", peer: peer.seconds, ratio: ours.seconds / peer.seconds,
@@ -79,9 +88,11 @@ extension PostgreSQLBenchmarks {
       target: "ratio <= 2", note: "on a new reader; peer: the same scan after the nodes have coalesced their logs")
   }
 
-  /// One-row commits of one client while a table is written, beside those without that.
-  private static func besideLoad(_ options: PGBenchOptions, scale: Int, _ clients: PGBench) async throws -> Measurement
+  /// Returns the p99 latency of one client's one-row commits in microseconds, or nil if it is not wanted.
+  private static func besideLoad(_ options: PGBenchOptions, scale: Int, _ clients: PGBench) async throws
+    -> (quiet: Double, loading: Double)?
   {
+    guard options.wants("beside-load-pg") else { return nil }
     try await clients.sql("CREATE TABLE beside (microseconds float, is_loading bool)")
     try await clients.checkpoint()
     func commits(isLoading: Bool, while condition: String) -> String {
@@ -105,8 +116,6 @@ extension PostgreSQLBenchmarks {
         + "GROUP BY is_loading ORDER BY is_loading"
     ).compactMap { Double($0) }
     guard p99.count == 2 else { throw BenchError("no commits were timed") }
-    return Measurement(
-      name: "beside-load-pg", value: p99[1], unit: "us", peer: p99[0], ratio: p99[1] / p99[0], target: "ratio <= 3",
-      note: "p99 of one-row commits during CREATE TABLE AS; peer: without it")
+    return (p99[0], p99[1])
   }
 }

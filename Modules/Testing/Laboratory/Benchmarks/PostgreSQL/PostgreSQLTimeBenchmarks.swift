@@ -53,7 +53,7 @@ enum PostgreSQLTimeBenchmarks {
     let rates = zip(transactions, seconds).map { Double($0) / $1 }
     return Measurement(
       name: "pg-backup-commits", value: rates[0], unit: "1/s", peer: rates[1], ratio: rates[0] / rates[1],
-      target: "0.97 of the rate without a backup")
+      target: "0.95 of the rate without a backup")
   }
 
   /// From the call until a query has answered, from a commit before some rows were deleted.

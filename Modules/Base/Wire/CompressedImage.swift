@@ -1,0 +1,52 @@
+import BorealisCore
+
+/// Makes and reads the payload of a compressed page image, which is `u32 0xFFFFFFFF | LZ4 block`.
+///
+/// The record has the kind `delta` and header version 2. The payload starts with an offset that no range can have, so
+/// `RecordPayload` applies it correctly for a caller that knows nothing of compression. Missing trailing bytes of the
+/// page are zero.
+package struct CompressedImage: Sendable {
+  private static let marker = UInt32.max
+  private static let markerSize = 4
+
+  private var compressor = LZ4()
+  private var buffer: [UInt8]
+  private var count = 0
+
+  package init(pageSize: Int) { buffer = [UInt8](repeating: 0xFF, count: pageSize) }
+
+  /// Compresses an image, and returns whether that saves at least an eighth of its bytes.
+  package mutating func compress(_ image: UnsafeRawBufferPointer) -> Bool {
+    let limit = image.count - image.count / 8
+    guard limit > Self.markerSize else { return false }
+    let size = buffer.withUnsafeMutableBytes { [limit] buffer in
+      compressor.compress(image, into: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.markerSize..<limit]))
+    }
+    count = size.map { $0 + Self.markerSize } ?? 0
+    return size != nil
+  }
+  /// The payload that `compress` made last.
+  package var payload: ArraySlice<UInt8> { buffer[..<count] }
+
+  /// The LZ4 block of a payload, or nil if the payload is not a compressed image.
+  static func block(kind: RecordKind, payload: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+    guard kind == .delta, payload.count >= markerSize, payload.loadUnaligned(as: UInt32.self) == marker else {
+      return nil
+    }
+    return UnsafeRawBufferPointer(rebasing: payload[markerSize...])
+  }
+
+  /// Calls `body` with a change as format level 1 has it, in which a compressed image is a plain one.
+  ///
+  /// Backups and other Regions get this form, so they do not depend on the volume's format level. A malformed payload
+  /// is passed on unchanged, and whoever applies it refuses it.
+  package static func expanding<T>(
+    kind: RecordKind, payload: UnsafeRawBufferPointer, _ body: (RecordKind, UnsafeRawBufferPointer) -> T
+  ) -> T {
+    guard let block = block(kind: kind, payload: payload) else { return body(kind, payload) }
+    return withUnsafeTemporaryAllocation(byteCount: LZ4.inputMax, alignment: 16) { page in
+      guard let size = LZ4.decompress(block, into: page) else { return body(kind, payload) }
+      return body(.image, UnsafeRawBufferPointer(rebasing: page[..<size]))
+    }
+  }
+}
