@@ -184,12 +184,12 @@ struct LargeTransactionTests {
     defer { one.fleet.stop() }
     let session = try one.session()
     try session.execute(Self.fill)
-    let before = one.volume.statistics.recordBytes
+    let before = one.volume.statistics.records
     room.state.withLock { $0 = (pthread_self(), 56 << 20) }
     let error = #expect(throws: SQLiteError.self) { try session.execute(sql) }
     room.state.withLock { $0 = nil }
     #expect(error?.code == SQLITE_FULL && error?.description.contains("nothing was committed. Free up") == true)
-    #expect(one.volume.statistics.recordBytes > before + (1 << 20))
+    #expect(one.volume.statistics.records > before + UInt64((1 << 20) / one.volume.pageSize))
     #expect(comesTrue { one.isSettled })
     #expect(try one.files.check().problems == [])
     #expect(try RawConnection("/test.db", vfs: one.vfs.name).query(Self.summary) == Self.expected(after: []))

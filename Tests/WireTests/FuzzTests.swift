@@ -107,7 +107,8 @@ private let inputsTotal = 6_000_000
           if let failure { throw failure }
         }
         accepted += 1
-        if kind == .delta, !isSpelledBy(memory, input) {
+        // A delta that starts with this offset is a compressed image, which has no ranges.
+        if kind == .delta, !input.starts(with: [255, 255, 255, 255]), !isSpelledBy(memory, input) {
           Issue.record("seed \(seed) input \(i): the page does not hold what the delta says")
         }
       } catch { expectInside(error, input, seed, i) }

@@ -64,7 +64,7 @@ package struct LogStore: ~Copyable, Sendable {
     var isUnreadable = false
     /// Whether it is of a load: folding leaves its images where they are.
     var isCold = false
-    /// The bytes by which its compressed images are smaller than their pages; 0 if it was sealed before the node started.
+    /// The bytes that compression saves in it; 0 if it was sealed before the node started.
     var savedBytes = 0
 
     var isSealed: Bool { open == nil }
