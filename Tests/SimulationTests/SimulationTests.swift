@@ -115,7 +115,7 @@ import Testing
     #expect(Simulation.run(options).violations.first?.invariant == .i7)
     // And without that checker, acknowledged commits are seen to be lost.
     var lost: SimulationReport?
-    for seed in 1...200 as ClosedRange<UInt64> {
+    for seed in 1...1000 as ClosedRange<UInt64> {
       var options = SimulationOptions(seed: seed)
       options.policy = broken
       options.faults = [.partition, .nodeCrash, .zoneOutage, .writerCrash, .loss, .delay]

@@ -38,6 +38,16 @@ import Testing
   @Test func functionsAreShort() { expectNone(Self.files.flatMap { TidyRules.functionLength($0) }) }
   @Test func declarationsHaveUsers() { expectNone(TidyRules.unused(Self.files)) }
   @Test func machinesAreDeterministic() { expectNone(Self.files.flatMap { TidyRules.determinism($0) }) }
+  @Test("No lock holds a function directly, because each access would wrap it again; use Callback")
+  func locksHoldNoFunctions() throws {
+    for file in Self.files where !file.path.hasPrefix("Tests/") {
+      let text = try String(contentsOf: Self.root.appending(path: file.path), encoding: .utf8)
+      for line in text.utf8.split(separator: 10) where line.contains(UInt8(ascii: "@")) && line.contains(60) {
+        let code = String(decoding: line, as: UTF8.self)
+        #expect(!code.contains(/(Guarded|Mutex)<[^\[=]*->/), "\(file.path): \(code)")
+      }
+    }
+  }
   @Test func messagesUseStandardTerms() {
     expectNone(Self.files.filter { !$0.path.hasPrefix("Tests/") }.flatMap(Terminology.violations(inMessagesOf:)))
   }

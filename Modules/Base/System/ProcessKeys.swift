@@ -16,7 +16,7 @@ package protocol EnvelopeOpener: AnyObject, Sendable {
 package enum ProcessKeys {
   private struct Entry: Sendable { weak var opener: (any EnvelopeOpener)? }
   private static let entries = Guarded<[Entry]>([])
-  private static let makeTemporary = Guarded<(@Sendable () -> any SectorCipher)?>(nil)
+  private static let makeTemporary = Callback<@Sendable () -> any SectorCipher>()
 
   /// Makes keys available for as long as they exist.
   package static func register(_ opener: any EnvelopeOpener) {
@@ -33,7 +33,7 @@ package enum ProcessKeys {
 
   /// Encrypts all temporary files that this process creates from now on, and disables core dumps.
   package static func protectTemporaryFiles(with make: @escaping @Sendable () -> any SectorCipher) {
-    makeTemporary.withLock { $0 = make }
+    makeTemporary.current = make
     var none = rlimit(rlim_cur: 0, rlim_max: 0)
     #if canImport(Glibc)
       setrlimit(__rlimit_resource_t(RLIMIT_CORE.rawValue), &none)
@@ -42,7 +42,7 @@ package enum ProcessKeys {
     #endif
   }
   /// Whether temporary files have to be encrypted.
-  package static var protectsTemporaryFiles: Bool { makeTemporary.withLock { $0 != nil } }
+  package static var protectsTemporaryFiles: Bool { makeTemporary.current != nil }
   /// Returns a cipher with a new key that is never stored, or nil if this process runs nothing that is encrypted.
-  package static func temporaryCipher() -> (any SectorCipher)? { makeTemporary.withLock { $0 }?() }
+  package static func temporaryCipher() -> (any SectorCipher)? { makeTemporary.current?() }
 }

@@ -284,20 +284,16 @@ public final class ClusterEndpoint: Sendable {
 /// Rows on a connection that goes back to where it came from when they are over, or nobody wants more.
 private final class LentSource: SQLRowSource {
   private let source: any SQLRowSource
-  private let done: Mutex<(@Sendable () -> Void)?>
+  private let done: Callback<@Sendable () -> Void>
   private let timeout: Duration?
   init(_ source: any SQLRowSource, _ timeout: Duration?, _ done: @escaping @Sendable () -> Void) {
     self.source = source
     self.timeout = timeout
-    self.done = Mutex(done)
+    self.done = Callback(done)
   }
   deinit { finish() }
   private func finish() {
-    let done = done.withLock { done in
-      defer { done = nil }
-      return done
-    }
-    done?()
+    done.take()?()
   }
   func next() async throws(SQLError) -> [SQLRow] {
     do throws(SQLError) {

@@ -33,8 +33,8 @@ extension StorageFleet {
       if !isKnown { try FleetIdentity.setFormatted(placement.node, in: directory) }
       return backend
     }
-    fleet.diskSize.withLock { $0 = { DirectoryBackupSink.bytesOfDisk(at: path($0)) } }
-    fleet.diskIdentity.withLock { $0 = { Files.device(of: path($0)) } }
+    fleet.diskSize.current = { DirectoryBackupSink.bytesOfDisk(at: path($0)) }
+    fleet.diskIdentity.current = { Files.device(of: path($0)) }
     return fleet
   }
 

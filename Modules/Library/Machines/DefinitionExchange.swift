@@ -9,13 +9,13 @@ import BorealisTCP
 
 /// Answers the peers that send their cluster definition.
 package final class DefinitionReceiver: Sendable {
-  private let handler = Guarded<(@Sendable (String) async -> String)?>(nil)
+  private let handler = Callback<@Sendable (String) async -> String>()
 
   /// Sets the function that merges a peer's definition and returns the result.
-  package func use(_ handler: (@Sendable (String) async -> String)?) { self.handler.withLock { $0 = handler } }
+  package func use(_ handler: (@Sendable (String) async -> String)?) { self.handler.current = handler }
 
   func answer(_ text: String) async -> HostReply {
-    guard let handler = handler.withLock({ $0 }) else {
+    guard let handler = handler.current else {
       return .failed(ManagementError(.refused, "this process has no cluster definition"))
     }
     return .managed(.done(await handler(text)))

@@ -33,9 +33,9 @@ extension StorageFleet {
   /// The free space of a node's disk, less what the compressed pages of all nodes on that disk may still need.
   package func availableBytes(on place: NodePlacement) -> UInt64? {
     guard let free = host(place.node)?.freeBytes else { return nil }
-    let disk = diskIdentity.withLock { $0 }
-    let own = disk(place)
-    let reserved = placements.filter { disk($0) == own }.reduce(0) { $0 + (host($1.node)?.reservedBytes ?? 0) }
+    let disk = diskIdentity.current
+    let own = disk?(place)
+    let reserved = placements.filter { disk?($0) == own }.reduce(0) { $0 + (host($1.node)?.reservedBytes ?? 0) }
     return free - min(free, reserved)
   }
 
@@ -44,7 +44,7 @@ extension StorageFleet {
     var disks: [NodeID: DiskSpace] = [:]
     for place in placements {
       guard let free = availableBytes(on: place) else { continue }
-      disks[place.node] = (free, diskSize.withLock { $0 }(place))
+      disks[place.node] = (free, diskSize.current?(place))
     }
     return disks
   }

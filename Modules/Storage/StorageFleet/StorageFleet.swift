@@ -55,9 +55,9 @@ public final class StorageFleet: Sendable {
   /// What a place that other hosts reach, too, has added.
   let sharing = Guarded(Sharing())
   /// Returns the size of a node's disk in bytes, which a storage backend does not report.
-  package let diskSize = Guarded<@Sendable (NodePlacement) -> UInt64?>({ _ in nil })
+  package let diskSize = Callback<@Sendable (NodePlacement) -> UInt64?>()
   /// Identifies the disk of a node; by default, all nodes share one.
-  package let diskIdentity = Guarded<@Sendable (NodePlacement) -> UInt64?>({ _ in nil })
+  package let diskIdentity = Callback<@Sendable (NodePlacement) -> UInt64?>()
   /// The way to the nodes, without what only this object knows.
   private let plainAccess: VolumeAccess
 

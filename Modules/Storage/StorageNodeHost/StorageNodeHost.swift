@@ -41,7 +41,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Told what a look at the disk has found.
   private let onFinding: @Sendable (DiskFinding) -> Void
   /// Called on the background thread when the node has found lost commits.
-  private let onLostCommits = Guarded<(@Sendable (LostCommits) -> Void)?>(nil)
+  private let onLostCommits = Callback<@Sendable (LostCommits) -> Void>()
   /// The node's `logPosition` when it was opened, and a random number that identifies this run.
   package let start: (run: UInt64, logPosition: UInt64)
   /// Lets a waiting client flush this node's log itself; nil where the disk cannot do that.
@@ -263,7 +263,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// The handler is called on the node's background thread. It reads the commits with `nextLostRecords`, and then
   /// calls `lostCommitsWereSaved` or has the node stopped.
   package func keepLostCommits(_ handler: @escaping @Sendable (LostCommits) -> Void) {
-    onLostCommits.withLock { $0 = handler }
+    onLostCommits.current = handler
     node.withLock { $0.keepsLostCommits = true }
   }
   /// See `StorageNode.nextLostRecords`.
@@ -428,7 +428,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       return node.damageCounts
     }
     watch.look(at: backend, damage: damage, now, tell: onFinding)
-    if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.withLock { $0 }?(lost) }
+    if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.current?(lost) }
   }
 
   /// The read jobs of folding and of the scrub, for the thread that performs them.

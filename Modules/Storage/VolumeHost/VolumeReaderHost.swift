@@ -25,7 +25,7 @@ public final class VolumeReaderHost: MessageReceiver {
   private let isClosed = Atomic<Bool>(false)
   private let changed = ThreadSignal()
   private let ticker = Ticker()
-  private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
+  private let onLoss = Callback<@Sendable () -> Void>()
 
   /// How long a question to the catalog waits for a reader that attaches anew: as long as reads of the head do.
   private static let attachMilliseconds: UInt64 = 5000
@@ -126,9 +126,9 @@ public final class VolumeReaderHost: MessageReceiver {
   /// such read.
   ///
   /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
-  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.withLock { $0 = body } }
+  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
   private func told(_ error: VolumeError) -> VolumeError {
-    if hasEnded || isFenced { onLoss.withLock { $0 }?() }
+    if hasEnded || isFenced { onLoss.current?() }
     return error
   }
 

@@ -44,8 +44,8 @@ public final class VolumeWriterHost: MessageReceiver {
   private let ticker = Ticker()
   /// The functions to call once the VDL has passed an LSN, by the name of their owner.
   private let observers = Mutex<[String: (lsn: LSN, body: @Sendable () -> Void)]>([:])
-  private let eventHandler = Mutex<(@Sendable (VolumeEvent) -> Void)?>(nil)
-  private let onLoss = Mutex<(@Sendable () -> Void)?>(nil)
+  private let eventHandler = Callback<@Sendable (VolumeEvent) -> Void>()
+  private let onLoss = Callback<@Sendable () -> Void>()
   private let cacheSurvives: Bool
   let gate: CommitGate?
   /// What waits for a gap while the volume mirrors a log.
@@ -488,13 +488,13 @@ public final class VolumeWriterHost: MessageReceiver {
   }
 
   /// Sets the event handler, which runs on one of the volume's threads and must not block.
-  public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { eventHandler.withLock { $0 = handler } }
+  public func onEvent(_ handler: (@Sendable (VolumeEvent) -> Void)?) { eventHandler.current = handler }
 
   /// Has `body` called when another writer has opened the volume, before those who wait for this one are told; it must
   /// not block.
   ///
   /// Who shows the volume to programs can end them in time: what they would be told is that a disk is broken.
-  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.withLock { $0 = body } }
+  package func whenLost(_ body: @escaping @Sendable () -> Void) { onLoss.current = body }
 
   /// Closes the volume.
   ///
@@ -546,14 +546,14 @@ public final class VolumeWriterHost: MessageReceiver {
     if let timer = effects.timer { ticker.request(at: timer) }
     if !effects.reads.isEmpty { reads.complete(effects.reads) }
     if effects.isFenced {
-      onLoss.withLock { $0 }?()
+      onLoss.current?()
       let error = VolumeError(.fenced, operation: "commit", outcome: .unknown)
       for id in effects.failedWaiters { waiters.finish(id, .failed(error)) }
       wakeRoom()
       ticker.resume()
     }
     if effects.hasRoom { wakeRoom() }
-    if !effects.events.isEmpty, let handler = eventHandler.withLock({ $0 }) {
+    if !effects.events.isEmpty, let handler = eventHandler.current {
       for event in effects.events { handler(event) }
     }
     if ticker.isResting, writer.withLock({ $0.restsUntil == nil }) { ticker.resume() }

@@ -46,11 +46,11 @@ final class StatementLog: Sendable {
   private let pending = Mutex(EngineActivity())
 
   /// Receives each statement that can change the database when it begins.
-  let audit = Guarded<(@Sendable (String) -> Void)?>(nil)
+  let audit = Callback<@Sendable (String) -> Void>()
 
   /// Passes the statements of a connection to `audit`, if that is set; this log must outlive the connection.
   func trace(_ connection: OpaquePointer?) {
-    guard audit.withLock({ $0 != nil }) else { return }
+    guard audit.current != nil else { return }
     sqlite3_trace_v2(
       connection, UInt32(SQLITE_TRACE_STMT),
       { _, context, statement, text in
@@ -59,7 +59,7 @@ final class StatementLog: Sendable {
           let sql = sqlite3_sql(statement), UnsafeRawPointer(sql) == UnsafeRawPointer(text)
         else { return 0 }
         let start = UnsafeRawBufferPointer(start: sql, count: strnlen(sql, 16 << 10))
-        let audit = Unmanaged<StatementLog>.fromOpaque(context).takeUnretainedValue().audit.withLock { $0 }
+        let audit = Unmanaged<StatementLog>.fromOpaque(context).takeUnretainedValue().audit.current
         audit?(String(decoding: start, as: UTF8.self))
         return 0
       }, Unmanaged.passUnretained(self).toOpaque())

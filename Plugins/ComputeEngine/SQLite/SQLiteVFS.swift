@@ -62,7 +62,7 @@ public final class SQLiteVFS: Sendable {
   private let registration = Mutex<VFSRegistration?>(nil)
   private let submissions = Atomic<UInt64>(0)
   private let commitTime = Atomic<UInt64>(0)
-  private let submitHook = Mutex<(@Sendable () -> Void)?>(nil)
+  private let submitHook = Callback<@Sendable () -> Void>()
 
   /// Creates a VFS for a file system that the volume's writer has mounted.
   ///
@@ -238,7 +238,7 @@ public final class SQLiteVFS: Sendable {
     commitTime.wrappingAdd(SystemClock.now.nanoseconds(since: start), ordering: .relaxed)
   }
   /// Has `hook` called after each submission, before anybody is told that it is durable.
-  func onSubmit(_ hook: @escaping @Sendable () -> Void) { submitHook.withLock { $0 = hook } }
+  func onSubmit(_ hook: @escaping @Sendable () -> Void) { submitHook.current = hook }
 
   /// Submits what these files of one connection have staged: one mini-transaction makes all of it visible.
   func commit(_ parts: [DatabaseHandle]) throws -> LSN {
@@ -267,7 +267,7 @@ public final class SQLiteVFS: Sendable {
     prepared = []
     submissions.wrappingAdd(1, ordering: .relaxed)
     defer {
-      if let hook = submitHook.withLock({ $0 }) {
+      if let hook = submitHook.current {
         // Else it would be sent only when somebody waits for it, which may be never now.
         volume.whenDurable(lsn) { _ in }
         hook()

@@ -121,7 +121,7 @@
         let order = order(on: storage)
         let database = try await onThread(throwing: { () throws(EngineError) in
           for database in [old?.database, retiring].compactMap(\.self) {
-            database.server.onExit.withLock { $0 = nil }
+            database.server.onExit.current = nil
             database.terminate()
             // The new server needs the port.
             database.server.waitForEnd(milliseconds: 10_000)
@@ -159,8 +159,8 @@
         (state.own.isChanging, state.own.retiring) = (false, isReplacement ? old : nil)
         if !isReplacement { state.isDraining = false }
         state.own.commits.restart()
-        old?.server.onExit.withLock { $0 = nil }
-        database.server.onExit.withLock { [onEnd = state.own.onEnd] in $0 = isReplacement ? onEnd : nil }
+        old?.server.onExit.current = nil
+        database.server.onExit.current = isReplacement ? state.own.onEnd : nil
         return true
       }
       guard isAdopted else {
@@ -223,7 +223,7 @@
     func whenEnded(_ body: @escaping @Sendable () -> Void) {
       state.withLock { state in
         state.own.onEnd = body
-        state.attachment?.database.server.onExit.withLock { $0 = body }
+        state.attachment?.database.server.onExit.current = body
       }
     }
   }

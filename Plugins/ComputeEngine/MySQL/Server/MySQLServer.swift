@@ -51,7 +51,7 @@
     /// The cluster's connection for brief statements.
     let admin: KeptConnection
     /// Is called when the server has exited.
-    let onExit = Guarded<(@Sendable () -> Void)?>(nil)
+    let onExit = Callback<@Sendable () -> Void>()
     private let process: ChildProcess
     private let log = Guarded(Log())
     /// A descriptor of the socket's directory, whose path may be too long for the address of a socket.
@@ -95,7 +95,7 @@
         }
         configuration.onLog(line)
       } onEnd: { [onExit] _, _ in
-        onExit.withLock { $0 }?()
+        onExit.current?()
       }
       _ = process.whileThere(MemoryScore.expose)
       try waitForConnections(timeoutMilliseconds, onDelay, isWanted)

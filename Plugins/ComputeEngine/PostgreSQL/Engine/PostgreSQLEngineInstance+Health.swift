@@ -269,6 +269,6 @@ extension PostgreSQLEngineInstance {
 
 extension PostgreSQLEngineInstance: EndReportingEngineInstance {
   package func whenEnded(_ body: @escaping @Sendable () -> Void) {
-    state.attachment?.database.server.onExit.withLock { $0 = body }
+    state.attachment?.database.server.onExit.current = body
   }
 }

@@ -29,7 +29,7 @@ package final class PostgreSQLServer: Sendable {
   /// Whether the process is there.
   package var isRunning: Bool { process.ending == nil }
   /// Is called when the server has exited, just before `isRunning` shows that.
-  let onExit = Guarded<(@Sendable () -> Void)?>(nil)
+  let onExit = Callback<@Sendable () -> Void>()
   /// The postmaster's number.
   package var pid: Int32 { process.pid }
   /// The last lines of its log, the newest last.
@@ -105,7 +105,7 @@ package final class PostgreSQLServer: Sendable {
         leftovers.remove()
         unlink(files.leftovers)
         files.removeElsewhere()
-        onExit.withLock { $0 }?()
+        onExit.current?()
       })
     try waitForConnections(startMilliseconds, isWanted)
   }

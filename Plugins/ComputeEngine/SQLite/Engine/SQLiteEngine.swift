@@ -34,7 +34,7 @@ public struct SQLiteEngine: ComputeEngine, Hashable {
   /// The first writer creates the file system and the database.
   public func start(_ start: InstanceStart) async throws(EngineError) -> any EngineInstance {
     let instance = SQLiteEngineInstance(engine: self, start)
-    if let auditor { instance.log.audit.withLock { [name = start.instance.name] in $0 = { auditor.record(name, $0) } } }
+    if let auditor { instance.log.audit.current = { [name = start.instance.name] in auditor.record(name, $0) } }
     do throws(EngineError) { try await instance.attach(start.storage) } catch {
       instance.terminate()
       throw error

@@ -23,7 +23,7 @@ public final class SQLiteEngineInstance: EngineInstance {
   /// The threads of its connections.
   let threads = ThreadAccount()
   let log = StatementLog()
-  private let onEnd = Guarded<(@Sendable () -> Void)?>(nil)
+  private let onEnd = Callback<@Sendable () -> Void>()
 
   init(engine: SQLiteEngine, _ start: InstanceStart) {
     self.engine = engine
@@ -165,7 +165,7 @@ public final class SQLiteEngineInstance: EngineInstance {
       return state.isTerminated ? nil : state.attachment?.storage
     }
     storage?.close()
-    onEnd.withLock { $0.take() }?()
+    onEnd.take()?()
   }
   /// Plays a fault.
   public func inject(_ fault: EngineFault) {
@@ -202,7 +202,7 @@ public final class SQLiteEngineInstance: EngineInstance {
 }
 
 extension SQLiteEngineInstance: EndReportingEngineInstance {
-  package func whenEnded(_ body: @escaping @Sendable () -> Void) { onEnd.withLock { $0 = body } }
+  package func whenEnded(_ body: @escaping @Sendable () -> Void) { onEnd.current = body }
 }
 
 extension SQLiteEngineInstance: ActivityReportingEngineInstance {
