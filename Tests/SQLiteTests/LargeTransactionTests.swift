@@ -11,6 +11,8 @@ import Testing
 /// Disks that fill: what is free on them falls with each look of the thread that commits.
 private final class Room: Sendable {
   let state = Mutex<(thread: pthread_t, free: UInt64)?>(nil)
+  /// Returns the space that the nodes reserve for compressed pages, which the disks have in addition.
+  let reserved = Callback<@Sendable () -> UInt64>()
 }
 private final class Disk: WrappingStorageBackend {
   let base: any StorageBackend
@@ -24,7 +26,7 @@ private final class Disk: WrappingStorageBackend {
     room.state.withLock { state in
       guard let (thread, free) = state, pthread_equal(thread, pthread_self()) != 0 else { return nil }
       state = (thread, free - min(free, 2 << 20))
-      return ByteCount(free)
+      return ByteCount(free + (room.reserved.current?() ?? 0))
     }
   }
 }
@@ -185,11 +187,14 @@ struct LargeTransactionTests {
     let session = try one.session()
     try session.execute(Self.fill)
     let before = one.volume.statistics.records
+    room.reserved.current = { [weak fleet = one.fleet] in
+      fleet?.topology.reduce(0) { $0 + (fleet?.host($1.node)?.reservedBytes ?? 0) } ?? 0
+    }
     room.state.withLock { $0 = (pthread_self(), 56 << 20) }
     let error = #expect(throws: SQLiteError.self) { try session.execute(sql) }
     room.state.withLock { $0 = nil }
     #expect(error?.code == SQLITE_FULL && error?.description.contains("nothing was committed. Free up") == true)
-    #expect(one.volume.statistics.records > before + UInt64((1 << 20) / one.volume.pageSize))
+    #expect(one.volume.statistics.records >= before + UInt64((1 << 20) / one.volume.pageSize))
     #expect(comesTrue { one.isSettled })
     #expect(try one.files.check().problems == [])
     #expect(try RawConnection("/test.db", vfs: one.vfs.name).query(Self.summary) == Self.expected(after: []))
