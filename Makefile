@@ -125,10 +125,11 @@ bench-ceph: setup-ceph
 	Tests/Ceph/cluster.sh run sh -ec 'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
 	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
-# Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes about two hours,
+# Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes about three hours,
 # and needs 46 GB of disk space.
 bench-postgresql: tool
 	.build/release/borealis bench postgresql
+	.build/release/borealis bench postgresql --only deployed- --scale 20 --seconds 8
 	.build/release/borealis bench postgresql --only tpcb-,select- --scale 50 --seconds 120
 	.build/release/borealis bench postgresql --only failover-pg --runs 30
 	.build/release/borealis bench postgresql --only reader-add-pg,reader-lag-pg --scale 345
@@ -136,7 +137,7 @@ bench-postgresql: tool
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
 # The server must be installed. ENGINE=mariadb selects MariaDB.
 bench-mysql: tool setup-sysbench
-	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only write-only,read-write,reader-
+	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,write-only,read-write,reader-
 	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
 
 # MARK: Dependencies

@@ -86,13 +86,23 @@ extension PostgreSQLTests {
     /// Here they show nothing at all: 40 MiB more than what is kept for the log stay free, whatever is written.
     @Test func roomThatWasGrantedDoesNotCountAsFree() async throws {
       let room = Mutex(MountCapacity(total: .gibibytes(1), free: .gibibytes(1)))
-      let change: (inout PostgreSQLOptions) -> Void = { options in options.freeSpace = { room.withLock { $0 } } }
+      // What the nodes reserve for compressed pages is free in addition, because written pages are to cost nothing.
+      let reserved = Callback<@Sendable () -> UInt64>()
+      let change: (inout PostgreSQLOptions) -> Void = { options in
+        options.freeSpace = {
+          let now = room.withLock { $0 }
+          return MountCapacity(total: now.total, free: ByteCount(now.free.value + (reserved.current?() ?? 0)))
+        }
+      }
       func rows(_ count: Int) -> String { "INSERT INTO g SELECT repeat('x', 1000) FROM generate_series(1, \(count))" }
       try await withEngine(change) { engine in
         let writer = try await TestWriter(engine, TestDisks())
         // A new database has pages of zeros, too.
         let promised = try #require(writer.instance.attachment()?.database.limit?.promised)
-        let own = promised.bytes(now: SystemClock.now).value
+        let nodes = try #require(writer.instance.attachment()?.database.files.reservedBytes)
+        reserved.current = nodes
+        let total = promised.bytes(now: SystemClock.now).value
+        let own = total - min(total, nodes())
         room.withLock { $0.free = ByteCount(own + (64 + 64 + 48 + 40) << 20) }
         // 50 MiB, which the server's buffers hold.
         try await writer.execute("CREATE UNLOGGED TABLE g (b text)")
@@ -109,6 +119,23 @@ extension PostgreSQLTests {
         let error = await #expect(throws: SQLError.self) {
           for _ in 0..<8 {
             try await writer.execute(rows(1000))
+            try await writer.execute("CHECKPOINT")
+          }
+        }
+        Self.expectRefused(error)
+        await writer.stop()
+      }
+    }
+
+    /// A change of these pages makes no file grow and cannot be refused, but needs their full size.
+    @Test func roomThatCompressionSavesDoesNotCountAsFree() async throws {
+      let room = MountCapacity(total: .gibibytes(1), free: .mebibytes(64 + 64 + 48 + 100))
+      try await withEngine({ $0.freeSpace = { room } }) { engine in
+        let writer = try await TestWriter(engine, TestDisks())
+        try await writer.execute("CREATE TABLE g (b text)")
+        let error = await #expect(throws: SQLError.self) {
+          for _ in 0..<30 {
+            try await writer.execute("INSERT INTO g SELECT repeat('x', 1000) FROM generate_series(1, 9000)")
             try await writer.execute("CHECKPOINT")
           }
         }

@@ -148,6 +148,8 @@ extension RegionWorld {
     isLoaded = false
     pass(milliseconds: Self.patience) { [old, new].allSatisfy { $0.volume.vdl == $0.volume.head.lsn } }
     cuts = []
+    // A switchover that was requested earlier may have moved the role on, and the pages would come from that Region.
+    guard new.isPrimary else { return rest() }
     expectOnlyDifferences(for: old, from: new)
     counts.rejoins += 1
   }

@@ -35,7 +35,7 @@ final class ServedDatabase: Sendable {
   let limit: GrowthLimit?
   /// Certificates, where there are any.
   let certificates: ServerCertificates?
-  private let files: VolumeFileSystem
+  let files: VolumeFileSystem
   private let isEnded = Atomic(false)
   private let release: @Sendable () -> Void
 
