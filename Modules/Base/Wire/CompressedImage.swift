@@ -39,7 +39,7 @@ package struct CompressedImage: Sendable {
   /// Calls `body` with a change as format level 1 has it, in which a compressed image is a plain one.
   ///
   /// Backups and other Regions get this form, so they do not depend on the volume's format level. A malformed payload
-  /// is passed on unchanged, and whoever applies it refuses it.
+  /// is passed on unchanged, and `RecordPayload.apply` rejects it.
   package static func expanding<T>(
     kind: RecordKind, payload: UnsafeRawBufferPointer, _ body: (RecordKind, UnsafeRawBufferPointer) -> T
   ) -> T {

@@ -8,8 +8,8 @@ extension VolumeWriter {
   ///
   /// - Parameters:
   ///   - timestamp: wall clock in nanoseconds since 1970, kept in the consistency point.
-  ///   - isAwaited: false: nobody waits for it now; it is sent with what comes after it, when a caller waits for
-  ///     it or for a later one, or by a tick within about 25 ms.
+  ///   - isAwaited: If false, sending is deferred until a caller waits for this LSN or a later one, or for about
+  ///     25 ms at most.
   /// - Returns: the LSN of its consistency point. Where nothing needed a record (only discards of pages never written),
   ///   the last LSN issued before.
   /// - Throws: `.wouldBlock`: nothing was applied, try again after `hasRoom`; `.tooLarge`; `.fenced`; `.closed`;
