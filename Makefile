@@ -125,7 +125,7 @@ bench-ceph: setup-ceph
 	Tests/Ceph/cluster.sh run sh -ec 'for place in borealis coded "borealis --zone-pools zone-a,zone-b,zone-c"; do \
 	  echo "== rados:$$place"; .build/release/borealis bench volume --storage rados:$$place; done'
 
-# Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes about three hours,
+# Measures data that fits in memory, data that does not, 30 failovers, and readers of 5 GiB. It takes several hours,
 # and needs 46 GB of disk space.
 bench-postgresql: tool
 	.build/release/borealis bench postgresql

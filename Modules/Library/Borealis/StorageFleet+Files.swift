@@ -6,7 +6,6 @@ import BorealisFileStorageBackend
 import BorealisReplicationPolicy
 import BorealisStorageBackend
 import BorealisStorageFleet
-import BorealisSystem
 import BorealisStorageNode
 import BorealisSystem
 
