@@ -67,7 +67,7 @@ final class FlushQueue: FlushLeadership {
 
   /// Takes a flight, whose lane will hear of its end.
   func put(_ flight: LogFlight) {
-    if leader.load(ordering: .relaxed) == FlushQueue.thread { return led.withLock { $0.append(flight) } }
+    if leader.load(ordering: .relaxed) == currentThreadID { return led.withLock { $0.append(flight) } }
     inbox.withLock { $0.append(flight) }
     // In one order with the thread's own: one of the two sees what the other has done.
     if isAsleep.load(ordering: .sequentiallyConsistent),
@@ -100,18 +100,10 @@ final class FlushQueue: FlushLeadership {
 
   // MARK: Leading
 
-  private static var thread: UInt {
-    #if canImport(Darwin)
-      UInt(bitPattern: pthread_self())
-    #else
-      UInt(pthread_self())
-    #endif
-  }
-
   func take() -> Bool {
     // Where others are at work, the same flush serves all: that is the thread's.
     guard isIdle.load(ordering: .relaxed) else { return false }
-    return leader.compareExchange(expected: 0, desired: FlushQueue.thread, ordering: .acquiring).exchanged
+    return leader.compareExchange(expected: 0, desired: currentThreadID, ordering: .acquiring).exchanged
   }
   func lead() {
     var isLeading = true

@@ -21,14 +21,6 @@ final class Outlet: Sendable {
   /// Bytes of a buffer that are kept for the next frame.
   private static let keptBytes = 1 << 20
 
-  private static var thread: UInt {
-    #if canImport(Darwin)
-      UInt(bitPattern: pthread_self())
-    #else
-      UInt(pthread_self())
-    #endif
-  }
-
   let tls: TLSSession?
   /// Becomes readable when bytes begin to wait.
   let alarm: Int32
@@ -82,7 +74,7 @@ final class Outlet: Sendable {
 
   /// Runs `body`, and sends what this thread adds meanwhile with one system call afterward.
   func gathering(_ body: () -> Void) {
-    state.withLock { $0.gatherer = Self.thread }
+    state.withLock { $0.gatherer = currentThreadID }
     body()
     state.withLock { $0.gatherer = 0 }
     flush()
@@ -93,7 +85,7 @@ final class Outlet: Sendable {
   func flush() -> Bool {
     state.withLock { state in
       guard state.socket >= 0, state.sent < state.outbox.count else { return false }
-      if state.gatherer != 0, state.gatherer == Self.thread { return true }
+      if state.gatherer != 0, state.gatherer == currentThreadID { return true }
       let (socket, from) = (state.socket, state.sent)
       let count = state.outbox.withUnsafeBytes {
         borealis_tcp_send(socket, $0.baseAddress?.advanced(by: from), $0.count - from)
