@@ -187,6 +187,9 @@ let package = Package(
       dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem", "BorealisVolumeHost"],
       path: "Modules/Protocols/ComputeEngine"),
     .target(
+      name: "BorealisConnectionProxy", dependencies: ["BorealisComputeEngine"],
+      path: "Modules/Protocols/ConnectionProxy"),
+    .target(
       name: "BorealisDatabaseServer",
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
@@ -305,8 +308,9 @@ let package = Package(
     .target(
       name: "BorealisPostgreSQL",
       dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer", "BorealisFileSystem",
-        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore",
+        "BorealisDatabaseServer", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost",
+        "CBorealisPQ", "CBorealisSystem",
       ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisMariaDB", path: "Plugins/ComputeEngine/MySQL/C",
@@ -316,7 +320,7 @@ let package = Package(
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisDatabaseServer", "BorealisFileSystem",
         "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisMariaDB",
-      ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C", "ServerPlugin"]),
+      ], path: "Plugins/ComputeEngine/MySQL", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisFUSE", path: "Plugins/FileSystemMounter/FUSE/C", pkgConfig: fuse,
       providers: [.apt(["libfuse3-dev"])]),
@@ -329,8 +333,8 @@ let package = Package(
     .target(
       name: "BorealisRouter",
       dependencies: [
-        "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisEndpointResolver",
-        "BorealisSystem", "CBorealisSocketLookup",
+        "BorealisCluster", "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore",
+        "BorealisEndpointResolver", "BorealisSystem", "CBorealisSocketLookup",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/Frontends/Router", exclude: ["C"]),
@@ -377,7 +381,8 @@ let package = Package(
       name: "Borealis",
       dependencies: [
         "BorealisBackup", "BorealisBackupSink", "BorealisCapacityScaler", "BorealisCluster", "BorealisClusterModel",
-        "BorealisComputeEngine", "BorealisCoordinator", "BorealisCore", "BorealisCost", "BorealisDirectoryBackupSink",
+        "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCoordinator", "BorealisCore", "BorealisCost",
+        "BorealisDirectoryBackupSink",
         "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
         "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy",
         "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",

@@ -15,6 +15,8 @@ package struct Program: Sendable {
   package var environment: [String] = []
   /// What it is sent when this process dies (Linux only).
   package var signalAtDeath = SIGKILL
+  /// The control group in which it runs, or nil for that of this process.
+  package var group: ResourceGroup?
 
   package init(
     path: String, arguments: [String], user: ServiceUser? = nil, directory: String = "/", environment: [String] = []
@@ -133,7 +135,10 @@ package final class ChildProcess: Sendable {
               (child.user, child.group) = (user.user, user.group)
             }
             child.dies_with_thread = program.signalAtDeath
-            return borealis_spawn(&child, &pid)
+            return withCStrings(program.group?.prepare() ?? []) { groups in
+              child.groups = groups
+              return borealis_spawn(&child, &pid)
+            }
           }
         }
       }

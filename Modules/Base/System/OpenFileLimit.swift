@@ -7,13 +7,20 @@ package enum OpenFileLimit {
     private static let wanted: rlim_t = 65_536
   #endif
 
+  #if canImport(Glibc)
+    private static let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
+  #else
+    private static let files = RLIMIT_NOFILE
+  #endif
+
+  /// The limit that is in effect, up to the one that `raise()` asks for.
+  package static var current: Int {
+    var limit = rlimit()
+    return getrlimit(files, &limit) == 0 ? Int(min(limit.rlim_cur, wanted)) : 1024
+  }
+
   /// Takes what the hard limit allows: shells give 1,024, and a client takes two.
   package static func raise() {
-    #if canImport(Glibc)
-      let files = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
-    #else
-      let files = RLIMIT_NOFILE
-    #endif
     var limit = rlimit()
     guard getrlimit(files, &limit) == 0, limit.rlim_cur < min(limit.rlim_max, wanted) else { return }
     limit.rlim_cur = min(limit.rlim_max, wanted)

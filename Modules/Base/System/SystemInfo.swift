@@ -9,12 +9,13 @@ package enum SystemInfo {
     let path = executable
     return (path.lastIndex(of: "/").map { String(path[...$0]) } ?? "") + name
   }
-  /// Bytes of memory; 1 GiB where that cannot be found out.
+  /// The bytes of memory that this process and its children may use: the machine's, or the limit of their container.
   package static let memoryBytes: UInt64 = {
     let (pages, size) = (sysconf(Int32(_SC_PHYS_PAGES)), sysconf(Int32(_SC_PAGESIZE)))
-    guard pages > 0, size > 0 else { return 1 << 30 }
-    return UInt64(pages) * UInt64(size)
+    return min(pages > 0 && size > 0 ? UInt64(pages) * UInt64(size) : 1 << 30, ControlGroup.own.memoryLimit ?? .max)
   }()
+  /// The processors that this process and its children may use: the machine's, or the limit of their container.
+  package static let usableProcessors = min(Double(processors), ControlGroup.own.processorLimit ?? .infinity)
   /// Ticks for which the processors had nothing to do, and all their ticks, since the machine began; nil where the
   /// system does not tell.
   package static func processorTicks() -> (idle: UInt64, all: UInt64)? {
@@ -23,10 +24,11 @@ package enum SystemInfo {
     let ticks = line.split(separator: " ").dropFirst().prefix(8).compactMap { UInt64($0) }
     return ticks.count == 8 ? (ticks[3] + ticks[4], ticks.reduce(0, +)) : nil
   }
-  /// Bytes of memory that programs can have without swapping; nil where the system does not tell.
+  /// Bytes of memory that this process can get without swapping or exceeding a limit; nil if that is not known.
   package static func availableMemoryBytes() -> UInt64? {
     let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
-    return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
+    let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
+    return [machine, ControlGroup.own.availableMemoryBytes()].compactMap(\.self).min()
   }
   /// Threads that run or wait for a processor, for each processor; 1 where the system does not tell.
   package static func crowding() -> Double {

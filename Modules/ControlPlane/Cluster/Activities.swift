@@ -11,6 +11,7 @@ final class Activities: Sendable {
   }
   private struct State: Sendable {
     var change: Entry?
+    var step: Entry?
     /// Instances that wait for something, in the order in which they began to.
     var waiting: [(instance: InstanceIdentifier, entry: Entry)] = []
   }
@@ -20,6 +21,11 @@ final class Activities: Sendable {
   var change: String? {
     get { state.withLock { $0.change?.text } }
     set { state.withLock { $0.change = newValue.map { Entry(text: $0, since: SystemClock.now) } } }
+  }
+  /// The current step of an operation that consists of several changes.
+  var step: String? {
+    get { state.withLock { $0.step?.text } }
+    set { state.withLock { $0.step = newValue.map { Entry(text: $0, since: SystemClock.now) } } }
   }
   /// What an instance waits for; nil: for nothing that it has told.
   func reason(of instance: InstanceIdentifier) -> String? {
@@ -45,7 +51,7 @@ final class Activities: Sendable {
     let now = SystemClock.now
     return state.withLock { state in
       let all =
-        [state.change].compactMap(\.self)
+        [state.change, state.step].compactMap(\.self)
         + state.waiting.map { Entry(text: "\($0.instance) waits for \($0.entry.text)", since: $0.entry.since) }
       return all.map { ($0.text, now.nanoseconds(since: $0.since) / 1_000_000_000) }
     }

@@ -138,7 +138,9 @@ extension Cluster {
     load.capacityMax = member.scaler.bounds.upperBound
     guard member.state == .available, let measured = member.meter.last else { return load }
     let (own, pages) = (measured.engine.memoryBytes, measured.cache.workingSetBytes)
-    load.processorsUsed = member.meter.processors(over: Self.scalerIntervals)
+    // A scaler has to see the demand, which a CPU limit hides.
+    let throttled = member.meter.rate(over: Self.scalerIntervals, \.throttledNanoseconds) / 1e9
+    load.processorsUsed = member.meter.processors(over: Self.scalerIntervals) + throttled
     load.memoryUsed = ByteCount(own + measured.cache.cachedBytes)
     load.workingSet = ByteCount(pages)
     // The cache is three quarters of the memory.

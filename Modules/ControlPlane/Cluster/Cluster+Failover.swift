@@ -38,7 +38,9 @@ extension Cluster {
       let now = members.first { $0.role == .writer }?.identifier
       if now != old?.identifier, target == nil || target == now, let report = failovers.last { return report }
       try checkSuccessor(target)
-      return try await moveWriter(.planned, to: target, failedAt: askedAt, detectedAt: SystemClock.wallClock)
+      return try await holdingClients { () async throws(ClusterError) in
+        try await moveWriter(.planned, to: target, failedAt: askedAt, detectedAt: SystemClock.wallClock)
+      }
     }
   }
   private func checkSuccessor(_ target: InstanceIdentifier?) throws(ClusterError) {

@@ -98,7 +98,7 @@ extension Cluster {
     directory.drain(name)
     log.add(.instanceRemovalBegan(name))
     await endJoin(name)
-    await perform(.stop, on: removed)
+    await holdingClients(readersOnly: true) { _ = await perform(.stop, on: removed) }
     directory.remove(name)
     log.add(.instanceRemoved(name))
   }

@@ -15,10 +15,15 @@ struct ReaderScalingState: Sendable {
   var refusal: String?
   /// The machine's ticks in the last seconds, the oldest first.
   var ticks: [(idle: UInt64, all: UInt64)] = []
-  /// The processors that had nothing to do then; nil where the system does not tell.
+  /// The CPU time that has counted against the limit of the container or unit in those seconds, if it has one.
+  var limitedTimes: [(at: Instant, nanoseconds: UInt64)] = []
+  /// The processors that were idle and within that limit; nil if the system does not report them.
   var processorsFree: Double? {
     guard let old = ticks.first, let new = ticks.last, old.all < new.all else { return nil }
-    return max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(SystemInfo.processors)
+    let idle = max(0, Double(new.idle) - Double(old.idle)) / Double(new.all - old.all) * Double(SystemInfo.processors)
+    guard let first = limitedTimes.first, let last = limitedTimes.last, first.at < last.at else { return idle }
+    let used = (Double(last.nanoseconds) - Double(first.nanoseconds)) / Double(last.at.nanoseconds(since: first.at))
+    return min(idle, max(0, SystemInfo.usableProcessors - used))
   }
 }
 
@@ -42,6 +47,9 @@ extension Cluster {
   func scaleReaders(_ load: ClusterLoad, _ now: Instant) {
     guard let settings = readerScaling.settings else { return }
     if let ticks = SystemInfo.processorTicks() { readerScaling.ticks = readerScaling.ticks.suffix(5) + [ticks] }
+    if let time = ControlGroup.own.processorNanoseconds() {
+      readerScaling.limitedTimes = readerScaling.limitedTimes.suffix(5) + [(now, time)]
+    }
     guard hasWriter, !isChanging, let wanted = readerScaling.scaler?.readers(for: load, now: now) else { return }
     let count = load.readers.count
     if wanted > count { scaleOut(from: count, to: wanted, settings, now) } else { readerScaling.refusal = nil }
@@ -76,8 +84,8 @@ extension Cluster {
     guard settings.processorsFree > 0 else { return nil }
     let readers = Double(added + 1)
     if let free = readerScaling.processorsFree, free < settings.processorsFree * readers {
-      return
-        "this machine has \(fixed(free, 1)) of \(SystemInfo.processors) CPUs free, and another reader would not add any"
+      let all = plain(SystemInfo.usableProcessors)
+      return "this machine has \(fixed(free, 1)) of \(all) CPUs free, and another reader would not add any"
     }
     let memory = scalerOfNewReaders.initial.memory
     guard let free = SystemInfo.availableMemoryBytes(), Double(free) < Double(memory.value) * readers else {

@@ -21,17 +21,27 @@ extension Cluster {
   }
 
   private func rebootWriter(_ writer: Member) async throws(ClusterError) {
+    try await prepareStop(of: writer)
+    try await holdingClients { () async throws(ClusterError) in
+      await stopWriter(writer)
+      try await restartWriter(writer.identifier, after: "a reboot")
+    }
+  }
+  func prepareStop(of writer: Member) async throws(ClusterError) {
     guard writer.state == .available, !isTaken, hosts?.isAppointed != false, volume?.hasWriteQuorum == true else {
       throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
     }
-    let name = writer.identifier
     await perform(.prepareHandover, on: writer)
-    change(name) { $0.become(.changing) }
+  }
+  func stopWriter(_ writer: Member) async {
+    change(writer.identifier) { $0.become(.changing) }
     cancelJoins()
     await stopEngine(of: writer)
+  }
+  func restartWriter(_ name: InstanceIdentifier, after cause: String) async throws(ClusterError) {
     do throws(ClusterError) { _ = try await promote(name, isRestart: true) } catch {
       hasVolume = false
-      fail(name, "it could not be started after a reboot: \(error)")
+      fail(name, "it could not be started after \(cause): \(error)")
       throw error
     }
     publish(name)
@@ -43,8 +53,10 @@ extension Cluster {
     // While the reader is held, nothing starts it beside the engine that is stopping.
     change(name) { $0.isHeld = true }
     await endJoin(name)
-    change(name) { $0.become(.changing) }
-    await stopEngine(of: members.first { $0.identifier == name } ?? reader)
+    await holdingClients(readersOnly: true) {
+      change(name) { $0.become(.changing) }
+      await stopEngine(of: members.first { $0.identifier == name } ?? reader)
+    }
     change(name) { ($0.isHeld, $0.needsStart) = (false, true) }
     joinReaders()
   }

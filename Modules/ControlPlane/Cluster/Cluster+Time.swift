@@ -204,7 +204,7 @@ extension Cluster {
     let left: ArchivePosition?
     do throws(ClusterError) {
       left = try await serialized("a backtrack") { [origin] () async throws(ClusterError) in
-        try await restart(on: origin)
+        try await holdingClients { () async throws(ClusterError) in try await restart(on: origin) }
       }
     } catch {
       // After other failures the volume may show the point, and so need the hold.

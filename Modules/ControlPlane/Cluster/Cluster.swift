@@ -46,6 +46,7 @@ public actor Cluster {
   /// Opens the volume and runs the engines.
   nonisolated let host: any InstanceHost
   nonisolated let archiving: ArchiverSettings
+  nonisolated let proxy = Guarded<(any ProxyFrontend)?>(nil)
   /// Runs when the cluster has ended: a clone in memory gives up its hold.
   var atEnd: (@Sendable () async -> Void)?
 
@@ -155,6 +156,7 @@ public actor Cluster {
     do throws(ClusterError) {
       guard start.take(cluster) else { throw ClusterError.stopped }
       try await cluster.begin(taking)
+      try await configuration.proxy?.start(cluster, taking != nil)
     } catch {
       await cluster.stop()
       throw start.isGivenUp ? .stopped : error
@@ -242,6 +244,7 @@ public actor Cluster {
   }
   private func end() async {
     isStopped = true
+    await proxy.withLock { $0.take() }?.stop()
     monitor?.cancel()
     measuring?.cancel()
     directory.close()

@@ -68,6 +68,8 @@ public struct ClusterConfiguration: Sendable {
   package var hostName: String?
   /// Whether the list of a custom endpoint's static members may be empty, in which case it routes nowhere.
   package var allowsEmptyEndpoints = false
+  /// The connection proxy, which `Proxy` from `BorealisRouter` sets.
+  package var proxy: ProxyStarter?
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 

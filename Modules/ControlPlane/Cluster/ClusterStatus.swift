@@ -68,6 +68,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var host: String?
     /// The changed engine parameters that take effect only when the instance restarts; nil if there are none.
     public var pendingRestart: [String]?
+    /// The version of the running server; nil unless the `borealis` command runs one for the instance.
+    public var engineVersion: String?
+    /// The installed version with which the server would restart; nil if that is `engineVersion`.
+    public var pendingEngineVersion: String?
   }
   /// The capacity and resource usage of an instance.
   public struct Load: Sendable, Codable, Hashable {
@@ -219,6 +223,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var availability: Availability?
   /// The security settings of this process; nil unless the `borealis` command runs the cluster.
   public var security: Security?
+  /// The connection proxy of this process; nil if there is none.
+  public var proxy: Proxy?
+  /// The CPU and the memory of this process; nil from a release that does not report them.
+  public var resources: Resources?
 }
 
 extension Cluster {
@@ -252,6 +260,7 @@ extension Cluster {
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
       formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? raisedFormatLevel),
       processes: remote?.processes)
+    (status.proxy, status.resources) = (proxy.withLock { $0 }?.status, describeResources())
     if let key = configuration.encryption?.keyName {
       status.security = ClusterStatus.Security()
       status.security?.key = key

@@ -19,8 +19,7 @@ extension DatabaseServerEngine {
   )
     throws(ServerError) -> ServerCertificates
   {
-    // The name server answers for the two endpoints, custom endpoints, and the instance.
-    let served = [cluster, "\(cluster)-ro", "*.\(cluster)", instance.name].map { "\($0).\(serverOptions.domain)" }
+    let served = endpointNames(of: cluster) + ["\(instance).\(serverOptions.domain)"]
     // While a reader has two servers, each has the certificate for its own address.
     let first = directories.home(cluster, instance) + "/certificates"
     let folders = parameters.servers.filter { $0.instance == instance }.compactMap { server in
@@ -30,6 +29,15 @@ extension DatabaseServerEngine {
     return try directories.certificates(
       of: cluster, names: serverOptions.serverNames + liveNames.names.withLock { $0 } + [address.host] + served,
       in: folder, owner: account?.user)
+  }
+
+  /// The names under which the name server answers for the two endpoints and the custom endpoints.
+  private func endpointNames(of cluster: String) -> [String] {
+    [cluster, "\(cluster)-ro", "*.\(cluster)"].map { "\($0).\(serverOptions.domain)" }
+  }
+  /// Returns the names by which clients may know any server of a cluster.
+  package func serverNames(of cluster: String) -> [String] {
+    serverOptions.serverNames + liveNames.names.withLock { $0 } + endpointNames(of: cluster)
   }
 
   /// Sets the additional names, and gives running servers a new certificate if theirs is old or no longer fits.

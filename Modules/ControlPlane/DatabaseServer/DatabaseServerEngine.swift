@@ -54,6 +54,12 @@ package protocol RunningServer: AnyObject, Sendable {
   var certificates: ServerCertificates? { get }
   /// The user's parameters with which the server was started.
   var startParameters: [String: String] { get }
+  /// The sizes from which the server's memory settings and connection limit were derived.
+  var startBounds: ClosedRange<InstanceCapacity> { get }
+  /// The version of the running program, such as `15.20`.
+  var version: String { get }
+  /// Returns the version with which the server would start now, or nil if none is installed; blocks.
+  func installedVersion() -> String?
   var pid: Int32 { get }
   var isRunning: Bool { get }
   /// Applies `parameters` in place of `loaded`, and returns the names of those that need a restart; blocks.

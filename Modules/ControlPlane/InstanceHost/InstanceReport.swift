@@ -29,6 +29,8 @@ package struct InstanceReport: Sendable {
   package var statistics = EngineStatistics()
   /// The age of what a reader shows, in milliseconds; nil where it shows what its storage does.
   package var lagMilliseconds: Double?
+  /// Why the CPU or memory limit of the instance could not be set.
+  package var limitProblem: String?
 
   /// The report of an engine that does not run.
   package init() {}
@@ -40,6 +42,8 @@ package struct InstanceMeasurement: Sendable {
   package let order: UInt64
   package let engine: EngineUsage
   package let cache: CacheUse
+  /// The CPU time that the server would have used without its limit, in addition to the time that it has used.
+  package var throttledNanoseconds: UInt64 = 0
 }
 
 /// Where a reader stands in the volume.

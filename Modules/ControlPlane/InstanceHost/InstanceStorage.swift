@@ -1,5 +1,6 @@
 import BorealisArchive
 import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisMetadataStore
 import BorealisSystem
@@ -19,7 +20,7 @@ struct InstanceStorage: Sendable {
   ) async throws(InstanceError) -> Volume {
     try await opening { () throws(VolumeError) in
       var options = options
-      options.cacheBytes = Self.cacheBytes(of: capacity)
+      options.cacheBytes = InstanceResources.cacheBytes(of: capacity)
       options.cacheSurvives = true
       if case .openOrCreate = taking, try isNew() { return try Volume.create(on: access, options: options) }
       if case .create(let origin) = taking {
@@ -45,7 +46,7 @@ struct InstanceStorage: Sendable {
   ) async throws(InstanceError) -> VolumeReaderHost {
     try await opening { () throws(VolumeError) in
       let reader = try VolumeReaderHost(
-        on: access, following: epoch, cacheBytes: Self.cacheBytes(of: capacity), timeoutMilliseconds: Self.patience,
+        on: access, following: epoch, cacheBytes: InstanceResources.cacheBytes(of: capacity), timeoutMilliseconds: Self.patience,
         isWanted: isWanted)
       var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: Self.patience))
       while !reader.waitUntilApplied(lsn, timeoutMilliseconds: 20) {
@@ -67,11 +68,5 @@ struct InstanceStorage: Sendable {
       do throws(VolumeError) { return .success(try body()) } catch { return .failure(.volume(error)) }
     }
     return try opened.get()
-  }
-  /// A page cache as the capacity says, within a quarter of the machine's memory: instances share the machine here.
-  ///
-  /// The volume of a paused cluster keeps one slab.
-  static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
-    max(.mebibytes(32), min(capacity.cacheBytes, ByteCount(max(64 << 20, SystemInfo.memoryBytes / 4))))
   }
 }

@@ -3,6 +3,7 @@ import BorealisBackup
 import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisCore
+import BorealisSystem
 import BorealisVolume
 import BorealisVolumeHost
 import Synchronization
@@ -27,6 +28,7 @@ package final class LocalInstanceHost: InstanceHost {
     /// The volume that was opened last, in use or closed: the next writer takes over its cache.
     var writer: Volume?
     var archiver: LogArchiverHost?
+    var resources: [InstanceIdentifier: InstanceResources] = [:]
 
     mutating func forgetReplaced() {
       let all = running
@@ -138,7 +140,7 @@ package final class LocalInstanceHost: InstanceHost {
       var start = InstanceStart(
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
         onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) })
-      start.bounds = order.bounds
+      (start.bounds, start.resources) = (order.bounds, resources(of: name))
       start.onEvent = { tell(.event(name, $0, $1, $2)) }
       let started = try await engine.start(start)
       state.withLock { state in
@@ -173,8 +175,11 @@ package final class LocalInstanceHost: InstanceHost {
       opened.close()
       throw .withdrawn
     }
+    resources(of: order.instance).begin(order.capacity, within: order.bounds)
+    resizeCache(of: order.instance, opened)
     do throws(EngineError) { try await body(opened) } catch {
       opened.close()
+      releaseUnusedResources(of: order.instance)
       throw .engine(error)
     }
   }
@@ -184,7 +189,6 @@ package final class LocalInstanceHost: InstanceHost {
       guard let writer = state.withLock({ $0.writer }), writer.epoch == epoch else {
         throw .volume(VolumeError(.fenced, operation: "open", detail: "this host has no volume at epoch \(epoch)"))
       }
-      writer.resizeCache(to: InstanceStorage.cacheBytes(of: order.capacity))
       return .writer(writer)
     case .follow(let epoch, let lsn, let address):
       let isWanted: @Sendable () -> Bool = { [self] in state.withLock { $0.orders[order.number] != nil } }
@@ -204,38 +208,52 @@ package final class LocalInstanceHost: InstanceHost {
     guard let engine = engine(of: run) else { return true }
     switch step {
     case .prepareHandover: await engine.prepareHandover()
-    case .drain(let milliseconds): return await engine.drain(timeoutMilliseconds: milliseconds)
+    case .drain(let milliseconds):
+      resources(of: run.instance).liftProcessorLimit()
+      return await engine.drain(timeoutMilliseconds: milliseconds)
     case .finishHandover(let milliseconds): await engine.finishHandover(timeoutMilliseconds: milliseconds)
     case .resize(let capacity, let bounds):
-      switch running(run)?.storage {
-      case .writer(let volume): volume.resizeCache(to: InstanceStorage.cacheBytes(of: capacity))
-      case .reader(let reader, _): reader.resizeCache(to: InstanceStorage.cacheBytes(of: capacity))
-      case nil: break
-      }
+      resources(of: run.instance).resize(to: capacity, within: bounds)
+      if let storage = running(run)?.storage { resizeCache(of: run.instance, storage) }
       engine.setBounds(bounds)
       await engine.resize(to: capacity)
     case .stop:
+      resources(of: run.instance).liftProcessorLimit()
       await engine.stop()
       state.withLock { $0.running.removeAll { $0.run == run || $0.run.instance == run.instance && $0.isTerminated } }
+      releaseUnusedResources(of: run.instance)
     }
     return true
   }
 
   package func checkHealth(of run: InstanceRun, timeoutMilliseconds: UInt64) async -> EngineError? {
     guard let engine = engine(of: run) else { return Self.forgotten(run) }
+    let resources = state.withLock { $0.resources[run.instance] }
     do throws(EngineError) { try await engine.checkHealth(timeoutMilliseconds: timeoutMilliseconds) } catch {
+      // A server must not be replaced only because its CPU limit has delayed the response.
+      resources?.liftProcessorLimit()
+      if let limit = resources?.takeMemoryKill() {
+        let message =
+          "the kernel has killed a process of \(run.instance), whose memory limit is \(limit); choose a larger "
+          + "instance class, or lower the memory that queries may use"
+        tell(.event(run.instance, "memoryLimitExceeded", .warning, message))
+      }
       return error
     }
+    resources?.enforce()
     return nil
   }
   package func measure(_ run: InstanceRun) async -> InstanceMeasurement? {
     guard let running = running(run) else { return nil }
+    resizeCache(of: run.instance, running.storage)
     let cache =
       switch running.storage {
       case .writer(let volume): volume.cacheUse
       case .reader(let reader, _): reader.cacheUse
       }
-    return InstanceMeasurement(order: running.order, engine: await running.engine.measure(), cache: cache)
+    let throttled = state.withLock { $0.resources[run.instance] }?.group?.throttledNanoseconds ?? 0
+    return InstanceMeasurement(
+      order: running.order, engine: await running.engine.measure(), cache: cache, throttledNanoseconds: throttled)
   }
   package func hasOtherClients(_ run: InstanceRun) async -> Bool { await engine(of: run)?.hasOtherClients() ?? false }
   private static func forgotten(_ run: InstanceRun) -> EngineError {
@@ -259,6 +277,8 @@ package final class LocalInstanceHost: InstanceHost {
     }
     // The writer's engine closes the volume when it stops.
     await last.archiver?.prepareToStop()
+    for resources in last.resources.values { resources.liftProcessorLimit() }
+    defer { for resources in last.resources.values { resources.release() } }
     await withTaskGroup(of: Void.self) { group in
       for running in last.running { group.addTask { await running.engine.stop() } }
     }
@@ -266,6 +286,28 @@ package final class LocalInstanceHost: InstanceHost {
     await last.archiver?.stop(isOrderly: true)
     await last.archiver?.reportPosition(end: end)
     last.writer?.close()
+  }
+
+  // MARK: Resources
+
+  private func resources(of instance: InstanceIdentifier) -> InstanceResources {
+    state.withLock { state in
+      let resources = state.resources[instance] ?? InstanceResources(cluster: cluster, instance: instance)
+      state.resources[instance] = resources
+      return resources
+    }
+  }
+  private func releaseUnusedResources(of instance: InstanceIdentifier) {
+    state.withLock { state in
+      state.running.contains { $0.run.instance == instance } ? nil : state.resources.removeValue(forKey: instance)
+    }?.release()
+  }
+  private func resizeCache(of instance: InstanceIdentifier, _ storage: EngineStorage) {
+    guard let bytes = state.withLock({ $0.resources[instance] })?.takeCacheChange() else { return }
+    switch storage {
+    case .writer(let volume): volume.resizeCache(to: bytes)
+    case .reader(let reader, _): reader.resizeCache(to: bytes)
+    }
   }
 
   // MARK: Reports
@@ -287,6 +329,7 @@ package final class LocalInstanceHost: InstanceHost {
     (report.address, report.statistics, report.lagMilliseconds) = (
       engine.address, engine.statistics, engine.lagMilliseconds
     )
+    report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }
 

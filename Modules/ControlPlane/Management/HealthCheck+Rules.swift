@@ -34,6 +34,12 @@ extension HealthCheck {
     },
     Rule("key-unavailable", .critical) { _, seen in seen.status.security?.keyProblem.map { [(nil, $0)] } ?? [] },
     Rule("security-problem", .warning) { _, seen in (seen.status.security?.problems ?? []).map { (nil, $0) } },
+    Rule("proxy-unavailable", .critical) { _, seen in seen.status.proxy?.problem.map { [(nil, $0)] } ?? [] },
+    Rule("proxy-session-state", .warning) { _, seen in
+      (seen.status.proxy?.discardedState ?? [:]).sorted { $0.key < $1.key }.map {
+        ($0.key, "the proxy has discarded session state of role \($0.key) (\($0.value)); give it session pooling")
+      }
+    },
     Rule("reader-unavailable", .warning) { _, seen in
       seen.status.instances.filter { $0.role != "writer" && !seen.status.isHealthy($0) }.map {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")

@@ -5,6 +5,7 @@
 @_exported public import BorealisCluster
 @_exported public import BorealisClusterModel
 @_exported public import BorealisComputeEngine
+@_exported public import BorealisConnectionProxy
 @_exported public import BorealisCoordinator
 @_exported public import BorealisCost
 @_exported public import BorealisFileMetadataStore

@@ -64,6 +64,8 @@ public struct InstanceStart: Sendable {
   public let onWait: @Sendable (String) -> Void
   /// Posts an event about the instance, after which routers read its address again; it does not block.
   package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
+  /// The control group and the memory budget of the instance, or nil if no cluster has started it.
+  package var resources: InstanceResources?
 
   /// Makes the order to start an instance.
   public init(

@@ -107,7 +107,7 @@
         stsOperations, clusterOperations, instanceOperations, snapshotOperations, parameterGroupOperations,
         subnetGroupOperations, tagOperations, engineOperations, globalOperations, endpointOperations, eventOperations,
         autoScalingOperations, secretOperations, dataOperations(), cloudWatchOperations, insightsOperations,
-        logOperations, securityGroupOperations, rotationOperations,
+        logOperations, securityGroupOperations, rotationOperations, proxyOperations, proxyTargetOperations,
       ].flatMap { $0 }
     }
 

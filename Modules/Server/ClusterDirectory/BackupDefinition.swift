@@ -111,6 +111,7 @@ package struct BackupDefinition: Sendable {
   package func copy(named name: String) -> ClusterFile {
     var file = replacement()
     (file.identifier, file.ports, file.backupTo, file.backupSpool) = (name, nil, nil, nil)
+    file.proxy = nil
     file.instances = file.instances.filter { $0.role == .writer } + file.instances.filter { $0.role != .writer }
     var names: [String: String] = [:]
     for i in file.instances.indices {

@@ -26,10 +26,11 @@ extension ClusterFile {
       Setting("readerScaling", \.readerScaling), Setting("storageTier", \.storageTier),
       Setting("backupTo", \.backupTo), Setting("backupDays", \.backupDays), Setting("backupSpool", \.backupSpool),
       Setting("serverNames", \.serverNames), Setting("allow", \.allow), Setting("iamCredentials", \.iamCredentials),
+      Setting("proxy", \.proxy),
     ]
   }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
-  package static let hostSettings = restartSettings + ["allow", "iamCredentials"]
+  package static let hostSettings = restartSettings + ["allow", "iamCredentials", "proxy"]
   /// Those of `hostSettings` that take effect at the next start.
   package static let restartSettings = ["backupTo", "backupDays", "storageTier"]
   private static let parameterPrefix = "parameters/"
@@ -120,7 +121,7 @@ extension ClusterFile {
     let isReplacement = site == other.site
     let names =
       ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials"]
-      + (isReplacement ? ["backupTo", "backupSpool"] : [])
+      + (isReplacement ? ["backupTo", "backupSpool", "proxy"] : [])
     for setting in Self.table where names.contains(setting.name) && !given.contains(setting.name) {
       setting.set(&self, setting.get(other))
     }
@@ -146,6 +147,12 @@ extension ClusterDefinition {
     {
       ((try? JSONDecoder().decode([String: UInt16].self, from: Data($0.utf8))) ?? [:])
         .filter { $0.key != ClusterFile.nameServer }.values
+    }
+  }
+  /// The proxies of all hosts and Regions.
+  package var proxies: [ProxySettings] {
+    entries.filter { $0.key == "proxy" || $0.key.hasSuffix("/proxy") }.values.compactMap(\.value).compactMap {
+      try? JSONDecoder().decode(ProxySettings.self, from: Data($0.utf8))
     }
   }
   /// The `serverNames` of all hosts and Regions, because any of their endpoints can lead to any server.

@@ -61,6 +61,7 @@ extension ClusterFile {
     take(\.otherKeys)
     take(\.allow)
     take(\.iamCredentials)
+    take(\.proxy)
     take(\.auditSQL)
     take(\.auditDays)
     if let ports {

@@ -9,7 +9,7 @@ extension ClusterFile {
     "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
     "insecure", "host", "region", "localParameters", "backupSources", "serverNames", "superuser", "database",
-    "key", "otherKeys", "allow", "iamCredentials", "auditSQL", "auditDays",
+    "key", "otherKeys", "allow", "iamCredentials", "auditSQL", "auditDays", "proxy", "initialVersion",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]
@@ -19,6 +19,7 @@ extension ClusterFile {
   private static let choices: [String: [String]] = [
     "engine": EngineKind.all.map(\.name), "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
     "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"], "storageTier": storageTiers,
+    "mode": ProxySettings.Mode.allCases.map(\.rawValue),
   ]
 
   /// Understands the text of a file.
@@ -64,6 +65,7 @@ extension ClusterFile {
     try check(root, settings, "")
     if let host = root["host"] { try check(host, settingsOfHost, " in \"host\"") }
     if let region = root["region"] { try check(region, settingsOfRegion, " in \"region\"") }
+    if let proxy = root["proxy"] { try check(proxy, ProxySettings.keys, " in \"proxy\"") }
     try check(root, "backupDays", isIn: 1...35)
     try check(root, "auditDays", isIn: 1...3650)
     try check(root, "spares", isIn: 0...100)

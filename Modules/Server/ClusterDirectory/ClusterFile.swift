@@ -128,6 +128,12 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var allow: [String]?
   /// The credentials file with the access keys for IAM database authentication; nil if that is disabled.
   public var iamCredentials: String?
+  /// The connection proxy, which runs on every host; nil if there is none.
+  public var proxy: ProxySettings?
+  /// The major version of PostgreSQL with which the database is created; nil for the newest one that is installed.
+  ///
+  /// It has no effect on a database that exists.
+  public var initialVersion: Int?
   /// Whether the statements that change a SQLite database are audited; nil for no.
   public var auditSQL: Bool?
   /// For how many days audit records are kept; nil for 90.
@@ -272,6 +278,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     configuration.encryption = try keyring()
     configuration.storage.encryption = configuration.encryption
     _ = try Self.networks(allow ?? [])
+    do { try proxy?.validate() } catch { throw ControlError("the setting \"proxy\" is invalid: \(error)") }
     for instance in instances {
       let size: any CapacityScaler
       do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }

@@ -16,12 +16,17 @@ private func json(_ value: some Encodable) -> String {
 
 extension ControlClient {
   /// Performs an operation on the running cluster and returns its results; blocks until the operation has finished.
-  package func perform(_ operation: ManagementOperation) throws(ManagementError) -> [String: String] {
+  ///
+  /// `onProgress` receives what the cluster is doing, once the operation has taken a few seconds.
+  package func perform(_ operation: ManagementOperation, onProgress: (String) -> Void = { _ in })
+    throws(ManagementError) -> [String: String]
+  {
     var rejection: String?
     let text: String
     do throws(ControlError) {
       text = try ask(ControlRequest("operation", ["json": json(operation)])) { reply in
         if case .error(_, let code, _, _) = reply { rejection = code }
+        if case .event(_, _, let text) = reply { onProgress(text) }
       }
     } catch {
       switch rejection {

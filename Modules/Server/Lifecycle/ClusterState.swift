@@ -1,8 +1,11 @@
+import Borealis
+
 /// What a cluster was recently observed to do, compared with what the catalog asks of it.
 public struct ClusterState: Equatable, Sendable {
   /// The status of a cluster, an instance or an endpoint; the raw values are the words of RDS.
   public enum Status: String, Sendable {
     case creating, available, modifying, starting, stopping, stopped, rebooting, backtracking, deleting, failed
+    case upgrading
     case failingOver = "failing-over"
     case incompatibleParameters = "incompatible-parameters"
 
@@ -37,6 +40,8 @@ public struct ClusterState: Equatable, Sendable {
   public var restorableTimes: ClosedRange<UInt64>?
   /// The size of the database in bytes, if it is known.
   public var dataBytes: UInt64?
+  /// The proxy, once the cluster runs it with the requested settings.
+  package var proxy: ClusterStatus.Proxy?
 }
 
 /// Something that has happened to a resource.

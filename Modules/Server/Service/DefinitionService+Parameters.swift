@@ -83,7 +83,7 @@ extension DefinitionService {
     return report
   }
   /// Runs a query on the writer, or returns nil if no writer responds within five seconds.
-  private func askWriter(_ sql: String) async -> [SQLRow]? {
+  func askWriter(_ sql: String) async -> [SQLRow]? {
     await withTimeLimit(milliseconds: 5000) { [cluster] in try? await cluster.writer.rows(sql) }.flatMap(\.self)
   }
   /// Runs a check of parameters or a change of secrets after those that were begun before it.

@@ -42,6 +42,7 @@ package struct DirectoryService: Sendable {
     try ClusterDirectory.prepare(directory)
     OpenFileLimit.raise()
     MemoryScore.protect()
+    ResourceGroup.acceptDelegation()
     let lease = try await UpLease.take(directory)
     // Before signals are caught: nothing is lost where Ctrl-C ends this wait at once.
     let shared = try await SharedDirectory.take(directory, telling: storage)
@@ -179,18 +180,16 @@ package struct DirectoryService: Sendable {
     surroundings.onSaveUsage = { try await usage.save() }
     surroundings.onStop = { stopping.raise() }
     surroundings.operations[CloneDetachment.operation.name] = CloneDetachment.handler
-    #if Router
-      if let listening {
-        surroundings.onStatus = { await listening.counted($0) }
-        surroundings.onEndpoints = { try await listening.follow($0) }
-      }
-    #endif
+    let proxy = ProxyService(settings, security.access)
+    listening?.serve(with: &surroundings, proxy, keeper)
     managed?.serve(with: &surroundings)
     addForwarding(to: &surroundings, launcher)
     let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
     await addReports(to: &surroundings, launcher, engine, availability)
     await settings.start(with: &surroundings, passwords: security.passwords)
     await security.start(with: &surroundings)
+    EngineService(settings)?.start(with: &surroundings)
+    await proxy.start(with: &surroundings)
     let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)
@@ -205,6 +204,7 @@ package struct DirectoryService: Sendable {
     sampling.cancel()
     await host?.handOverBeforeStopping()
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
+    await proxy.stop()
     await availability.stop()
     await settings.stop()
     await security.stop()

@@ -105,6 +105,7 @@ final class FileKeeper: Sendable {
       (state.known.storageTier, state.known.readerScaling) = (edited.storageTier, edited.readerScaling)
       (state.known.key, state.known.otherKeys) = (edited.key, edited.otherKeys)
       (state.known.allow, state.known.iamCredentials) = (edited.allow, edited.iamCredentials)
+      state.known.proxy = edited.proxy
       (state.known.parameters, state.known.localParameters) = (edited.parameters, edited.localParameters)
     }
   }

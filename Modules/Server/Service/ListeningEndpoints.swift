@@ -11,7 +11,7 @@ import Foundation
   /// The endpoints of a cluster of servers, as addresses and names.
   struct ListeningEndpoints {
     let router: EndpointRouter
-    let names: NameServer
+    private let names: Guarded<NameServer?>
     /// What people are told.
     let help: String
     private let cluster: Cluster
@@ -62,7 +62,7 @@ import Foundation
         lines.append(
           "DNS names: dig @\(names.address.host) -p \(names.address.port) \(cluster.identifier).cluster.local")
         return ListeningEndpoints(
-          router: router, names: names,
+          router: router, names: Guarded(names),
           help: "Connect with any \(engine.kind.title) client:\n\(lines.joined(separator: "\n"))\n",
           cluster: cluster, makeRoute: makeRoute, loopback: loopback)
       } catch {
@@ -70,8 +70,25 @@ import Foundation
         throw error
       }
     }
+    /// Adds the connections to each status, and follows the changes of endpoints and the switches of blue/green.
+    func serve(with hooks: inout ManagementService.Hooks, _ proxy: ProxyService, _ keeper: FileKeeper) {
+      hooks.onStatus = { await counted($0) }
+      hooks.onEndpoints = { try await follow($0) }
+      hooks.operations[BlueGreen.Listeners.operationName] = { arguments, _ in
+        guard let listeners = try BlueGreen.Listeners(arguments) else {
+          await proxy.suspend()
+          try await move(to: nil)
+          return [:]
+        }
+        // The ports are saved first, so that a restart cannot take those of the other cluster.
+        try await keeper.change { $0.ports = listeners.ports }
+        try await move(to: listeners.ports)
+        try await proxy.set(listeners.proxy, isChecked: false)
+        return [:]
+      }
+    }
     /// Has the custom endpoints of now listen, and no others; `ports` are asked for by name.
-    func follow(_ ports: [String: UInt16]) async throws {
+    private func follow(_ ports: [String: UInt16]) async throws {
       let wanted = cluster.customEndpoints
       for route in router.routes {
         guard case .custom(let listening) = route.endpoint.endpoint,
@@ -94,8 +111,30 @@ import Foundation
         }
       }
     }
+    /// Closes all ports, and opens the given ones instead; connections that are open stay.
+    private func move(to ports: [String: UInt16]?) async throws {
+      let endpoints = [cluster.writer, cluster.reader] + cluster.customEndpoints.compactMap { try? cluster.endpoint($0.name) }
+      await names.withLock { $0.take() }?.stop()
+      for endpoint in endpoints {
+        await router.close("\(endpoint.endpoint)")
+        cluster.setAddress(nil, ofEndpoint: "\(endpoint.endpoint)")
+      }
+      guard let ports else { return }
+      let advice = "run the command again when the port is free"
+      for endpoint in endpoints {
+        let name = "\(endpoint.endpoint)"
+        let route = try await Self.explained("endpoint '\(name)'", advice) { () async throws(RouterError) in
+          try await router.open(makeRoute(endpoint, ports[name] ?? 0))
+        }
+        cluster.setAddress(route.address, ofEndpoint: name)
+      }
+      let server = try await Self.explained("the DNS server", advice) { () async throws(RouterError) in
+        try await NameServer.start(cluster, port: ports[ClusterFile.nameServer] ?? 0)
+      }
+      names.withLock { $0 = server }
+    }
     /// The status, with the connections of each endpoint.
-    func counted(_ status: ClusterStatus) async -> ClusterStatus { await router.counted(status, adding: loopback) }
+    private func counted(_ status: ClusterStatus) async -> ClusterStatus { await router.counted(status, adding: loopback) }
     private static func open(_ route: Route, _ router: EndpointRouter, _ directory: String) async throws -> Route {
       try await explained("endpoint '\(route.endpoint.endpoint)'", advice(directory)) {
         () async throws(RouterError) in try await router.open(route)
@@ -134,7 +173,7 @@ import Foundation
     }
     func stop() async {
       await router.stop()
-      await names.stop()
+      await names.withLock { $0 }?.stop()
     }
   }
 
@@ -164,6 +203,7 @@ import Foundation
         help: "Endpoints require the trait Router. Connect directly to an instance:\n\(lines.joined(separator: "\n"))\n"
       )
     }
+    func serve(with hooks: inout ManagementService.Hooks, _ proxy: ProxyService, _ keeper: FileKeeper) {}
     func stop() async {}
   }
 #endif

@@ -95,6 +95,12 @@
     }
 
     /// The master user lacks the privilege for `SET PERSIST`.
+    var longTransactionsQuery: String {
+      """
+      SELECT trx_mysql_thread_id FROM information_schema.innodb_trx
+      WHERE trx_mysql_thread_id > 0 AND trx_started < NOW() - INTERVAL 1 SECOND
+      """
+    }
     var overriddenParametersQuery: String? { nil }
     /// No parameter that a user may set depends on the data.
     func checkData(allows parameters: [String: String], changed: [String], ask: (String) async -> [SQLRow]?) async {}

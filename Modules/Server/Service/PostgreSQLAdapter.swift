@@ -17,7 +17,7 @@ struct PostgreSQLAdapter: ServerAdapter {
     options.superuser = settings.file.superuser ?? options.superuser
     if let ports = settings.ports { options.ports = ports }
     options.parameters = settings.file.engineParameters
-    options.freeSpace = settings.freeSpace
+    (options.freeSpace, options.majorVersion) = (settings.freeSpace, settings.file.initialVersion)
     options.onLog = settings.onLog
     return try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
   }
@@ -58,6 +58,12 @@ struct PostgreSQLAdapter: ServerAdapter {
     return []
   }
 
+  var longTransactionsQuery: String {
+    """
+    SELECT pid FROM pg_catalog.pg_stat_activity WHERE backend_type OPERATOR(pg_catalog.=) 'client backend'
+      AND pg_catalog.age(pg_catalog.now(), xact_start) OPERATOR(pg_catalog.>) '1 second'::pg_catalog.interval
+    """
+  }
   var overriddenParametersQuery: String? {
     "select lower(name) from pg_catalog.pg_settings where sourcefile like '%/postgresql.auto.conf' order by 1"
   }

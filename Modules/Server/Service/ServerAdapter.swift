@@ -16,6 +16,8 @@ protocol ServerAdapter: Sendable {
   func command(_ server: ServerEngine, _ address: EngineAddress, connectionString: String?) -> String
   /// Checks all databases of the server at `address`, and returns the problems; blocks.
   func integrityProblems(_ server: ServerEngine, at address: EngineAddress) throws -> [String]
+  /// The query for the IDs of the connections whose transactions have been open for more than a second.
+  var longTransactionsQuery: String { get }
   /// The query for the names of the parameters that a user has overridden in the database, if that is possible.
   var overriddenParametersQuery: String? { get }
   /// Refuses parameters that the database's contents do not allow; `ask` returns nil if there is no writer.

@@ -4,6 +4,7 @@ import Foundation
 extension ClusterStatus {
   /// Whether its instances are servers that clients of other processes connect to.
   private var isServed: Bool { instances.contains { $0.address != nil } || endpoints.contains { $0.address != nil } }
+  private var hasVersions: Bool { instances.contains { $0.engineVersion != nil } }
   /// The cluster as people want to see it.
   package var picture: String {
     var lines = [
@@ -19,21 +20,17 @@ extension ClusterStatus {
         "instance", "role", "state", hasHosts ? "host" : "zone", "class", "tier", "connections", "commits", "queries",
         "lag", "read point",
       ]
-        + (isServed ? ["address"] : []),
+        + (isServed ? ["address"] : []) + (hasVersions ? ["version"] : []),
       instances.map { instance in
         [
           instance.identifier, instance.role, instance.state, instance.host ?? instance.zone, instance.size,
           "\(instance.tier)",
           "\(instance.connections) of \(instance.connectionsMax)", "\(instance.commits)", "\(instance.queries)",
           instance.lagMilliseconds.map { String(format: "%.1f ms", $0) } ?? "", instance.readPointText,
-        ] + (isServed ? [instance.address ?? ""] : [])
+        ] + (isServed ? [instance.address ?? ""] : []) + (hasVersions ? [instance.engineVersion ?? ""] : [])
       })
-    for instance in instances {
-      guard let names = instance.pendingRestart else { continue }
-      lines.append("  \(instance.identifier) waits for a restart to apply \(names.joined(separator: ", "))")
-    }
-    lines += (definitionProblems ?? []).map { "  \($0)" }
-    lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + [""]
+    lines += pendingLines + (definitionProblems ?? []).map { "  \($0)" }
+    lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? []) + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(
       ["storage node", "zone", "state", "segments", "used", "lag"] + (areRemote ? ["machine"] : []),
@@ -63,7 +60,7 @@ extension ClusterStatus {
         [$0.name, $0.members.isEmpty ? "no instances" : $0.members.joined(separator: " ")]
           + (isServed ? [$0.address ?? ""] : [])
       })
-    lines += connectionLines
+    lines += connectionLines + (proxy.map { [""] + $0.lines } ?? [])
     if let backup { lines += [""] + backup.lines }
     if let more = security?.lines, !more.isEmpty { lines += [""] + more }
     if let underWay { lines += ["", "in progress:"] + underWay.map { "  \($0)" } }
@@ -73,6 +70,13 @@ extension ClusterStatus {
       ]
     }
     return lines.joined(separator: "\n")
+  }
+  private var pendingLines: [String] {
+    let lines = instances.compactMap { instance -> String? in
+      let changes = (instance.pendingEngineVersion.map { ["version \($0)"] } ?? []) + (instance.pendingRestart ?? [])
+      return changes.isEmpty ? nil : "  \(instance.identifier) waits for a restart to apply \(changes.joined(separator: ", "))"
+    }
+    return lines + (lines.isEmpty ? [] : ["  `borealis patch` applies these changes"])
   }
   /// The scrubber of the node whose last complete pass is the oldest.
   private var scrubLine: String? {

@@ -12,7 +12,7 @@ package struct TemporaryClone {
 
   /// Calls `body` while the clone runs, and removes it afterwards.
   package static func with<T>(
-    _ source: BackupSource, at point: ArchivedPoint, readers: Int,
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int, program path: String = SystemInfo.executable,
     adjusting adjust: (inout ClusterFile) throws -> Void = { _ in }, _ body: (TemporaryClone) throws -> T
   ) throws -> T {
     let directory = FileManager.default.temporaryDirectory.appending(
@@ -29,8 +29,8 @@ package struct TemporaryClone {
     let origin = try source.makeCluster(file, in: directory, at: point, isCopied: false, expires: expires).origin
     defer { source.release(hold: origin.hold) }
     var program = Program(
-      path: SystemInfo.executable, arguments: ["up", directory],
-      environment: ProcessInfo.processInfo.environment.map { "\($0)=\($1)" })
+      path: path, arguments: ["up", directory],
+      environment: ProcessInfo.processInfo.environment.filter { $0.key != ResourceGroup.variable }.map { "\($0)=\($1)" })
     program.signalAtDeath = SIGTERM
     let said = Guarded<[String]>([])
     let up = try ChildProcess(program, failing: SystemError.self) { line in

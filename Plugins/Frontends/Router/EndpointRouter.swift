@@ -240,6 +240,8 @@
       }
       await table.lead(with: kernel, onTrouble)
     }
+    /// Makes the new clients of each route wait while it relays so many connections.
+    func limit(connections: Int) { for relay in table.relays { relay.limit(connections: connections) } }
     /// Closes the route of the named endpoint.
     ///
     /// Open connections remain until their instance fails or changes its role.

@@ -38,6 +38,8 @@
       /// Since when the endpoint has had no instance; nil while it has one, or is resuming.
       var emptySince: NIODeadline?
       var nextReport = NIODeadline.uptimeNanoseconds(0)
+      /// The number of open connections from which further clients wait.
+      var linksMax = Int.max
       /// Nobody is brought anywhere any more.
       var isOver = false
     }
@@ -58,6 +60,10 @@
     func lead(to endpoint: ClusterEndpoint) {
       state.withLock { $0.route = $0.route.leading(to: endpoint) }
       wake()
+    }
+    /// Makes new clients wait while so many connections are open; those that are open stay.
+    func limit(connections: Int) {
+      if state.withLock({ exchange(&$0.linksMax, with: connections) }) < connections { wake() }
     }
     /// Whether nobody is connected.
     var isIdle: Bool { state.withLock { $0.links.isEmpty && $0.waiting.isEmpty } }
@@ -97,7 +103,9 @@
       let client = arrival.client
       guard client.isActive else { return }
       if state.withLock({ $0.isOver }) { return client.close(promise: nil) }
-      guard let target = route.endpoint.target(), let address = target.address else { return again(arrival) }
+      guard state.withLock({ $0.links.count < $0.linksMax }), let target = route.endpoint.target(),
+        let address = target.address
+      else { return again(arrival) }
       guard OpenFiles.sufficeToConnect else {
         note(.cannotConnect, OpenFiles.none, address)
         return again(arrival)
@@ -204,16 +212,19 @@
 
     /// Notes a connection, unless its instance is no longer what it was: the sweep that found that may be over.
     private func enter(_ link: Link) -> Bool {
-      let (endpoint, isOver) = state.withLock { state in
+      let (endpoint, isAdmitted) = state.withLock { state in
         state.links[ObjectIdentifier(link.client)] = link
-        return (state.route.endpoint, state.isOver)
+        return (state.route.endpoint, !state.isOver && state.links.count <= state.linksMax)
       }
-      if !isOver, endpoint.isCurrent(link.target) { return true }
+      if isAdmitted, endpoint.isCurrent(link.target) { return true }
       leave(link.client)
       return false
     }
     private func leave(_ client: any Channel) {
-      _ = state.withLock { $0.links.removeValue(forKey: ObjectIdentifier(client)) }
+      let wasFull = state.withLock { state in
+        state.links.removeValue(forKey: ObjectIdentifier(client)) != nil && state.links.count + 1 == state.linksMax
+      }
+      if wasFull { wake() }
     }
 
     /// The cluster may have changed: cuts the connections whose instance is no longer what it was, and has others look.

@@ -62,6 +62,10 @@ static void run_child(const borealis_child *child, pid_t parent, int report) {
   if (moved < 0) goto failed;
   report = moved;
   if (place(child) != 0) goto failed;
+  for (char *const *path = child->groups; *path != NULL; path++) {
+    int group = open(*path, O_WRONLY | O_CLOEXEC);
+    if (group < 0 || write(group, "0", 1) != 1) goto failed;
+  }
   if (child->changes_user) {
     // On Linux these calls concern the calling thread's process alone: the child has one thread.
     if (setgroups(0, NULL) != 0 || setgid(child->group) != 0 || setuid(child->user) != 0) goto failed;

@@ -55,6 +55,20 @@ extension ClusterHost {
     }
     let new = WriterAssignment(
       term: current.term + 1, host: next.report.state.name, predecessor: name, instance: target)
+    let preparedAt = try await cluster.holdingClients { () async throws(ManagementError) in
+      try await assign(new, after: current, to: next, keys)
+    }
+    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000)
+    else {
+      return nil
+    }
+    (report.failedAt, report.detectedAt) = (askedAt, preparedAt)
+    return report
+  }
+  /// Stores a new assignment, waits until its host runs the writer, and returns the time at which it was stored.
+  private func assign(_ new: WriterAssignment, after current: WriterAssignment, to next: HostWatch.Heard, _ keys: ClusterKeys)
+    async throws(ManagementError) -> UInt64
+  {
     try await onThread(throwing: { () throws(ManagementError) in
       do throws(MetadataStoreError) {
         let stored = try keys.appointment()
@@ -79,12 +93,7 @@ extension ClusterHost {
           .failed, "host \(new.host) could not start the writer; a failover controller will choose another host")
       }
     }
-    guard !isStopping, case .failover(var report) = try await reply(of: next.peer, to: .lastFailover, patience: 5000)
-    else {
-      return nil
-    }
-    (report.failedAt, report.detectedAt) = (askedAt, preparedAt)
-    return report
+    return preparedAt
   }
   private func successor(_ target: String?) throws(ManagementError) -> HostWatch.Heard? {
     let able = Set(

@@ -46,6 +46,8 @@ extension ClusterHost {
       if let problems = theirs.definitionProblems {
         status.definitionProblems = (status.definitionProblems ?? []) + problems.map { "host \(host): \($0)" }
       }
+      if let problem = theirs.proxy?.problem { troubles.append("host \(host): \(problem)") }
+      status.proxy?.discardedState.merge(theirs.proxy?.discardedState ?? [:]) { own, _ in own }
       status.addSecurityProblems(of: theirs, on: host)
       guard host == appointment?.host else { continue }
       (status.epoch, status.vdl, status.groups, status.backup) = (

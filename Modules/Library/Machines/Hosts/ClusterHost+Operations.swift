@@ -14,13 +14,15 @@ extension ClusterHost {
     return try await send(operation, to: other)
   }
 
-  /// Performs an operation on each other host that can run the writer, concurrently and with a timeout of 3 seconds.
+  /// Performs an operation on each other host that can run the writer, concurrently.
   ///
-  /// - Parameter operation: Returns the operation for the host of that name.
-  package func performOnOtherHosts(_ operation: (String) -> ManagementOperation) async -> [(
-    host: String, result: Result<[String: String], ManagementError>
-  )] {
-    let deadline = SystemClock.now.advanced(byMilliseconds: 3000)
+  /// - Parameters:
+  ///   - milliseconds: The timeout.
+  ///   - operation: Returns the operation for the host of that name.
+  package func performOnOtherHosts(within milliseconds: UInt64 = 3000, _ operation: (String) -> ManagementOperation)
+    async -> [(host: String, result: Result<[String: String], ManagementError>)]
+  {
+    let deadline = SystemClock.now.advanced(byMilliseconds: milliseconds)
     let calls = watch.hosts.filter { $0.report.state.name != name && $0.report.state.isCandidate }.map { other in
       let (host, operation) = (other.report.state.name, operation(other.report.state.name))
       let call = Task { () -> Result<[String: String], ManagementError> in
@@ -39,6 +41,9 @@ extension ClusterHost {
     for (host, call) in calls { results.append((host, await call.value)) }
     return results
   }
+
+  /// The number of hosts that can run the writer, including this one.
+  package var hostCount: Int { 1 + watch.hosts.count { $0.report.state.name != name && $0.report.state.isCandidate } }
 
   private func send(
     _ operation: ManagementOperation, to other: HostWatch.Heard,

@@ -129,6 +129,7 @@ extension RegionHost {
       await secrets?.consider(offered: password)
       return .managed(.done(""))
     case .definition(let text): return await definitionReceiver.answer(text)
+    case .perform(let operation): return await answer(operation)
     case .carryOut(let request):
       // A caller that goes away must not end a change halfway.
       return await Task { [self] in
@@ -216,7 +217,7 @@ extension RegionHost {
     // Clients go on for as long as the successor is far behind.
     try await awaitCommits(in: successor, upTo: replicator.view.vdl)
     let following = replicator.view.secondaries.filter { $0.value.isConnected && $0.value.position != nil }.keys
-    try await driver.stopWriter()
+    try await cluster.holdingClients { try await driver.stopWriter() }
     guard let end = cluster.openedVolume?.vdl else { throw ClusterError.stopped }
     try await awaitCommits(in: successor, upTo: end)
     // Any other secondary that lacks a commit now has to compare all its pages with the successor's.

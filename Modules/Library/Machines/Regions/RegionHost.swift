@@ -79,6 +79,8 @@ public final class RegionHost: Sendable {
   let secrets: SecretReplica?
   /// Answers the peers that send their cluster definition.
   package let definitionReceiver = DefinitionReceiver()
+  /// The handlers of the operations that other Regions may request, by name.
+  package let operations = Guarded<[String: RegionOperation]>([:])
   /// Records the requests of other Regions.
   package let audit = Guarded(ManagementAudit())
   let state: Guarded<State>

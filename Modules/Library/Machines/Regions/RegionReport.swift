@@ -66,6 +66,8 @@ enum RegionRequest: Sendable, Codable {
   case password(String)
   /// The caller's cluster definition, or an empty text. The reply is `.managed(.done(text))`, with the receiver's.
   case definition(String)
+  /// A step of a patch or an upgrade. The reply is `.performed`.
+  case perform(ManagementOperation)
 }
 
 /// What other Regions have told last.

@@ -44,6 +44,7 @@
       (settings.keyName, settings.securityGroups) = (
         try context.keyName(in: request), request["VpcSecurityGroupIds"].strings
       )
+      settings.allowsMajorUpgrade = request["AllowMajorVersionUpgrade"] == true
       settings.acceptsIAMTokens = request["EnableIAMDatabaseAuthentication"].bool
       let wasManaged = current.flatMap { context.service.catalog.masterSecret(of: $0) } != nil
       let isManaged = request["ManageMasterUserPassword"].bool ?? wasManaged

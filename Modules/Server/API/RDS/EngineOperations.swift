@@ -54,13 +54,21 @@
           "Engine": .string(InstalledEngine.rdsName(of: engine.engine)), "EngineVersion": .string(version),
           "MajorEngineVersion": .string(engine.majorVersion), "DBParameterGroupFamily": .string(engine.family),
           "DBEngineDescription": engine.engine == "postgresql" ? "Borealis (PostgreSQL)" : "Borealis (MySQL)",
-          "DBEngineVersionDescription": .string(engine.server), "Status": "available", "ValidUpgradeTarget": [],
+          "DBEngineVersionDescription": .string(engine.server), "Status": "available", "ValidUpgradeTarget": upgradeTargets(of: engine),
           "SupportedEngineModes": ["provisioned"], "SupportedFeatureNames": [], "ExportableLogTypes": [],
           "SupportsLogExportsToCloudwatchLogs": false, "SupportsReadReplica": false, "SupportsGlobalDatabases": true,
           "SupportsParallelQuery": false, "SupportsBabelfish": false, "SupportsLimitlessDatabase": false,
           "ServerlessV2FeaturesSupport": ["MinCapacity": .double(0), "MaxCapacity": .double(256)],
         ]
       }
+    }
+
+    private static func upgradeTargets(of engine: InstalledEngine) -> AWSValue {
+      guard engine.engine == "postgresql", let major = Int(engine.majorVersion) else { return [] }
+      return .list(
+        InstalledEngine.all.filter { $0.engine == engine.engine && Int($0.majorVersion) ?? 0 > major }.map {
+          ["Engine": "aurora-postgresql", "EngineVersion": .string($0.version), "IsMajorVersionUpgrade": true]
+        })
     }
 
     private static func describeInstanceOptions(_ request: AWSRequest) throws -> AWSValue {

@@ -33,7 +33,10 @@
       "global-cluster": .globalCluster,
     ]
 
-    /// The kind of the resource, or nil for a subnet group.
+    private static let otherTypes: [Substring] = ["subgrp", "db-proxy", "db-proxy-endpoint"]
+
+    private let type: Substring
+    /// The kind of the resource, or nil for one of `otherTypes`.
     private let kind: LifecycleError.Resource?
     private let region: String
     private let name: String
@@ -41,16 +44,25 @@
     init(_ request: AWSRequest) throws {
       let arn = request.requiredText("ResourceName")
       guard let match = arn.wholeMatch(of: /arn:aws:rds:([^:]*):([0-9]+):([a-z-]+):(.+)/),
-        match.2 == APIContext.account, match.3 == "subgrp" || Self.kinds[match.3] != nil
+        match.2 == APIContext.account, Self.otherTypes.contains(match.3) || Self.kinds[match.3] != nil
       else {
         throw AWSError(
           "InvalidParameterValue", "'\(arn)' is not the ARN of an RDS resource; use the ARN from its description.")
       }
-      (kind, region, name) = (Self.kinds[match.3], String(match.1), match.4.lowercased())
+      (type, kind, region, name) = (match.3, Self.kinds[match.3], String(match.1), match.4.lowercased())
     }
 
     func update(in catalog: inout Catalog, _ change: (inout Annotations) throws -> Void) throws {
       if let kind { return try catalog.withAnnotations(of: kind, name, in: region, change) }
+      guard type == "subgrp" else {
+        try catalog.update(proxy: name) { proxy in
+          guard type == "db-proxy-endpoint" else { return try change(&proxy.annotations) }
+          guard var endpoint = proxy.readerEndpoint else { throw LifecycleError(.notFound, nil, "The endpoint was deleted.") }
+          try change(&endpoint.annotations)
+          proxy.readerEndpoint = endpoint
+        }
+        return
+      }
       var annotations = Annotations(tags: try catalog.ownSubnetGroup(name, region: region)["Tags"].textMembers)
       try change(&annotations)
       catalog[subnetGroup: name, region]["Tags"].textMembers = annotations.tags

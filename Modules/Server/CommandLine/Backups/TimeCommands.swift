@@ -36,13 +36,15 @@ struct BacktrackCommand: ParsableCommand {
         """)
     }
     let point = try source.resolve(moment).described
-    var connections = 0
+    var (connections, hasProxy) = (0, false)
     try client.ask(ControlRequest(.status)) { reply in
-      if case .status(let status) = reply { connections = status.instances.reduce(0) { $0 + $1.connections } }
+      guard case .status(let status) = reply else { return }
+      (connections, hasProxy) = (status.instances.reduce(0) { $0 + $1.connections }, status.proxy != nil)
     }
     let closed = connections == 1 ? "1 connection" : "\(connections) connections"
     print("The cluster will be backtracked to \(point).")
     print("This undoes all later commits, currently up to \(last), and closes \(closed).")
+    if hasProxy { print("Clients of the proxy stay connected, and are not told that their commits were undone.") }
     print("The undone commits remain in the backup for the retention period; backtrack to their LSN to recover them.")
     fflush(nil)
     if !yes {

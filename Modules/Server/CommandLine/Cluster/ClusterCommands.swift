@@ -37,6 +37,9 @@ struct StatusCommand: ParsableCommand {
         } else {
           if watch, isatty(1) == 1 { print("\u{1B}[2J\u{1B}[H", terminator: "") }
           print(status.picture)
+          if let pair = try? BlueGreen.Record.load(from: directory) {
+            print("\nblue/green: production is \(pair.production), and the standby is \(pair.standby)")
+          }
         }
       }
       fflush(nil)
@@ -110,6 +113,8 @@ struct ModifyCommand: ParsableCommand {
   func run() throws {
     let client = try ControlClient(changing: directory, insteadUse: "modify-db-instance")
     print("\(try client.change(.modifyInstance(instance, size: size, tier: tier))) was changed")
+    guard size != nil, (try? ClusterFile.load(from: directory))?.engineKind.isServer == true else { return }
+    print("Its server's own memory settings and connection limit change with `borealis patch \(ShellWord.quoted(directory))`.")
   }
 }
 

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisSQLShell
 import BorealisService
 import Foundation
 
@@ -9,6 +10,9 @@ import Foundation
 struct FirstStartOptions: ParsableArguments {
   @Option(help: "The name of the cluster. Default: demo.") var name: String?
   @Option(help: "The database engine: \(EngineKind.names). Default: sqlite.") var engine: String?
+  @Option(
+    help: ArgumentHelp("The major version of PostgreSQL. Default: the newest one that is installed.", valueName: "version"))
+  var engineVersion: Int?
   @Option(help: "The number of readers, from 0 to 15. Default: 1.") var readers: Int?
   @Option(
     help: """
@@ -98,7 +102,10 @@ struct FirstStartOptions: ParsableArguments {
     file.spares = spares ?? 0
     (file.nodes, file.bundle, file.insecure) = (known?.nodes, known?.bundle, known?.insecure)
     (file.region, file.key) = (known?.region, known?.key)
-    file.engine = kind.name
+    guard engineVersion == nil || kind.dialect == .postgresql else {
+      throw ControlError("--engine-version applies only to PostgreSQL; omit it")
+    }
+    (file.engine, file.initialVersion) = (kind.name, engineVersion)
     file.isBegun = true
     if let port, port > 0 { file.ports = ["cluster": port, "reader": port + 1] }
     // The first start has failed after it had made the volume, perhaps.
@@ -130,6 +137,9 @@ struct FirstStartOptions: ParsableArguments {
     }
     if let name, name != known.identifier { ignored("--name", "its name is '\(known.identifier)'") }
     let (count, word) = (known.instances.count - 1, ShellWord.quoted(directory))
+    if let engineVersion, engineVersion != known.initialVersion {
+      ignored("--engine-version", "use `borealis upgrade \(word) --engine-version \(engineVersion)` to upgrade it")
+    }
     if let readers, readers != count {
       ignored(
         "--readers", "its reader count is \(count); use `borealis add-reader \(word)` or `borealis remove` to change it"

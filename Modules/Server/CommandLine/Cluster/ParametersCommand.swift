@@ -14,8 +14,8 @@ struct ParametersCommand: ParsableCommand {
       Parameters belong to the cluster: run this command on any host or in any Region, and all of them and the \
       backup receive the change. A change is first tried on a temporary server, which takes a few seconds, and is \
       refused if the server does not start with it. Running instances reload what they can. For the other \
-      parameters, this command and `borealis status` show which instances wait for a restart; `borealis failover` \
-      restarts all instances.
+      parameters, this command and `borealis status` show which instances wait for a restart; `borealis patch` \
+      restarts them.
 
       If the cluster is stopped, the command changes cluster.json for the next start.
 
@@ -114,7 +114,8 @@ struct ParametersCommand: ParsableCommand {
 
   private func show(_ report: ParameterReport, _ status: ClusterStatus?, _ changes: [String: String?]) throws {
     var pending: [String: [String]] = [:]
-    for instance in status?.instances ?? [] { pending[instance.identifier] = instance.pendingRestart }
+    for instance in status?.instances ?? [] { pending[instance.identifier] = instance.pendingRestart?.filter { !$0.contains(" ") } }
+    pending = pending.filter { !$0.value.isEmpty }
     let problems = status?.definitionProblems ?? []
     guard !json else {
       let encoder = JSONEncoder()
@@ -140,7 +141,7 @@ struct ParametersCommand: ParsableCommand {
     if let revision = report.revision { print("The cluster definition is at revision \(revision).") }
     if !pending.isEmpty {
       let word = ShellWord.quoted(directory)
-      print("To restart the instances, run `borealis failover \(word)`, or stop and start the cluster.")
+      print("To restart the instances, run `borealis patch \(word)`.")
     }
     for problem in problems + (action == .list ? [] : status?.hostTroubles ?? []) { tell("warning: \(problem)") }
   }

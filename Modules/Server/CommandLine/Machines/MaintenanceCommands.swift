@@ -1,6 +1,7 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisControl
 import BorealisParsing
 import BorealisService
 import BorealisSystem
@@ -121,16 +122,20 @@ struct MaintenanceCommand: ParsableCommand {
 /// `borealis upgrade`.
 struct UpgradeCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "upgrade", abstract: "Upgrade a multi-host cluster or a global database without downtime.",
+    commandName: "upgrade", abstract: "Upgrade Borealis without downtime, or PostgreSQL to another major version.",
     discussion: """
-      Install the new package, which restarts nothing, and run `borealis upgrade DIRECTORY` on every machine. You can \
-      roll back until you run `borealis upgrade finish DIRECTORY`.
+      To upgrade Borealis in a multi-host cluster or a global database, install the new package, which restarts \
+      nothing, and run `borealis upgrade DIRECTORY` on every machine. You can roll back until you run `borealis \
+      upgrade finish DIRECTORY`.
+
+      To upgrade PostgreSQL, install the new version on all machines, and run `borealis upgrade DIRECTORY \
+      --engine-version VERSION` once.
       """,
     subcommands: [Apply.self, Finish.self], defaultSubcommand: Apply.self)
 
   struct Apply: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Restart this machine's services with the installed release.",
+      abstract: "Restart this machine's services with the installed release, or upgrade the database.",
       discussion: """
         The command waits until the cluster can spare this machine, moves the writer away, restarts the systemd \
         services, and returns when the machine has caught up. You can start it on all machines at once, because they \
@@ -138,14 +143,43 @@ struct UpgradeCommand: ParsableCommand {
 
         A primary Region waits until all secondary Regions are upgraded, switches over for its restart, and then \
         switches back.
+
+        With --engine-version, the command instead rehearses `pg_upgrade` on a clone, takes a snapshot, and upgrades \
+        the database in place. The cluster accepts no connections meanwhile, and the clients of its proxy wait. A \
+        backtrack to the snapshot undoes the upgrade.
         """)
     @Argument(help: "The directory of this machine's host or Region.") var directory: String
     @Option(help: ArgumentHelp("The maximum total time to wait. Default: 1h.", valueName: "duration"))
     var timeout: String?
+    @Option(help: ArgumentHelp("Upgrade PostgreSQL to this major version.", valueName: "version"))
+    var engineVersion: Int?
+    @Flag(help: "With --engine-version, only rehearse the upgrade on a clone.") var rehearse = false
 
+    func validate() throws {
+      if rehearse, engineVersion == nil { throw ValidationError("--rehearse requires --engine-version") }
+      if timeout != nil, engineVersion != nil { throw ValidationError("--timeout does not apply to --engine-version") }
+    }
     func run() throws {
+      if let engineVersion { return try upgradeEngine(to: engineVersion) }
       let timeout = try span(timeout, "timeout") ?? .seconds(3600)
       print(printable(try RollingUpgrade.run(in: directory, file: try clusterFile(in: directory), timeout: timeout)))
+    }
+    private func upgradeEngine(to version: Int) throws {
+      let file = try clusterFile(in: directory)
+      try file.requireServer(for: "major upgrades")
+      let upgrade = EngineUpgrade(directory, to: version) { tell(printable($0)) }
+      guard !rehearse else {
+        return print("The rehearsal has succeeded. The clone was unavailable for \(try upgrade.rehearse().milliseconds) ms.")
+      }
+      try ControlClient.checkIsNotManaged(directory, insteadUse: "modify-db-cluster")
+      let (report, word) = (try upgrade.run(), ShellWord.quoted(directory))
+      print("PostgreSQL was upgraded from \(report.from) to \(version), with a downtime of \(report.milliseconds) ms.")
+      print("Update extensions with ALTER EXTENSION … UPDATE. To go back, which undoes all later commits:")
+      print(
+        file.region == nil
+          ? "  borealis backtrack \(word) --to snapshot:\(report.snapshot)"
+          : "  borealis restore \(word) NEW_DIRECTORY --to snapshot:\(report.snapshot)")
+      if let warning = report.warning { tell("warning: \(printable(warning))") }
     }
   }
   struct Finish: ParsableCommand {

@@ -14,6 +14,7 @@ public struct Catalog: Codable, Equatable, Sendable {
   public internal(set) var globalClusters: [GlobalClusterRecord] = []
   /// The security groups that users have created or changed.
   var storedSecurityGroups: [SecurityGroupRecord]?
+  var storedProxies: [ProxyRecord]?
   /// The keys by the names that requests use, and the keys that they have replaced, which old backups may need.
   var keys: [String: String]?
   var formerKeys: [String]?

@@ -110,6 +110,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   /// Why the cluster could not be created.
   var failure: String?
 
+  /// The major version of a PostgreSQL cluster; nil for other engines.
+  var majorVersion: Int? { engine == "postgresql" ? Int(engineVersion.prefix { $0 != "." }) : nil }
   /// The address of the writer endpoint.
   public var writerAddress: String { address(ofHost: 1) }
   /// The address of the reader endpoint.
@@ -190,6 +192,10 @@ enum ClusterCommand: Codable, Equatable, Sendable {
   case reboot(instance: String)
   /// Performs the entry of `ClusterRecord.backtracks` with this ID.
   case backtrack(id: String)
+  /// Restarts the servers if a newer minor version is installed.
+  case patch
+  /// Upgrades to the major version of this engine version, which the record then gets.
+  case upgrade(to: String)
   /// Makes this secondary cluster the primary of its global cluster.
   case promote(allowsDataLoss: Bool)
   /// Makes this secondary cluster independent, and then removes it from its global cluster.

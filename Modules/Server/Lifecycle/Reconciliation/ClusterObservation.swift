@@ -26,6 +26,8 @@ struct ClusterObservation: Sendable {
   var isAbsent: Bool { if case .absent = process { true } else { false } }
   var wasKilled: Bool { if case .absent(true) = process { true } else { false } }
   var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
+  /// The version of the servers that run.
+  var engineVersion: String? { status?.instances.first { $0.state == "available" }?.engineVersion }
   func instance(_ id: String) -> ClusterStatus.Instance? { status?.instances.first { $0.identifier == id } }
 }
 

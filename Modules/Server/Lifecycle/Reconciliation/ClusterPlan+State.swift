@@ -19,6 +19,7 @@ extension ClusterPlan {
     for endpoint in record.endpoints { state.endpoints[endpoint.id] = status(of: endpoint) }
     state.restorableTimes = restorableTimes
     state.dataBytes = seen.status?.dataBytes
+    state.proxy = seen.file?.proxy == target.proxy ? seen.status?.proxy : nil
     return state
   }
 
@@ -43,6 +44,7 @@ extension ClusterPlan {
       switch command {
       case .failover: return .failingOver
       case .backtrack: return .backtracking
+      case .patch, .upgrade: return .upgrading
       case .promote, .detach: return .modifying
       case .reboot: continue
       }
@@ -62,6 +64,7 @@ extension ClusterPlan {
     if [.deleting, .stopped, .stopping, .failed].contains(cluster.status) { return cluster.status }
     if seen.failing.contains(.instance(instance.id)) || seen.failedInstances.contains(instance.id) { return .failed }
     guard instance.hasBeenAvailable else { return .creating }
+    if cluster.status == .upgrading { return .upgrading }
     guard let found = seen.instance(instance.id) else { return .starting }
     if isModified(instance) || needsRestart { return .modifying }
     if !found.acceptsClients || target.record.commands.contains(.reboot(instance: instance.id)) { return .rebooting }

@@ -7,7 +7,7 @@ import BorealisClusterDirectory
 enum ClusterStep: Equatable, Sendable {
   /// What a step is about; the steps of one subject share their delay after a failure.
   enum Subject: Hashable, Sendable {
-    case directory, start, stop, masterUser, parameters, settings, key, command
+    case directory, start, stop, masterUser, parameters, settings, key, proxy, command
     case instance(String)
     case endpoint(String)
     case snapshot(String)
@@ -19,6 +19,9 @@ enum ClusterStep: Equatable, Sendable {
   case setParameters([String: String?])
   case setSettings
   case rotateKey
+  case setProxy
+  /// Records the version that runs, after a backtrack or a restore has undone a major upgrade.
+  case recordVersion(String)
   case addInstance(InstanceRecord)
   case modifyInstance(InstanceRecord, needsReboot: Bool)
   case removeInstance(String)
@@ -41,7 +44,8 @@ enum ClusterStep: Equatable, Sendable {
     case .stop, .kill: .stop
     case .setUpDatabase, .setPassword: .masterUser
     case .setParameters: .parameters
-    case .setSettings: .settings
+    case .setSettings, .recordVersion: .settings
+    case .setProxy: .proxy
     case .rotateKey: .key
     case .addInstance(let instance), .modifyInstance(let instance, _): .instance(instance.id)
     case .removeInstance(let id), .confirmInstance(let id), .forgetInstance(let id): .instance(id)
@@ -119,6 +123,12 @@ struct ClusterPlan {
     if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
     if hasOtherSettings { steps.append(.setSettings) }
     if let key = target.key, let file = seen.file, file.key != key { steps.append(.rotateKey) }
+    if let file = seen.file, file.proxy != target.proxy { steps.append(.setProxy) }
+    if record.commands.isEmpty, let known = record.majorVersion, let running = seen.engineVersion,
+      !running.hasPrefix("\(known).")
+    {
+      steps.append(.recordVersion(running))
+    }
     let (additions, removals) = instanceSteps(status)
     steps += additions + endpointSteps(status) + removals
     return steps + record.commands.prefix(1).map(ClusterStep.perform)

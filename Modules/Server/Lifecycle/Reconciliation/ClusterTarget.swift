@@ -11,12 +11,14 @@ struct ClusterTarget: Equatable, Sendable {
   let key: String?
   let sourceKeys: [String]
   let allow: [String]?
+  let proxy: ProxySettings?
   /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
     self.record = record
     (key, allow) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.allowedNetworks(of: record))
+    proxy = catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings
     sourceKeys = record.keyName != nil && record.origin != nil ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
@@ -74,6 +76,7 @@ struct ClusterTarget: Equatable, Sendable {
     (file.engine, file.replication, file.isBegun) = (record.engine, replication, true)
     (file.superuser, file.database) =
       record.engine == "postgresql" ? ("rdsadmin", nil) : (record.masterUsername, record.databaseName)
+    file.initialVersion = record.majorVersion
     return applied(to: file)
   }
   /// Returns the `cluster.json` for the next start.
@@ -101,7 +104,7 @@ struct ClusterTarget: Equatable, Sendable {
     if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
     file.region = old.region ?? region
     file.setKey(key ?? old.key, reading: sourceKeys)
-    (file.allow, file.iamCredentials) = (allow, iamCredentials)
+    (file.allow, file.iamCredentials, file.proxy) = (allow, iamCredentials, proxy)
     return file
   }
   /// Returns the instance that is the writer at the next start.

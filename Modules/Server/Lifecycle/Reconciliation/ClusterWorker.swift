@@ -161,6 +161,7 @@ extension ClusterStep.Subject {
     switch self {
     case .directory: "The creation or removal of the cluster's directory"
     case .key: "The rotation of the key"
+    case .proxy: "The change of the proxy"
     case .start: "The start of the cluster"
     case .stop: "The shutdown of the cluster"
     case .masterUser: "The setup of the master user"

@@ -163,7 +163,7 @@ final class ServiceDirectory: Sendable {
   }
   /// Returns the first three bytes of a network that no cluster has, and in which `port` is free.
   func allocateNetwork(port: UInt16, in catalog: Catalog) throws(LifecycleError) -> String {
-    let taken = Set(catalog.clusters.map(\.network) + ["127.0.0"])
+    let taken = Set(catalog.clusters.map(\.network) + catalog.proxies.map(\.network) + ["127.0.0"])
     // A random start keeps the clients of a deleted cluster from reaching the next one that is created.
     let start = UInt32.random(in: 0..<pool.count)
     let unused = (0..<pool.count).lazy.map { [pool] index in

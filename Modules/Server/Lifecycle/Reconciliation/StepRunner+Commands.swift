@@ -15,6 +15,8 @@ extension StepRunner {
       try process.perform(ManagedOperation.reboot(instance: id))
       post("DB instance restarted", "availability", instance: id)
     case .backtrack(let id): return try finish(command, failure: try backtrack(id))
+    case .patch: try process.perform(EngineOperation.patch())
+    case .upgrade(let version): return try finish(command, failure: try upgrade(to: version))
     case .promote(let allowsDataLoss):
       if plan.seen.localRegion?.isPrimary != true {
         let region = record.region
@@ -50,19 +52,47 @@ extension StepRunner {
   private func backtrack(_ id: String) throws -> String? {
     guard let entry = record.backtracks.first(where: { $0.id == id }) else { return "its record is missing" }
     guard entry.status == .pending else {
-      _ = waitUntil(seconds: 3600) {
-        if case .running(let status) = process.observe() {
-          status.underWay == nil || supervisor.isStopped
-        } else {
-          true
-        }
-      }
+      awaitChanges()
       let events = try ManagedEvents(process.perform(ManagedOperation.events(after: entry.created))).entries
       return events.contains { $0.name == "backtracked" }
         ? nil : "it was interrupted, and is not repeated. Check the data before you request it again"
     }
     try update { $0.update(backtrack: id, to: .applying) }
     do { try process.send(.backtrack(to: .time(entry.target))) } catch { return "\(error)" }
+    return nil
+  }
+
+  /// Waits for the change that an earlier process of the service may have begun, and returns the status after it.
+  @discardableResult
+  private func awaitChanges() -> ClusterObservation {
+    var seen = ClusterObservation(process: .changing)
+    _ = waitUntil(seconds: 3600) {
+      seen.process = process.observe()
+      return seen.status?.underWay == nil || supervisor.isStopped
+    }
+    return seen
+  }
+
+  /// Upgrades PostgreSQL, and returns the reason of a failure, or nil.
+  private func upgrade(to version: String) throws -> String? {
+    let major = Int(version.prefix { $0 != "." }) ?? 0
+    if awaitChanges().engineVersion?.hasPrefix("\(major).") != true {
+      let name = "preupgrade-\(record.identifier)-to-\(major)-\(SystemClock.wallClock / 1_000_000_000)"
+      var catalog = supervisor.store.current
+      var upgrade = EngineUpgrade(directory, to: major) { _ in }
+      upgrade.program = supervisor.options.program
+      post("The upgrade to version \(version) is being rehearsed on a clone", "maintenance")
+      do {
+        var snapshot = try catalog.addSnapshot(name, of: record, annotations: Annotations())
+        let report = try upgrade.run(snapshot: snapshot.id)
+        (snapshot.status, snapshot.history) = (.available, plan.seen.status?.backup?.history)
+        try supervisor.change { [snapshot] in $0.snapshots.append(snapshot) }
+        post("Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
+      } catch { return "\(error)" }
+    }
+    // pg_upgrade does not keep the changes to the predefined roles.
+    try process.perform(ManagedOperation.masterUser(name: record.masterUsername, password: nil, database: nil))
+    try update { $0.engineVersion = version }
     return nil
   }
 
@@ -87,6 +117,8 @@ extension ClusterCommand {
     case .failover: "failover"
     case .reboot: "reboot"
     case .backtrack: "backtrack"
+    case .patch: "minor version upgrade"
+    case .upgrade: "major version upgrade"
     case .promote: "promotion to the primary cluster"
     case .detach: "removal from the global cluster"
     }

@@ -23,6 +23,8 @@ struct StepRunner {
     case .setUpDatabase, .setPassword: try setUpMasterUser()
     case .setParameters(let changes): try process.perform(ParameterReport.operation(changing: changes))
     case .rotateKey: try process.perform(SecurityOperation.rotateKey(to: target.key))
+    case .setProxy: try process.perform(ProxyOperation.set(target.proxy, isChecked: false))
+    case .recordVersion(let version): try update { $0.engineVersion = version }
     case .setSettings where plan.hasOtherAccess:
       try process.perform(SecurityOperation.access(allow: target.allow, iamCredentials: target.iamCredentials))
     case .setSettings:

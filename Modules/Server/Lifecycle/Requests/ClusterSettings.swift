@@ -5,8 +5,10 @@ import BorealisSystem
 ///
 /// A nil value selects the default for a new cluster, and keeps the current value for an existing one.
 public struct ClusterSettings: Sendable {
-  /// The engine version, which must belong to an installed major version and cannot leave that of the data.
+  /// The engine version, which must belong to an installed major version.
   public var engineVersion: String?
+  /// Whether `engineVersion` may upgrade a running PostgreSQL cluster to a later major version.
+  public var allowsMajorUpgrade = false
   /// The port of all endpoints, from 1150 to 65535; a change restarts the cluster.
   public var port: Int?
   /// The name of the cluster parameter group.
@@ -55,10 +57,7 @@ public struct ClusterSettings: Sendable {
 
   /// Validates the settings and writes them to a cluster; blocks.
   func apply(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
-    if let engineVersion, engineVersion != cluster.engineVersion {
-      try InstalledEngine.checkChange(from: cluster.engineVersion, to: engineVersion, of: cluster.engine)
-      cluster.engineVersion = engineVersion
-    }
+    if let engineVersion, engineVersion != cluster.engineVersion { try apply(engineVersion, to: &cluster, in: catalog) }
     if let port = try checkedPort(), port != cluster.port {
       try Self.check(port: port, of: cluster, in: catalog)
       cluster.port = port
@@ -80,6 +79,22 @@ public struct ClusterSettings: Sendable {
       cluster.backtrackWindowSeconds, in: 0...min(3, cluster.backupRetentionDays) * 86_400,
       as: "The backtrack window in seconds, which is limited to 72 hours and to the backup retention period,")
     try cluster.checkReplication()
+  }
+
+  private func apply(_ version: String, to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {
+    let isRunning = cluster.phase == .created && ClusterTarget(cluster, in: catalog).shouldRun
+    let requested = try InstalledEngine.find(rdsEngine: InstalledEngine.rdsName(of: cluster.engine), version: version)
+    guard allowsMajorUpgrade, let old = cluster.majorVersion, let new = Int(requested.majorVersion), new > old else {
+      try InstalledEngine.checkChange(from: cluster.engineVersion, to: version, of: cluster.engine)
+      cluster.engineVersion = version
+      if isRunning, !cluster.commands.contains(.patch) { cluster.commands.append(.patch) }
+      return
+    }
+    try catalog.checkIsAlone(cluster, toDo: "be upgraded to another major version")
+    guard isRunning, cluster.commands.isEmpty else {
+      throw cluster.stateError("must be available and have an instance to be upgraded.")
+    }
+    cluster.commands.append(.upgrade(to: version))
   }
 
   private func applySecurity(to cluster: inout ClusterRecord, in catalog: Catalog) throws(LifecycleError) {

@@ -73,8 +73,8 @@ public struct InstalledEngine: Equatable, Sendable {
     guard requested.engine == engine, requested.family == current.family else {
       throw LifecycleError(
         .invalidCombination, .cluster,
-        "Version \(new) cannot be used with a database of version \(old), because major version upgrades are not "
-          + "supported. Keep the major version, or create a new cluster and copy the data into it.")
+        "Version \(new) cannot be used with a database of version \(old). Only a running aurora-postgresql cluster can "
+          + "change its major version, to a later one, through ModifyDBCluster with AllowMajorVersionUpgrade.")
     }
   }
 
@@ -85,12 +85,13 @@ public struct InstalledEngine: Equatable, Sendable {
     }
     do {
       guard rdsEngine == "aurora-postgresql" else { return try mySQLVersions() }
-      let found = try PostgreSQLInstallation.find()
-      return [
+      var majors: Set<Int> = []
+      let all = try [PostgreSQLInstallation.find()] + PostgreSQLInstallation.all()
+      return all.filter { majors.insert($0.version).inserted }.map { found in
         InstalledEngine(
           engine: "postgresql", version: found.fullVersion, majorVersion: "\(found.version)",
           server: found.description, installation: .postgreSQL(found))
-      ]
+      }
     } catch { throw LifecycleError(.invalidValue, nil, "The engine \(rdsEngine) is not available: \(error).") }
   }
 

@@ -7,7 +7,7 @@ extension ManagementAudit {
   private static let unrecorded: Set = [
     ManagementOperation.listOperations.name, "availability-record", "current-metrics", "cluster-events", "host-events",
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
-    SecurityOperation.followKeyName,
+    SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.vouchName,
   ]
 
   /// Records the requests that change something in a trail.

@@ -115,7 +115,7 @@ package struct MetricSampler: Sendable {
     add(Double(instance.clients), to: .connections, of: source)
     add(instance.lagMilliseconds, to: .replicaLag, of: source)
     guard let usage = instance.usage else { return }
-    let processors = min(limit.processors, Double(SystemInfo.processors))
+    let processors = min(limit.processors, SystemInfo.usableProcessors)
     add(min(100, usage.processors / processors * 100), to: .cpuUtilization, of: source)
     add(max(0, Double(limit.memory.value) - Double(usage.memoryBytes)), to: .freeableMemory, of: source)
   }

@@ -2,6 +2,8 @@ import BorealisSQLShell
 import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
+import BorealisEncryption
+import BorealisPostgreSQL
 import BorealisRouter
 import BorealisSystem
 
@@ -18,7 +20,13 @@ final class AccessService: Sendable {
     var own: (names: [String], ranges: [NetworkRange], until: Instant) = ([], [], .zero)
     /// Whether a role that has only one valid password still has its logins checked here.
     var hasStaleOverlap = false
+    /// The digests of the last tokens with which the clients of each role have logged in to this host's proxy.
+    var proxyTokens: [String: [String]] = [:]
   }
+  /// Returns whether a proxy is opening a server connection for a role, with that token if there is a digest; blocks.
+  ///
+  /// A proxy logs in with what a client gave it, which is a token that may have expired since, or a SCRAM verifier.
+  let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
   let engine: ServerEngine
   private let directory: String
   private let responder: LoginResponder
@@ -74,25 +82,50 @@ final class AccessService: Sendable {
     let kind = request.name.prefix { $0 != ":" }
     let rest = request.name.utf8.dropFirst(kind.utf8.count + 1)
     guard kind == "password" else {
-      do throws(LoginToken.Refusal) { try check(request.password, for: String(Substring(rest))) } catch {
-        return error.reason
-      }
+      do throws(LoginToken.Refusal) {
+        let (user, token) = (String(Substring(rest)), request.password)
+        guard kind != "proxy" else {
+          try admitToProxy(user, token)
+          return nil
+        }
+        try check(token, for: user) { isProxyConnecting.current?(user, Self.digest(token)) == true }
+      } catch { return error.reason }
       return nil
     }
     let instance = rest.prefix { $0 != UInt8(ascii: ":") }
     let user = String(Substring(rest.dropFirst(instance.count + 1)))
     do {
       let verifiers = try engine.adapter.verifiers(of: user, on: String(Substring(instance)), engine)
+      if let own = ScramVerifier(request.password), own == verifiers.first, isProxyConnecting.current?(user, nil) == true {
+        return nil
+      }
       guard verifiers.contains(where: { $0.matches(request.password) }) else { return "the password is not valid" }
       if verifiers.count == 1 { state.withLock { $0.hasStaleOverlap = true } }
       return nil
     } catch { return "the password could not be checked: \(error)" }
   }
-  private func check(_ text: String, for user: String) throws(LoginToken.Refusal) {
+  /// Checks a login to the proxy, whose name is the client's address, a space and the role.
+  private func admitToProxy(_ name: String, _ token: String) throws(LoginToken.Refusal) {
+    let address = name.utf8.prefix { $0 != UInt8(ascii: " ") }
+    let user = String(Substring(name.utf8.dropFirst(address.count + 1)))
+    guard engine.admits(String(Substring(address))), !PostgreSQLEngine.isReserved(role: user) else {
+      throw .init(reason: "the address is not in the allow-list, or the role is reserved")
+    }
+    try check(token, for: user) { false }
+    // The proxy keeps the token of the last login that its client has completed.
+    state.withLock { $0.proxyTokens[user] = ($0.proxyTokens[user] ?? []).suffix(31) + [Self.digest(token)] }
+  }
+  /// Returns whether a token is one of the last that this host's proxy has accepted for a role.
+  func hasProxyAccepted(_ digest: String, for role: String) -> Bool {
+    state.withLock { $0.proxyTokens[role]?.contains(digest) == true }
+  }
+  private static func digest(_ token: String) -> String { Crypto.sha256(Array(token.utf8)).hexDigits }
+
+  private func check(_ text: String, for user: String, isStillInUse: () -> Bool) throws(LoginToken.Refusal) {
     let known = state.withLock { $0 }
     guard let keys = known.keys else { throw .init(reason: "IAM database authentication is not enabled") }
     let token = try LoginToken(text)
-    try token.verify(for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000))
+    try token.verify(for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
     let endpoints = TokenEndpoints(
       known.file, known.definition, engine, machines: known.machines,
       servers: engine.engine.parameters.servers.map(\.address))
@@ -106,14 +139,21 @@ final class AccessService: Sendable {
   }
 }
 
+extension ServerEngine {
+  /// Returns whether the allow-list has the IP address of a client.
+  fileprivate func admits(_ address: String) -> Bool {
+    guard let networks = engine.access.current.networks else { return true }
+    guard let client = NetworkRange(String(address.prefix { $0 != "%" })) else { return false }
+    return (NetworkRange.loopback + networks).contains { $0.contains(client) }
+  }
+}
+
 #if Router
   extension ServerEngine {
     /// Decides whether an endpoint relays a client; the server would see only the address of the relay.
     var admission: @Sendable (_ address: String) -> Route.Refusal? {
       { address in
-        guard let networks = engine.access.current.networks else { return nil }
-        let client = NetworkRange(String(address.prefix { $0 != "%" }))
-        if let client, (NetworkRange.loopback + networks).contains(where: { $0.contains(client) }) { return nil }
+        guard !admits(address) else { return nil }
         let reason = "the address \(address) is not in the cluster's allow-list"
         return Route.Refusal {
           let dialogue: any RefusalDialogue = await onThread {

@@ -31,7 +31,11 @@ struct LoginToken {
   }
 
   /// Checks everything but the endpoint; `now` is in seconds since 1970.
-  func verify(for user: String, keys: [String: AccessKeys.Key], now: Int) throws(Refusal) {
+  ///
+  /// A token that is valid but has expired is accepted only if `isStillInUse` returns true.
+  func verify(for user: String, keys: [String: AccessKeys.Key], now: Int, isStillInUse: () -> Bool = { false })
+    throws(Refusal)
+  {
     let scope = fields["X-Amz-Credential"]?.split(separator: "/").map(String.init) ?? []
     guard fields["Action"] == "connect", fields["X-Amz-Algorithm"] == "AWS4-HMAC-SHA256",
       fields["X-Amz-SignedHeaders"] == "host", scope.count == 5, scope[3...] == ["rds-db", "aws4_request"],
@@ -50,7 +54,9 @@ struct LoginToken {
     guard key.databaseUsers?.contains(where: { $0.utf8.elementsEqual(user.utf8) }) ?? true else {
       throw Refusal(reason: "the user is not in database_users of the token's access key")
     }
-    guard now <= signed + min(lifetime, Self.lifetimeMax) else { throw Refusal(reason: "the token has expired") }
+    guard now <= signed + min(lifetime, Self.lifetimeMax) || isStillInUse() else {
+      throw Refusal(reason: "the token has expired")
+    }
     guard signed <= now + Self.clockSkew else {
       throw Refusal(reason: "the token is from the future; check the clocks")
     }

@@ -2,7 +2,7 @@ import BorealisEncryption
 import Foundation
 
 /// A password as PostgreSQL stores it: `SCRAM-SHA-256$ITERATIONS:SALT$STOREDKEY:SERVERKEY` (RFC 5803).
-struct ScramVerifier {
+struct ScramVerifier: Equatable {
   private let iterations: Int32
   private let salt: [UInt8]
   private let storedKey: [UInt8]

@@ -17,7 +17,7 @@ final class SecurityService: Sendable {
     var revocation: KeyProviderError?
   }
   private let settings: DefinitionService
-  private let access: AccessService?
+  let access: AccessService?
   private let audit: AuditTrail
   private let keys: KeyService?
   let passwords: PasswordService?

@@ -37,16 +37,21 @@ extension TokenEndpoints {
       // A Region of a service listens on 127.B.C.250 if its cluster has the network A.B.C.
       let first = network.prefix.prefix { $0 != "." }
       prefixes = [network.prefix]
+      if let proxy = file.proxy {
+        groups = [Group(hosts: [proxy.host, proxy.readerHost].compactMap(\.self), ports: [proxy.port])]
+      }
       for bytes in machines.map({ $0.split(separator: ".") }) where bytes.count == 4 {
         prefixes.append("\(first).\(bytes[1]).\(bytes[2])")
       }
       return
     }
     let options = engine.engine.serverOptions
-    let ownPorts = (file.ports ?? [:]).filter { $0.key != ClusterFile.nameServer }.values.sorted()
-    let otherPorts = definition?.ports(besides: file) ?? []
+    func ports(of proxy: ProxySettings) -> [UInt16] { [proxy.port] + [proxy.readerPort].compactMap(\.self) }
+    let ownPorts =
+      (file.ports ?? [:]).filter { $0.key != ClusterFile.nameServer }.values.sorted() + (file.proxy.map(ports) ?? [])
+    let otherPorts = (definition?.ports(besides: file) ?? []) + (definition?.proxies.flatMap(ports) ?? [])
     let isOnLoopback = options.host == "127.0.0.1"
-    let own = [options.host] + [file.listeningHost].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
+    let own = [options.host] + [file.listeningHost, file.proxy?.host].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
     let served = [file.identifier, file.identifier + "-ro", "*." + file.identifier]
     let names = (file.serverNames ?? []) + (definition?.serverNames ?? [])
     let dnsNames = (served + file.instances.map(\.identifier)).map { "\($0).\(options.domain)" }

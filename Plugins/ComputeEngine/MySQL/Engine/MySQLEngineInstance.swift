@@ -12,11 +12,13 @@
     let instance: InstanceIdentifier
     let onWait: @Sendable (String) -> Void
     let onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void
+    let resources: InstanceResources?
     /// Adds a line to the instance's error log.
     let log: @Sendable (String) -> Void
 
     init(_ start: InstanceStart, _ engine: MySQLEngine) {
       (cluster, instance, onWait, onEvent) = (start.cluster, start.instance, start.onWait, start.onEvent)
+      resources = start.resources
       log = { [cluster, instance, onLog = start.onLog] line in
         engine.directories.log(line, of: cluster, instance)
         onLog(line.contains("[ERROR]") || line.contains("[Borealis]") ? .warning : .info, line)
@@ -194,7 +196,7 @@
       // MySQL refuses while it is still resizing, and MariaDB answers only when it has finished.
       _ = WorkerThread { [state] in
         for _ in 0..<120 where server.isRunning {
-          let bytes = server.configuration.settings.bufferPoolBytes(for: state.withLock { $0.own.capacity })
+          let bytes = server.configuration.reserveBufferPool(for: state.withLock { $0.own.capacity })
           let session = try? MySQLSession(server.target())
           if (try? session?.query("SELECT @@innodb_buffer_pool_size"))?.first?[0] == .integer(Int64(bytes)) { return }
           _ = try? session?.execute("SET GLOBAL innodb_buffer_pool_size = \(bytes)")

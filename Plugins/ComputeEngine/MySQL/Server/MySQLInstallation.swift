@@ -13,7 +13,8 @@
     /// The release series, such as `8.4`; a database stays with the series that has created it.
     public var series: String { "\(version[0]).\(version[1])" }
     /// A description such as `MySQL 8.4.2 (/usr/sbin/mysqld)`.
-    public var description: String { "\(flavor.title) \(version.map(String.init).joined(separator: ".")) (\(program))" }
+    public var description: String { "\(flavor.title) \(fullVersion) (\(program))" }
+    var fullVersion: String { version.map(String.init).joined(separator: ".") }
 
     /// The default search path: `PATH`, the active conda environment, and the usual directories of the packages.
     public static var places: [String] {

@@ -10,6 +10,13 @@
     var certificates: ServerCertificates? { configuration.certificates }
     var startParameters: [String: String] { configuration.parameters }
 
+    var startBounds: ClosedRange<InstanceCapacity> { configuration.settings.bounds }
+    var version: String { configuration.installation.fullVersion }
+
+    func installedVersion() -> String? {
+      try? MySQLInstallation.find(flavor, series: configuration.installation.series, in: configuration.places)
+        .fullVersion
+    }
     func reloadCertificate() { _ = try? admin.query(flavor.reloadCertificate) }
 
     func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {

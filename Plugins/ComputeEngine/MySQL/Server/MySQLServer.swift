@@ -21,6 +21,10 @@
     let account: ServerAccount?
     var capacity: InstanceCapacity
     var certificates: ServerCertificates?
+    /// The control group and the memory budget, or nil for a server that belongs to no instance.
+    var resources: InstanceResources?
+    /// The directories in which the next start looks for the server.
+    var places: [String] = []
     var requiresTLS = false
     var access = AccessRules()
     /// The folder of an encrypted cluster, whose servers must not write plaintext to the local disk.
@@ -37,6 +41,10 @@
     static let encryptedTemporaryFolder = "temporary"
     /// The directory of temporary files and of a reader's relay log, relative to the data directory.
     var temporary: String { encryptedFolder == nil ? "../../local" : "../" + Self.encryptedTemporaryFolder }
+    /// Returns the size of the buffer pool for a capacity, within the memory that the other instances leave.
+    func reserveBufferPool(for capacity: InstanceCapacity) -> UInt64 {
+      settings.bufferPoolBytes(for: capacity) { resources?.reserveBuffers($0) ?? $0 }
+    }
     var slowLog: String { (slowLogDirectory ?? local) + "/slow.log" }
   }
 
@@ -84,9 +92,10 @@
       defer { unlink(configuration.startupScript) }
       socketDirectory = try SocketDirectory(configuration.local)
       admin = KeptConnection(Self.target(socketDirectory, configuration, user: Accounts.clusterUser))
-      let program = Program(
+      var program = Program(
         path: configuration.installation.program, arguments: arguments, user: configuration.account?.user,
         directory: configuration.local, environment: configuration.environment)
+      program.group = configuration.resources?.group
       process = try ChildProcess(program) { [log] line in
         guard line != AccessLibrary.announcement else { return log.withLock { $0.hasAccessControl = true } }
         log.withLock { log in
@@ -176,17 +185,5 @@
     /// Blocks until the process has exited or the timeout has expired, and returns whether it has exited.
     @discardableResult
     func waitForEnd(milliseconds: UInt64) -> Bool { process.waitForEnd(milliseconds: milliseconds) != nil }
-  }
-
-  /// An open directory, which has a short path for as long as this object lives.
-  private final class SocketDirectory: Sendable {
-    private let descriptor: Int32
-    var path: String { "/proc/self/fd/\(descriptor)" }
-
-    init(_ directory: String) throws(ServerError) {
-      descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-      guard descriptor >= 0 else { throw ServerError(.file, directory, "could not be opened: \(SystemFiles.reason())") }
-    }
-    deinit { close(descriptor) }
   }
 #endif

@@ -50,7 +50,7 @@
         "innodb_temp_data_file_path": temporary + "/ibtmp1:12M:autoextend", "init_file": startupScript,
         "server_id": "\(serverID)", "slow_query_log_file": slowLog,
         "relay_log": settings.isReader ? files + "/relay" : "relay",
-        "innodb_buffer_pool_size": "\(settings.bufferPoolBytes(for: capacity))",
+        "innodb_buffer_pool_size": "\(reserveBufferPool(for: capacity))",
         "require_secure_transport": requiresTLS || access.acceptsTokens ? "ON" : "OFF",
       ]
       if settings.flavor == .mysql {

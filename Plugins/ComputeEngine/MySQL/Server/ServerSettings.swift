@@ -85,8 +85,8 @@
       min(capacity.memory.value / 2, SystemInfo.memoryBytes / 4)
     }
     /// Returns the size of the buffer pool: half of the instance's memory, and at most a quarter of the machine's.
-    func bufferPoolBytes(for capacity: InstanceCapacity) -> UInt64 {
-      max(2, Self.share(of: capacity) / chunkBytes) * chunkBytes
+    func bufferPoolBytes(for capacity: InstanceCapacity, granted: (UInt64) -> UInt64 = { $0 }) -> UInt64 {
+      max(2, granted(Self.share(of: capacity)) / chunkBytes) * chunkBytes
     }
   }
 

@@ -9,9 +9,9 @@ extension PostgreSQLEngineInstance {
   public func measure() async -> EngineUsage {
     guard let server = attachment()?.database.server else { return EngineUsage() }
     return await onThread {
-      let (threads, bounds) = (server.configuration.mountThreads(), server.configuration.bounds)
+      let threads = server.configuration.mountThreads()
       return server.meter.withLock {
-        $0.measure(server.pid, mountThreads: threads, sharedBytes: UInt64(bounds.sharedMebibytes) << 20)
+        $0.measure(server.pid, mountThreads: threads, sharedBytes: UInt64(server.settings.sharedMebibytes) << 20)
       }
     }
   }

@@ -66,6 +66,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   let onWait: @Sendable (String) -> Void
   /// Reports that the server was killed during its shutdown.
   let onKill: @Sendable (String) -> Void
+  let resources: InstanceResources?
   let state: InstanceState<Attachment, ServerState>
 
   init(engine: PostgreSQLEngine, _ start: InstanceStart) {
@@ -73,7 +74,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     identifier = start.instance
     cluster = start.cluster
     onLog = start.onLog
-    onWait = start.onWait
+    (onWait, resources) = (start.onWait, start.resources)
     onKill = { [onEvent = start.onEvent] in onEvent("instanceKilled", .warning, $0) }
     state = InstanceState(start, own: ServerState())
   }

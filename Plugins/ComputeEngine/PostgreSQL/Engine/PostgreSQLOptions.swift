@@ -107,6 +107,8 @@ public struct PostgreSQLOptions: Sendable {
   /// A shutdown that makes progress may take any time. A pause applies this timeout only when a client, a change or
   /// a stop is waiting for it.
   public var stopTimeout = Duration.seconds(60)
+  /// The major version with which a new database is created, or nil for the newest one that is installed.
+  public var majorVersion: Int?
   /// The directories that are searched for a PostgreSQL installation.
   public var places = PostgreSQLInstallation.places
   /// The time in milliseconds after which a starting server that makes no progress is terminated.

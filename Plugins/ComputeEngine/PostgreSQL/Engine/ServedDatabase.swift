@@ -166,6 +166,7 @@ private struct View {
       try files.setAttributes(of: .root, change)
       return true
     }
+    if overlay == nil { try MajorUpgrade.cleanUp(files) }
     // Of a server that is no more, or cannot reach the volume any more: the epoch sees to that. Its number may be
     // another process's now, which would keep this one from starting.
     var names: [FileName] = ["postmaster.pid"]

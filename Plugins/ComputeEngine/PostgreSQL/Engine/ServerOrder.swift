@@ -14,6 +14,7 @@ struct ServerOrder: Sendable {
   let bounds: ClosedRange<InstanceCapacity>
   let onLog: @Sendable (String) -> Void
   let onWait: @Sendable (String) -> Void
+  var resources: InstanceResources?
 
   /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
@@ -58,24 +59,42 @@ struct ServerOrder: Sendable {
     }
   }
 
-  /// Creates the database on a mount of its own, because `initdb` does not run under the servers' user ID.
+  /// Creates the database.
   func initialize(_ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?)
     throws
   {
     let (options, password) = (engine.options, try engine.directories.password(of: cluster))
-    try engine.checkRoom(of: cluster, mebibytes: Self.newDatabaseMebibytes)
+    let places = try options.majorVersion.map {
+      [try PostgreSQLInstallation.find(version: $0, in: options.places).directory]
+    }
     onWait("initdb to create the database")
-    // Other servers may run under the account that `initdb` uses.
+    try withInitializerMount(files, in: directory, account, limit) { mount in
+      try initialize(
+        at: "\(mount)/\(ServedDatabase.folder)", password: password.text, in: directory, account,
+        places: places ?? options.places)
+    }
+  }
+  func initialize(at path: String, password: String, in directory: String, _ account: ServerAccount?, places: [String])
+    throws(PostgreSQLError)
+  {
+    try PostgreSQLServer.initialize(
+      at: path, superuser: engine.options.superuser, password: password, workDirectory: directory + "/initdb",
+      serviceUser: account?.named.name ?? engine.options.serviceUser, group: account?.user.group, places: places)
+  }
+  /// Calls `body` with the path of a mount for `initdb` and `pg_upgrade`, which cannot run under the servers' user ID.
+  func withInitializerMount(
+    _ files: VolumeFileSystem, in directory: String, _ account: ServerAccount?, _ limit: GrowthLimit?,
+    _ body: (String) throws -> Void
+  ) throws {
+    try engine.checkRoom(of: cluster, mebibytes: Self.newDatabaseMebibytes)
+    // Other servers may run under the account that these programs use.
     try account?.restrict(directory)
     defer { chmod(directory, 0o711) }
     let mount = try self.mount(files, in: directory, account.map { $0.mapping(to: $0.initializer) }, limit) { false }
     defer {
       do throws(MountError) { try mount.unmount(timeoutMilliseconds: 1000) } catch { mount.abort() }
     }
-    try PostgreSQLServer.initialize(
-      at: "\(mount.path)/\(ServedDatabase.folder)", superuser: options.superuser, password: password.text,
-      workDirectory: directory + "/initdb", serviceUser: account?.named.name ?? options.serviceUser,
-      group: account?.user.group, places: options.places)
+    try body(mount.path)
   }
 
   /// Mounts the files in the directory of a life of the instance.
@@ -133,7 +152,7 @@ struct ServerOrder: Sendable {
     on mount: any MountedFileSystem, isNew: Bool
   ) throws {
     let options = engine.options
-    configuration.bounds = bounds
+    (configuration.bounds, configuration.resources) = (bounds, resources)
     configuration.superuser = options.superuser
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally

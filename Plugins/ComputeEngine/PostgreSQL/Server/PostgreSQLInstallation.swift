@@ -17,6 +17,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
   /// A description such as `PostgreSQL 15.20 in /usr/lib/postgresql/15/bin`.
   public var description: String { "PostgreSQL \(fullVersion) in \(directory)" }
 
+  private var minorVersion: Int { Int(fullVersion.drop { $0 != "." }.dropFirst().prefix(while: \.isNumber)) ?? 0 }
   /// The path of a program.
   func program(_ name: String) -> String { directory + "/" + name }
 
@@ -51,7 +52,7 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
     }
     let usable = found.filter { versions.contains($0.version) }
     return (
-      usable.sorted { ($1.version, $0.directory) < ($0.version, $1.directory) },
+      usable.sorted { ($1.version, $1.minorVersion, $0.directory) < ($0.version, $0.minorVersion, $1.directory) },
       found.filter { !versions.contains($0.version) }, failure
     )
   }
@@ -98,8 +99,8 @@ public struct PostgreSQLInstallation: Hashable, Sendable, CustomStringConvertibl
         ? "installed versions: none" : "installed versions: \(found.map(\.fullVersion).joined(separator: ", "))"
       throw PostgreSQLError(
         .notInstalled, "PostgreSQL \(version)",
-        "the database was created by this version, which is not installed (\(others)); run 'apt-get install "
-          + "postgresql-\(version)', or migrate the data with pg_dump")
+        "the database needs this version, which is not installed (\(others)); run 'apt-get install "
+          + "postgresql-\(version)', or put its bin directory on the PATH of the cluster's process")
     }
     let range = "version \(versions.lowerBound) to \(versions.upperBound)"
     // What the plain package name brings may be just what is there already.

@@ -66,9 +66,10 @@ extension PostgreSQLServer {
   ///
   /// This process may be the one that serves the mount on which they work: if it did that itself and was killed, it
   /// would wait for ever.
-  private static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) {
+  @discardableResult
+  static func shell(_ commands: String, _ arguments: String...) throws(PostgreSQLError) -> [String] {
     var program = Program(path: "/bin/sh", arguments: ["-c", commands] + arguments)
     program.environment = ["PATH=/usr/bin:/bin"]
-    _ = try ChildProcess.run(program, milliseconds: 60_000)
+    return try ChildProcess.run(program, milliseconds: 60_000)
   }
 }

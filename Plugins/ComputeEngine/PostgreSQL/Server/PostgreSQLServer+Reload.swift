@@ -1,4 +1,4 @@
-package import BorealisClusterModel
+import BorealisClusterModel
 import BorealisComputeEngine
 import BorealisSystem
 
@@ -8,7 +8,12 @@ extension PostgreSQLServer: RunningServer {
   package var account: ServerAccount? { configuration.account }
   package var certificates: ServerCertificates? { configuration.certificates }
   package var startParameters: [String: String] { configuration.parameters }
+  package var startBounds: ClosedRange<InstanceCapacity> { configuration.bounds }
+  package var version: String { installation.fullVersion }
 
+  package func installedVersion() -> String? {
+    try? PostgreSQLInstallation.find(version: installation.version, in: configuration.places).fullVersion
+  }
   package func reload(parameters: [String: String], after loaded: [String: String]) throws(PostgreSQLError) -> [String]
   {
     let requirements = configuration.requirements

@@ -64,6 +64,7 @@ package final class PostgreSQLServer: Sendable {
       version: version, capacity: configuration.bounds.upperBound, isTransient: configuration.isTransient,
       room: configuration.room)
     settings.least = configuration.bounds.lowerBound
+    settings.grantedBuffers = configuration.resources?.reserveBuffers(UInt64(settings.bounds.sharedMebibytes) << 20)
     // Version 15 has the parameter that allows them from its beginning on; older ones got it later, and where there is
     // one, they have it.
     settings.mayHaveOwnTablespaces =
@@ -87,7 +88,7 @@ package final class PostgreSQLServer: Sendable {
       directory: files.directory)
     // It ends its backends at once. Were it killed itself, those that wait for a lock of another one would wait for
     // ever.
-    program.signalAtDeath = SIGQUIT
+    (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
     program.environment = MemoryScore.environmentOfServers
     // Without an account, libpq has no default user name for dblink and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {

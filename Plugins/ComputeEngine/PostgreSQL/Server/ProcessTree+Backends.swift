@@ -20,10 +20,11 @@ extension ProcessTree {
     for name in SystemFiles.names(in: "/proc") {
       guard let pid = pid_t(name), isServer(pid), let place = SystemFiles.target(of: "/proc/\(pid)/cwd"),
         place == directory || place.hasPrefix(directory + "/"),
-        let title = SystemFiles.text(of: "/proc/\(pid)/cmdline"),
-        title.hasPrefix("postgres: "), let parent = parent(of: pid), !isServer(parent)
+        let title = SystemFiles.text(of: "/proc/\(pid)/cmdline"), let parent = parent(of: pid), !isServer(parent)
       else { continue }
-      _ = signal(pid, SIGKILL)
+      if title.hasPrefix("postgres: ") { _ = signal(pid, SIGKILL) }
+      // A server that `pg_upgrade` has started does not end with the process that runs the cluster.
+      if title.split(separator: "\0").contains("-b") { _ = signal(pid, SIGQUIT) }
     }
   }
   private static func isServer(_ pid: pid_t) -> Bool {

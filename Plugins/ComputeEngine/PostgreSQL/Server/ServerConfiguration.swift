@@ -22,6 +22,8 @@ package struct ServerConfiguration: Sendable {
   package var address: EngineAddress
   /// The least and the most that it may use.
   package var bounds = InstanceClass.localSmall.capacity...InstanceClass.localSmall.capacity
+  /// The control group and the memory budget, or nil for a server that belongs to no instance.
+  var resources: InstanceResources?
   /// What it does.
   package var role = Role.primary
   /// Whether its data directory is thrown away when it ends.

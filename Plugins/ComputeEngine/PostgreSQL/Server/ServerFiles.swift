@@ -35,7 +35,7 @@ struct ServerFiles: Sendable {
     let own = configuration.runDirectory + "/socket"
     let socket = "\(own)/.s.PGSQL.\(configuration.address.port).lock"
     isElsewhere = socket.utf8.count > Self.socketPathMax
-    socketDirectory = isElsewhere ? Self.elsewhere + String(UInt64.random(in: 0...UInt64.max), radix: 16) : own
+    socketDirectory = isElsewhere ? Self.temporaryPath() : own
     try SystemFiles.checkWay(to: settings, for: owner)
   }
 
@@ -64,18 +64,24 @@ struct ServerFiles: Sendable {
     unlink(link)
   }
 
+  /// Returns a short path for a directory with a socket.
+  static func temporaryPath() -> String { elsewhere + String(UInt64.random(in: 0...UInt64.max), radix: 16) }
+  /// Creates the directory of `temporaryPath()`, so that `removeLeftovers` finds it.
+  static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
+    // The link comes first, because this process may be killed at any moment.
+    guard symlink(path, directory + socketNote) == 0 else {
+      throw PostgreSQLError(.file, directory + socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
+    }
+    // The link shows the name to all users, so the directory must be new.
+    guard mkdir(path, 0o700) == 0 else {
+      throw PostgreSQLError(.file, path, "could not create the directory: \(SystemFiles.reason())")
+    }
+  }
+
   /// Writes all of them.
   func write(_ parameters: [ServerParameter], hasLDAP: Bool) throws(PostgreSQLError) {
     try SystemFiles.makeOwnDirectory(directory)
-    // First: this process may be killed at any moment.
-    if isElsewhere, symlink(socketDirectory, directory + Self.socketNote) != 0 {
-      throw PostgreSQLError(
-        .file, directory + Self.socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
-    }
-    // The link tells its name to everybody: it must be new.
-    if isElsewhere, mkdir(socketDirectory, 0o700) != 0 {
-      throw PostgreSQLError(.file, socketDirectory, "could not create the directory: \(SystemFiles.reason())")
-    }
+    if isElsewhere { try Self.makeTemporaryDirectory(socketDirectory, notedIn: directory) }
     // The one that the server writes in: nothing of this process's is ever put there.
     try SystemFiles.makeDirectory(socketDirectory, mode: 0o700, owner: owner)
     SystemFiles.removeFiles(in: socketDirectory)

@@ -37,8 +37,11 @@ struct ServerSettings: Sendable {
   var progressMilliseconds = 10_000
   /// The least that the instance may have; nil: it has one size.
   var least: InstanceCapacity?
+  /// The bytes of `shared_buffers` that the memory budget allows, or nil if the server has no budget.
+  var grantedBuffers: UInt64?
 
   var bounds: ClosedRange<InstanceCapacity> { (least ?? capacity)...capacity }
+  var sharedMebibytes: Int { grantedBuffers.map { Int($0 >> 20) } ?? bounds.sharedMebibytes }
 }
 
 extension ClosedRange<InstanceCapacity> {
@@ -228,7 +231,7 @@ extension ServerParameter {
     let connections = settings.bounds.connectionsMax + reservedConnections
     return [
       ServerParameter(
-        name: "shared_buffers", value: "\(settings.bounds.sharedMebibytes)MB",
+        name: "shared_buffers", value: "\(settings.sharedMebibytes)MB",
         reason: "one quarter of the minimum instance memory; the remainder is the volume's page cache"),
       ServerParameter(
         name: "effective_cache_size", value: "\(max(16, mebibytes / 4 * 3))MB",

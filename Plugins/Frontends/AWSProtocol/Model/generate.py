@@ -24,6 +24,8 @@ OPERATIONS = {
         | (AddTagsTo|RemoveTagsFrom|ListTagsFor)Resource | (AddRoleTo|RemoveRoleFrom)DBCluster
         | Describe(DBEngineVersions|OrderableDBInstanceOptions|Events|EventCategories|PendingMaintenanceActions)
         | (Create|Delete|Describe)DBSecurityGroups? | (Authorize|Revoke)DBSecurityGroupIngress
+        | (Create|Modify|Delete)DBProxy | DescribeDBProxies | (Create|Delete|Describe)DBProxyEndpoints?
+        | (Register|Deregister|Describe)DBProxyTargets | (Modify|Describe)DBProxyTargetGroups?
         | DescribeDBLogFiles | DownloadDBLogFilePortion | (Enable|Disable)HttpEndpoint | PromoteReadReplicaDBCluster""",
     ),
     "sts": ("sts", "GetCallerIdentity"),

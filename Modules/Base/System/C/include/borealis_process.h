@@ -22,6 +22,8 @@ typedef struct borealis_child {
   /// Not 0: the signal that the child is sent when the thread that started it ends, and so when this process dies (Linux
   /// only).
   int dies_with_thread;
+  /// The `cgroup.procs` files of the control groups that the child joins before it runs; ended by a null pointer.
+  char *const *groups;
 } borealis_child;
 
 /// Starts a program as the first of a session of its own. 0 and its id in `pid`; else an errno value: whatever failed,

@@ -3,25 +3,6 @@
   import BorealisDatabaseServer
   import BorealisSystem
 
-  /// The shared library that gives a server an allow-list and IAM database authentication; see ServerPlugin/access.c.
-  enum AccessLibrary {
-    static let name = "borealis_access.so"
-    /// The line that the library writes when it is in effect.
-    static let announcement = "Borealis access control is loaded"
-    /// The library beside the program or from the Debian package, if there is one.
-    static var path: String? {
-      [SystemInfo.sibling(named: name), "/usr/lib/borealis/" + name].first(where: Files.exists)
-    }
-
-    /// Returns the error of a server that needs the library and does not have it.
-    static func absence(on subject: String) -> ServerError {
-      ServerError(
-        .notInstalled, subject,
-        "an allow-list and IAM authentication need \(name), which the server has not loaded; build it with `make "
-          + "tool`, keep it beside the program, and do not put the cluster on a file system that is mounted noexec")
-    }
-  }
-
   extension MySQLInstallation {
     /// The directory of the server's own plugins, if it has one.
     var pluginDirectory: String? {

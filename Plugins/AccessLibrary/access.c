@@ -1,9 +1,12 @@
-// A shared library that MySQL and MariaDB servers load. It gives them two things that they lack:
+// A shared library that MySQL and MariaDB servers and PgBouncer load. It gives the servers two things that they lack:
 //
 // - An allow-list. The library is preloaded, and its `accept` refuses TCP clients outside the networks in the file that
 //   BOREALIS_ALLOWED_NETWORKS names. Each line of that file is "all" or a range in CIDR notation.
 // - IAM database authentication. The library is also the authentication plugin AWSAuthenticationPlugin, which passes
 //   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
+//
+// PgBouncer can delegate a login only to PAM, whose configuration belongs to the whole machine. If
+// BOREALIS_REPLACES_PAM is set, the preloaded library answers those calls itself, with the same bind request.
 //
 // One file serves both servers and needs the headers of neither, so it declares the few structures that it uses.
 // Both servers check the interface versions below, and refuse the plugin if their own differ in the first byte.
@@ -94,16 +97,15 @@ static uint8_t *element(uint8_t *at, uint8_t tag, size_t length) {
   return at + 4;
 }
 
-static int is_token_valid(const char *user, const unsigned char *token, size_t token_size) {
-  static const char kind[] = "token:";
+static int is_token_valid(const char *kind, const char *user, const unsigned char *token, size_t token_size) {
   const char *port = getenv("BOREALIS_LOGIN_PORT");
-  size_t user_size = strlen(user), name_size = sizeof kind - 1 + user_size;
-  if (port == NULL || user_size > USER_BYTES_MAX || token_size > TOKEN_BYTES_MAX) return 0;
+  size_t user_size = strlen(user), name_size = strlen(kind) + user_size;
+  if (port == NULL || name_size > USER_BYTES_MAX || token_size > TOKEN_BYTES_MAX) return 0;
   uint8_t request[TOKEN_BYTES_MAX + USER_BYTES_MAX + 64], reply[10];
   size_t bind_size = 3 + 4 + name_size + 4 + token_size;
   uint8_t *at = mempcpy(element(request, 0x30, 3 + 4 + bind_size), "\x02\x01\x01", 3);  // The message ID is 1.
   at = mempcpy(element(at, 0x60, bind_size), "\x02\x01\x03", 3);                        // The version is 3.
-  at = mempcpy(mempcpy(element(at, 0x04, name_size), kind, sizeof kind - 1), user, user_size);
+  at = mempcpy(mempcpy(element(at, 0x04, name_size), kind, strlen(kind)), user, user_size);
   at = mempcpy(element(at, 0x80, token_size), token, token_size);
 
   struct sockaddr_in address = {
@@ -126,7 +128,8 @@ static int authenticate(struct client *client, struct login *login) {
   unsigned char *token;
   int size = client->read_packet(client, &token);
   if (size <= 0 || login->user == NULL) return LOGIN_REFUSED;
-  return is_token_valid(login->user, token, strnlen((char *)token, (size_t)size)) ? LOGIN_ACCEPTED : LOGIN_REFUSED;
+  size_t length = strnlen((char *)token, (size_t)size);
+  return is_token_valid("token:", login->user, token, length) ? LOGIN_ACCEPTED : LOGIN_REFUSED;
 }
 
 // An account of this plugin has no password. MySQL requires these three functions all the same.
@@ -183,3 +186,59 @@ int _mysql_plugin_interface_version_ = 0x010B;
 int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
 struct mysql_plugin _mysql_plugin_declarations_[2] = {
   {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};
+
+// MARK: The logins of PgBouncer
+
+// These follow the X/Open Single Sign-on Service, with the constants of Linux-PAM.
+enum { PAM_SUCCESS = 0, PAM_BUF_ERR = 5, PAM_AUTH_ERR = 7, PAM_RHOST = 4, PAM_PROMPT_ECHO_OFF = 1 };
+struct prompt { int style; const char *text; };
+struct answer { char *text; int unused; };
+struct conversation {
+  int (*ask)(int count, const struct prompt **, struct answer **, void *context);
+  void *context;
+};
+struct attempt {
+  struct conversation conversation;
+  const char *user;
+  char kind[80];
+};
+
+#define UNLESS_REPLACED(function, ...) \
+  if (getenv("BOREALIS_REPLACES_PAM") == NULL) { \
+    __typeof__(function) *next = dlsym(RTLD_NEXT, #function); \
+    return next == NULL ? PAM_AUTH_ERR : next(__VA_ARGS__); \
+  }
+
+int pam_start(const char *service, const char *user, const struct conversation *conversation, struct attempt **made) {
+  UNLESS_REPLACED(pam_start, service, user, conversation, made)
+  if ((*made = malloc(sizeof **made)) == NULL) return PAM_BUF_ERR;
+  **made = (struct attempt){*conversation, user, "proxy: "};
+  return PAM_SUCCESS;
+}
+int pam_set_item(struct attempt *attempt, int type, const void *value) {
+  UNLESS_REPLACED(pam_set_item, attempt, type, value)
+  if (type == PAM_RHOST) snprintf(attempt->kind, sizeof attempt->kind, "proxy:%.64s ", (const char *)value);
+  return PAM_SUCCESS;
+}
+int pam_authenticate(struct attempt *attempt, int flags) {
+  UNLESS_REPLACED(pam_authenticate, attempt, flags)
+  // Only the cluster can reach the Unix socket, through which it uses the console.
+  if (strcmp(attempt->kind, "proxy:unix ") == 0) return PAM_SUCCESS;
+  const struct prompt *prompt = &(struct prompt){PAM_PROMPT_ECHO_OFF, ""};
+  struct answer *answer;
+  if (attempt->conversation.ask(1, &prompt, &answer, attempt->conversation.context) != PAM_SUCCESS) return PAM_AUTH_ERR;
+  int is_valid = answer->text != NULL
+    && is_token_valid(attempt->kind, attempt->user, (unsigned char *)answer->text, strlen(answer->text));
+  free(answer->text);
+  free(answer);
+  return is_valid ? PAM_SUCCESS : PAM_AUTH_ERR;
+}
+int pam_acct_mgmt(struct attempt *attempt, int flags) {
+  UNLESS_REPLACED(pam_acct_mgmt, attempt, flags)
+  return PAM_SUCCESS;
+}
+int pam_end(struct attempt *attempt, int status) {
+  UNLESS_REPLACED(pam_end, attempt, status)
+  free(attempt);
+  return PAM_SUCCESS;
+}

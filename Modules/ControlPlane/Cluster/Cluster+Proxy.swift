@@ -1,0 +1,74 @@
+public import BorealisComputeEngine
+import BorealisSystem
+
+/// The connection proxy of a running cluster.
+package protocol ProxyFrontend: AnyObject, Sendable {
+  /// Makes new transactions wait, and returns when the pools have closed their server connections or a timeout expires.
+  ///
+  /// - Returns: The identifier with which `release` ends the hold.
+  func hold(readersOnly: Bool) async -> String
+  func release(_ hold: String) async
+  func stop() async
+  var status: ClusterStatus.Proxy? { get }
+}
+
+/// Starts the proxy of a configuration once its cluster runs.
+package struct ProxyStarter: Sendable {
+  /// `hasWriter` is false on a host or in a Region, which may have to wait for the cluster's secrets.
+  package typealias Start = @Sendable (Cluster, _ hasWriter: Bool) async throws(ClusterError) -> Void
+  let start: Start
+  package init(_ start: @escaping Start) { self.start = start }
+}
+
+extension ClusterStatus {
+  /// The connection proxy of one host.
+  public struct Proxy: Sendable, Codable, Hashable {
+    /// The name and the version of the pooler; nil if it has not started.
+    public var pooler: String?
+    /// The pooling mode: `transaction`, `shared` or `session`.
+    public var mode: String
+    /// The roles that get session pooling.
+    public var sessionRoles: [String] = []
+    /// The `host:port` address that leads to the writer; nil if the pooler has not started.
+    public var address: String?
+    /// The `host:port` address that leads to the readers; nil if there is none.
+    public var readerAddress: String?
+    /// The number of connected clients.
+    public var clients = 0
+    /// The number of clients that are waiting for a server connection.
+    public var waitingClients = 0
+    /// The number of open server connections.
+    public var serverConnections = 0
+    /// The maximum number of server connections.
+    public var serverConnectionsMax = 0
+    /// The session state that was discarded in the last hour, by the role that had set it.
+    public var discardedState: [String: String] = [:]
+    /// Why the proxy does not work; nil if it has responded recently.
+    public var problem: String?
+
+    package init(mode: String) { self.mode = mode }
+  }
+}
+
+extension Cluster {
+  /// The address of the connection proxy that leads to the writer, or nil if the cluster has no running proxy.
+  public nonisolated var proxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "cluster")) }
+  /// The address of the connection proxy that leads to the readers, or nil if there is none.
+  public nonisolated var readerProxyAddress: EngineAddress? { directory.address(of: Self.proxyName(for: "reader")) }
+  /// Returns the name under which `setAddress` records the proxy of an endpoint; no endpoint can have that name.
+  package static func proxyName(for endpoint: String) -> String { "proxy of " + endpoint }
+  package nonisolated var computeEngine: any ComputeEngine { engine }
+  package nonisolated func setProxy(_ new: (any ProxyFrontend)?) { proxy.withLock { $0 = new } }
+
+  /// Runs a change that closes connections while the clients of the proxy wait between two transactions.
+  package nonisolated func holdingClients<T, Failure>(
+    readersOnly: Bool = false, _ body: () async throws(Failure) -> T
+  ) async throws(Failure) -> T {
+    guard let proxy = proxy.withLock({ $0 }) else { return try await body() }
+    let hold = await proxy.hold(readersOnly: readersOnly)
+    let result: Result<T, Failure>
+    do { result = .success(try await body()) } catch { result = .failure(error) }
+    await proxy.release(hold)
+    return try result.get()
+  }
+}

@@ -1,0 +1,33 @@
+import BorealisCapacityScaler
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisInstanceHost
+import BorealisSystem
+
+extension ClusterStatus {
+  /// The CPU and the memory of one process and its servers, and whether instance sizes limit them.
+  public struct Resources: Sendable, Codable, Hashable {
+    /// The number of processors: the machine's, or the limit of the container or systemd unit.
+    public var processors: Double
+    /// The memory in bytes: the machine's, or the limit of the container or systemd unit.
+    public var memoryBytes: UInt64
+    /// The memory in bytes that the instances have together at their largest sizes.
+    public var instanceMemoryBytes: UInt64
+    /// Why instance sizes do not limit CPU and memory; nil if they do.
+    public var notEnforcedBecause: String?
+  }
+}
+
+extension Cluster {
+  func describeResources() -> ClusterStatus.Resources {
+    let obstacle =
+      engine is any SecretKeepingEngine
+      ? ResourceGroup.obstacle ?? members.lazy.compactMap { self.report(of: $0).limitProblem }.first
+      : "this engine has no server process that could be limited"
+    return ClusterStatus.Resources(
+      processors: SystemInfo.usableProcessors, memoryBytes: SystemInfo.memoryBytes,
+      instanceMemoryBytes: members.reduce(0) { $0 + $1.scaler.bounds.upperBound.memory.value },
+      notEnforcedBecause: obstacle)
+  }
+}

@@ -1,0 +1,46 @@
+import Borealis
+import BorealisGlobal
+import BorealisSystem
+
+/// The handler of an operation that one Region requests from another.
+package struct RegionOperation: Sendable {
+  fileprivate let handler: ManagementOperation.Handler
+  package init(_ handler: @escaping ManagementOperation.Handler) { self.handler = handler }
+}
+
+// The steps of patches and upgrades, which go Region by Region.
+extension RegionHost {
+  /// The names of all Regions, the primary last.
+  package var regionsInPatchOrder: [String] {
+    guard let record else { return [name] }
+    return record.members.map(\.name).filter { $0 != record.primary }.sorted() + [record.primary]
+  }
+
+  /// Performs an operation in another Region, and waits for as long as that works on it.
+  package func perform(_ operation: ManagementOperation, in region: String) async throws(ManagementError)
+    -> [String: String]
+  {
+    guard let other = record.flatMap({ watch.member(region, of: $0) }) else {
+      throw ManagementError(.refused, "Region \(region) is unreachable from \(name)")
+    }
+    switch await desk.call(other.peer, .region, RegionRequest.perform(operation)) as HostReply? {
+    case .performed(let results): return results
+    case .failed(let error): throw error
+    default:
+      throw ManagementError(
+        .failed, "Region \(region) did not respond, or runs an earlier release; see `borealis global status`",
+        reason: .outcomeUnknown)
+    }
+  }
+  func answer(_ operation: ManagementOperation) async -> HostReply {
+    guard let known = operations.withLock({ $0[operation.name] }) else {
+      return .failed(.unsupported(operation, by: "Region \(name)"))
+    }
+    // A caller that goes away must not end a change halfway.
+    return await Task { [cluster] in
+      do { return .performed(try await known.handler(operation.arguments, cluster)) } catch {
+        return .failed(ManagementError(error))
+      }
+    }.value
+  }
+}

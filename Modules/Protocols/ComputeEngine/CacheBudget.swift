@@ -1,0 +1,34 @@
+import BorealisSystem
+
+/// Divides the memory of a process among the caches of its instances, so that their sum stays within its limit.
+///
+/// A server's own buffers are fixed or slow to change, so they are served first, from up to two thirds of the budget.
+/// The page caches of the volumes share the rest in proportion to the sizes of their instances.
+package struct CacheBudget: Sendable {
+  package static let own = Guarded(CacheBudget(memoryBytes: SystemInfo.memoryBytes))
+  /// The smallest page cache, which is one slab, and the smallest buffer pool of a server.
+  package static let (pagesMin, buffersMin): (UInt64, UInt64) = (32 << 20, 16 << 20)
+
+  /// The memory for all caches; the remainder is for the storage nodes, connections and queries.
+  package let bytes: UInt64
+  private var buffers: [ObjectIdentifier: UInt64] = [:]
+  private var pages: [ObjectIdentifier: UInt64] = [:]
+
+  package init(memoryBytes: UInt64) { bytes = (memoryBytes - min(memoryBytes, 512 << 20)) / 4 * 3 }
+
+  /// Replaces the buffers of a server, and returns their size, which leaves at least as much for later servers.
+  package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
+    buffers[owner] = nil
+    let (all, taken) = (bytes / 3 * 2, buffers.values.reduce(0, +))
+    let granted = min(wanted, max(Self.buffersMin, (all - min(all, taken)) / 2))
+    buffers[owner] = granted
+    return granted
+  }
+  /// Returns the current share of a page cache, which changes when others come, go or are resized.
+  package mutating func sharePages(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
+    pages[owner] = wanted
+    let (free, total) = (bytes - min(bytes, buffers.values.reduce(0, +)), pages.values.reduce(0, +))
+    return max(Self.pagesMin, total <= free ? wanted : UInt64(Double(wanted) * Double(free) / Double(total)))
+  }
+  package mutating func release(_ owner: ObjectIdentifier) { (buffers[owner], pages[owner]) = (nil, nil) }
+}

@@ -1,0 +1,91 @@
+import BorealisClusterModel
+import BorealisCore
+import BorealisSystem
+
+/// The share of the machine that one instance has, across all runs of its engine.
+package final class InstanceResources: Sendable {
+  /// The lowest memory limit, below which a server cannot serve the connections of even the smallest class.
+  private static let memoryMin: UInt64 = 512 << 20
+  private struct State: Sendable {
+    var capacity = InstanceCapacity(acu: 0)
+    /// The limits that are in effect; `processors` is nil while there is no CPU limit.
+    var processors: Double?
+    var memoryBytes: UInt64 = 0
+    var memoryKills: UInt64 = 0
+    var cacheBytes: UInt64 = 0
+    var problem: String?
+  }
+  /// The control group that a server engine joins, or nil if sizes are not enforced.
+  package let group: ResourceGroup?
+  private let state = Guarded(State())
+
+  package init(cluster: String, instance: InstanceIdentifier) { group = .named("\(cluster).\(instance)") }
+  deinit { CacheBudget.own.withLock { [owner = ObjectIdentifier(self)] in $0.release(owner) } }
+
+  /// Gives back the memory and the control group of an instance whose engine has stopped.
+  package func release() {
+    CacheBudget.own.withLock { $0.release(ObjectIdentifier(self)) }
+    group?.remove()
+  }
+
+  // MARK: Caches
+
+  /// Returns how many of the wanted bytes a server may use for its own buffers.
+  package func reserveBuffers(_ wanted: UInt64) -> UInt64 {
+    CacheBudget.own.withLock { $0.reserveBuffers(wanted, for: ObjectIdentifier(self)) }
+  }
+  /// Returns the size of a page cache for a capacity that has the machine to itself.
+  package static func cacheBytes(of capacity: InstanceCapacity) -> ByteCount {
+    ByteCount(max(CacheBudget.pagesMin, min(capacity.cacheBytes.value, max(64 << 20, SystemInfo.memoryBytes / 4))))
+  }
+  /// Returns the size that the instance's page cache should have, or nil if that is unchanged since the last call.
+  package func takeCacheChange() -> ByteCount? {
+    state.withLock { state in
+      let wanted = Self.cacheBytes(of: state.capacity).value
+      let share = CacheBudget.own.withLock { $0.sharePages(wanted, for: ObjectIdentifier(self)) }
+      return exchange(&state.cacheBytes, with: share) == share ? nil : ByteCount(share)
+    }
+  }
+
+  // MARK: Limits
+
+  /// Why the limits are not in effect although the instance has a control group.
+  package var problem: String? { state.withLock { $0.problem } }
+
+  /// Prepares for a server that is about to start; it has no CPU limit until `enforce()`, so that it recovers quickly.
+  package func begin(_ capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
+    group?.prepare()
+    state.withLock { state in
+      state = State(processors: 0, memoryKills: group?.memoryKills ?? 0)
+      setProcessors(nil, &state)
+    }
+    resize(to: capacity, within: bounds)
+  }
+  /// Changes the size.
+  ///
+  /// The memory limit is that of the largest size, and only a restart lowers it, because a server cannot give memory
+  /// back on request.
+  package func resize(to capacity: InstanceCapacity, within bounds: ClosedRange<InstanceCapacity>) {
+    state.withLock { state in
+      state.capacity = capacity
+      if state.processors != nil { setProcessors(capacity.processors, &state) }
+      let bytes = max(Self.memoryMin, bounds.upperBound.memory.value)
+      guard bytes > state.memoryBytes else { return }
+      do throws(SystemError) { try group?.limit(memoryBytes: bytes) } catch { state.problem = "\(error)" }
+      state.memoryBytes = bytes
+    }
+  }
+  /// Applies the CPU limit of the current size.
+  package func enforce() { state.withLock { setProcessors($0.capacity.processors, &$0) } }
+  /// Removes the CPU limit until `enforce()`.
+  package func liftProcessorLimit() { state.withLock { setProcessors(nil, &$0) } }
+  private func setProcessors(_ processors: Double?, _ state: inout State) {
+    guard exchange(&state.processors, with: processors) != processors else { return }
+    do throws(SystemError) { try group?.limit(processors: processors) } catch { state.problem = "\(error)" }
+  }
+  /// Returns the memory limit if the kernel has killed a process of the server since the last call.
+  package func takeMemoryKill() -> ByteCount? {
+    guard let kills = group?.memoryKills else { return nil }
+    return state.withLock { exchange(&$0.memoryKills, with: kills) < kills ? ByteCount($0.memoryBytes) : nil }
+  }
+}

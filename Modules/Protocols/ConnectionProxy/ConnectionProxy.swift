@@ -1,0 +1,112 @@
+public import BorealisComputeEngine
+
+/// A connection pooler that a cluster starts and supervises, such as PgBouncer.
+///
+/// A pool connects to one fixed address, behind which the cluster routes each new connection to the right instance and
+/// makes it wait while there is none. A pooler therefore knows nothing of roles, failovers or pauses.
+///
+/// ## Contract
+///
+/// 1. `start` returns when clients can connect, and leaves nothing running if it throws.
+/// 2. A client waits, without an error, for at least two minutes while a new server connection gets no response.
+/// 3. A statement that has been sent to a server is never sent again.
+/// 4. A server connection is closed after a few seconds without use, so that an idle cluster can pause.
+/// 5. No method blocks its thread, and `stop` makes all calls in progress return.
+public protocol ConnectionProxy: Sendable {
+  /// The query that returns the number of connections that a server offers to clients.
+  var connectionLimitQuery: String { get }
+  /// Starts a pool.
+  func start(_ start: ProxyStart) async throws(ProxyError) -> any ConnectionPool
+  /// Returns whose session state was discarded, and what it was, if a line of a server's log reports that.
+  func discardedState(in line: String) -> (role: String, state: String)?
+}
+
+/// An engine that has a pooler.
+package protocol PoolingEngine: ComputeEngine {
+  var connectionProxy: any ConnectionProxy { get }
+}
+
+/// The addresses and the settings of a new pool.
+public struct ProxyStart: Sendable {
+  /// The cluster's identifier.
+  public let cluster: String
+  /// The endpoint that the pool serves: `cluster` or `reader`.
+  public let endpoint: String
+  /// The settings.
+  public let settings: ProxySettings
+  /// The address on which the pool listens, or nil for the one on which the engine's servers listen.
+  public let host: String?
+  /// The port on which the pool listens, or 0 for any free port.
+  public let port: UInt16
+  /// The address to which the pool connects.
+  public let server: EngineAddress
+
+  package init(
+    cluster: String, endpoint: String, settings: ProxySettings, host: String?, port: UInt16, server: EngineAddress
+  ) {
+    (self.cluster, self.endpoint, self.settings) = (cluster, endpoint, settings)
+    (self.host, self.port, self.server) = (host, port, server)
+  }
+}
+
+/// A running pooler.
+public protocol ConnectionPool: Sendable {
+  /// The name and the version of the program.
+  var name: String { get }
+  /// The address to which clients connect.
+  var address: EngineAddress { get }
+  /// Applies settings with the same addresses and mode, and the engine's current certificates and access rules.
+  ///
+  /// The cluster calls this method every second. Clients stay connected.
+  func configure(_ settings: ProxySettings) async throws(ProxyError)
+  /// Sets the number of server connections for each pair of a database and a role.
+  ///
+  /// Unless `reusing`, each server connection is closed as soon as no client uses it. The cluster repeats this call
+  /// every second.
+  func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError)
+  /// Asks the pooler what it is doing.
+  func statistics() async throws(ProxyError) -> ProxyStatistics
+  /// Closes all connections, and returns when the port is free.
+  func stop() async
+}
+
+/// What a pool is doing.
+public struct ProxyStatistics: Hashable, Sendable {
+  /// The number of clients that are connected.
+  public var clients = 0
+  /// The number of those that are waiting for a server connection.
+  public var waitingClients = 0
+  /// The number of pairs of a database and a role that have a server connection or are waiting for one.
+  public var activePools = 0
+  /// The roles for which a server connection is being opened.
+  public var connectingRoles: [String] = []
+  /// Creates the statistics of a pool without clients.
+  public init() {}
+}
+
+/// The reason why a proxy cannot start or does not work.
+public struct ProxyError: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The kinds of failure.
+  public enum Code: Hashable, Sendable {
+    /// A setting is invalid.
+    case invalidSettings
+    /// There is no pooler for the engine, or the installed one lacks a feature.
+    case notInstalled
+    /// The pooler could not be started, or did not respond.
+    case failed
+    /// The pooler has exited.
+    case exited
+  }
+  /// The kind of failure.
+  public let code: Code
+  /// What happened and what to do.
+  public let description: String
+
+  /// Creates an error.
+  public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
+
+  /// The error for an engine that has no pooler.
+  package static func noPooler(for engine: String) -> ProxyError {
+    ProxyError(.notInstalled, "there is no connection proxy for \(engine); only PostgreSQL has one")
+  }
+}

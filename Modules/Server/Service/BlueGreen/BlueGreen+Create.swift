@@ -1,0 +1,99 @@
+import Borealis
+import BorealisArchive
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisPostgreSQL
+import BorealisSystem
+
+extension BlueGreen {
+  /// Keeps the copy from writing, for example in a scheduled job, until it has that default in its own data.
+  private static let readOnlyParameter = "default_transaction_read_only"
+
+  /// Creates green as a copy of blue, upgrades it, and has it follow blue.
+  ///
+  /// - Parameters:
+  ///   - blue: The directory of the running cluster.
+  ///   - green: An empty directory, or a path that does not exist.
+  ///   - version: The major version of green, or nil for that of blue.
+  ///   - start: Starts the cluster in a directory in the background, and returns when it takes requests.
+  package func create(from blue: String, in green: String, version: Int?, start: (String) throws -> Void) throws -> Record {
+    var record = Record(production: RestoreTarget.resolved(blue), standby: RestoreTarget.resolved(green))
+    let production = try Side(record.production)
+    guard try Record.load(from: blue) == nil else {
+      throw ControlError("\(blue) is already part of a deployment; run `borealis blue-green finish` first")
+    }
+    try RestoreTarget.checkIsEmpty(record.standby)
+    let obstacles = try production.server.obstacles(isSetUp: false)
+    guard obstacles.isEmpty else { throw ControlError("nothing was created:\n  " + obstacles.joined(separator: "\n  ")) }
+    let target = try version == production.server.client.majorVersion() ? nil : version
+    if let target { try production.perform(EngineOperation.checkUpgrade(to: target)) }
+    try record.save()
+    var hold: (source: BackupSource, name: String)?
+    do {
+      try production.server.publish()
+      onProgress("creating replication slots, which waits for the transactions that are writing")
+      try production.server.createSlots()
+      onProgress("cloning \(blue)")
+      hold = try clone(production, to: record.standby)
+      try record.save()
+      try start(record.standby)
+      try follow(production, from: record.standby, upgradingTo: target)
+      record.isReady = true
+      try record.save()
+      return record
+    } catch {
+      onProgress("removing what was created")
+      if hold != nil { discard(record.standby) }
+      if let hold { hold.source.release(hold: hold.name) }
+      try production.server.tearDown()
+      record.remove()
+      throw error
+    }
+  }
+
+  /// Creates a cluster with the name, the passwords and the certificate authority of blue, but with other ports.
+  private func clone(_ blue: Side, to directory: String) throws -> (source: BackupSource, name: String) {
+    let source = try BackupSource(blue.directory, named: nil, for: .latest)
+    guard let definition = try source.definition() else { throw ControlError("\(blue.directory) has no definition") }
+    var file = definition.replacement()
+    (file.ports, file.proxy, file.key) = (nil, nil, try source.inheritedKey())
+    var parameters = file.parameters ?? [:]
+    if parameters["archive_mode"] ?? "off" != "off" {
+      onProgress("note: archive_mode is off in the new cluster; set it again after the switch")
+      parameters["archive_mode"] = "off"
+    }
+    parameters[Self.readOnlyParameter] = "on"
+    file.parameters = parameters
+    let point = try source.resolve(.latest)
+    return (source, try source.makeCluster(file, in: directory, at: point, isCopied: true, replacing: definition).origin.hold)
+  }
+
+  private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws {
+    let position: String
+    do {
+      let green = try Side(directory)
+      position = try green.server.endOfRecovery()
+      try green.server.dropSlots()
+      try green.server.setReadOnly(true)
+      let own = blue.file.engineParameters[Self.readOnlyParameter]
+      try green.perform(ParameterReport.operation(changing: [Self.readOnlyParameter: own]))
+      if let version {
+        onProgress("upgrading the clone to PostgreSQL \(version)")
+        let results = try green.perform(EngineOperation.upgrade(to: version, snapshot: nil), onProgress: onProgress)
+        if let warning = results["warning"] { onProgress("warning: \(warning)") }
+      }
+    }
+    guard let port = blue.file.ports?["cluster"] else { throw ControlError("\(blue.directory) has no endpoints") }
+    try Side(directory).server.subscribe(
+      to: EngineAddress(host: blue.engine.engine.options.host, port: port), after: position)
+  }
+
+  /// Stops and removes a cluster that this command has created.
+  private func discard(_ directory: String) {
+    if let client = try? ControlClient(directory: directory, duringStart: true) {
+      _ = try? client.ask(ControlRequest(.stop))
+      guard client.waitForEnd(seconds: 300) else { return }
+    }
+    for name in Files.names(in: directory) where name != "lost+found" { Files.removeAll("\(directory)/\(name)") }
+  }
+}

@@ -1,0 +1,75 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+import Foundation
+
+extension BlueGreen {
+  /// The ports of a cluster's endpoints and its proxy, which belong to a role and move with it.
+  struct Listeners: Codable, Equatable, Sendable {
+    static let operationName = "set-listeners"
+    /// Closes all ports until the next operation or restart.
+    static let closing = ManagementOperation(operationName)
+
+    var ports: [String: UInt16]
+    var proxy: ProxySettings?
+    /// Opens these ports instead of the current ones, and saves them.
+    var opening: ManagementOperation { ManagementOperation(Self.operationName, arguments: ["to": StoredJSON.encode(self)]) }
+
+    init(_ file: ClusterFile) { (ports, proxy) = (file.ports ?? [:], file.proxy) }
+    /// Reads the arguments of the operation, or returns nil for `closing`.
+    init?(_ arguments: [String: String]) throws {
+      try DefinitionService.check(arguments, has: [], mayHave: ["to"])
+      guard let text = arguments["to"] else { return nil }
+      self = try JSONDecoder().decode(Self.self, from: Data(text.utf8))
+    }
+  }
+
+  /// The file `blue-green.json`, which both directories have; the copy with the higher revision is the valid one.
+  package struct Record: Codable, Equatable, Sendable {
+    /// The listeners of both roles at the beginning of a switch.
+    struct Switch: Codable, Equatable, Sendable {
+      var production: Listeners
+      var standby: Listeners
+    }
+    private var format = 1
+    private var revision = 0
+    /// The absolute path of the cluster that takes writes; changing it is the point of no return of a switch.
+    package var production: String
+    package var standby: String
+    /// Whether the standby has been created and has begun to follow.
+    var isReady = false
+    /// Set from the beginning of a switch until both clusters are in their roles.
+    var unfinished: Switch?
+
+    init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
+    private static func path(in directory: String) -> String { directory + "/blue-green.json" }
+
+    /// Returns the deployment that a directory is part of, or nil if there is none; blocks.
+    package static func load(from directory: String) throws(ControlError) -> Record? {
+      func read(_ directory: String) throws(ControlError) -> Record? {
+        guard let text = Files.text(of: path(in: directory)) else { return nil }
+        return try StoredJSON.decode(text, at: path(in: directory)) as Record
+      }
+      guard let own = try read(directory) else { return nil }
+      let pair = [own.production, own.standby]
+      guard pair.contains(RestoreTarget.resolved(directory)) else {
+        throw ControlError("\(path(in: directory)) belongs to \(pair.joined(separator: " and ")); move the directory back, or delete that file")
+      }
+      return try [read(own.production), read(own.standby)].compactMap { $0 }.filter { Set([$0.production, $0.standby]) == Set(pair) }
+        .max { $0.revision < $1.revision }
+    }
+    /// Stores the next revision; durable on return.
+    mutating func save() throws(SystemError) {
+      revision += 1
+      for directory in [production, standby] where Files.exists(ClusterFile.path(in: directory)) {
+        try Files.write(StoredJSON.encode(self) + "\n", to: Self.path(in: directory), mode: 0o600)
+      }
+    }
+    /// Removes both copies, that of production last.
+    func remove() {
+      for directory in [standby, production] where (try? Self.load(from: directory)) != nil {
+        Files.removeAll(Self.path(in: directory))
+      }
+    }
+  }
+}

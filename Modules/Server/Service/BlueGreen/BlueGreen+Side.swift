@@ -1,0 +1,55 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+
+extension BlueGreen {
+  /// One of the two clusters, which must be running; no other blue/green command can use it while this object lives.
+  final class Side {
+    let directory: String
+    let file: ClusterFile
+    let engine: ServerEngine
+    let server: BlueGreenServer
+    private let lock: Int32
+
+    init(_ directory: String) throws {
+      guard let file = try ClusterFile.load(from: directory) else {
+        throw ControlError("\(directory) contains no cluster")
+      }
+      guard file.host == nil, file.region == nil, !ManagedNetwork.exists(in: directory) else {
+        throw ControlError(
+          "a blue/green deployment needs a cluster that `borealis up` runs in one process and one Region; upgrade "
+            + "others in place, with `borealis upgrade --engine-version` or `aws rds modify-db-cluster`")
+      }
+      guard let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine else {
+        throw ControlError("only PostgreSQL clusters have blue/green deployments")
+      }
+      let address = try Self.writerAddress(in: directory)
+      server = try BlueGreenServer(AdminClient(postgreSQL, cluster: file.identifier, at: address))
+      (self.directory, self.file, self.engine) = (directory, file, engine)
+      lock = open(directory + "/blue-green.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
+      guard lock >= 0, flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+        throw ControlError("another `borealis blue-green` command is using \(directory); wait for it to finish")
+      }
+    }
+    deinit { close(lock) }
+
+    private static func writerAddress(in directory: String) throws -> EngineAddress {
+      // A statement resumes a paused cluster, and waits for a failover.
+      _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("SELECT 1") { _ in }
+      var address: EngineAddress?
+      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+        guard case .status(let status) = reply else { return }
+        address = EngineAddress(reported: status.instances.first { $0.role == "writer" }?.address)
+      }
+      guard let address else { throw ControlError("the cluster in \(directory) has no writer; try again") }
+      return address
+    }
+    @discardableResult
+    func perform(_ operation: ManagementOperation, onProgress: (String) -> Void = { _ in }) throws -> [String: String] {
+      try ControlClient(directory: directory).perform(operation, onProgress: onProgress)
+    }
+  }
+}

@@ -1,0 +1,172 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// A blue/green deployment: two PostgreSQL clusters on one machine, of which one follows the other; all calls block.
+///
+/// Production takes the writes and has the ports that clients know. The standby is read-only, and follows through
+/// logical replication. A switch exchanges the roles, and never lets both clusters take writes. Every step can be
+/// repeated, so the next command completes or undoes one that was interrupted.
+package struct BlueGreen {
+  /// What was checked just now.
+  package struct Status {
+    package let record: Record
+    /// The major versions of production and of the standby.
+    package let versions: (production: Int, standby: Int)
+    /// The time that a commit took to reach the standby, or nil if it has not arrived within the timeout.
+    package let lag: Duration?
+    /// What would keep a switch from succeeding.
+    package let obstacles: [String]
+  }
+  /// The time for which a switch keeps clients waiting before it is undone.
+  private static let catchUpTimeout = Duration.seconds(5)
+
+  let onProgress: (String) -> Void
+
+  package init(onProgress: @escaping (String) -> Void) { self.onProgress = onProgress }
+
+  private func record(in directory: String) throws -> Record {
+    guard let record = try Record.load(from: directory) else {
+      throw ControlError("\(directory) is not part of a blue/green deployment; `borealis blue-green create` makes one")
+    }
+    return record
+  }
+  /// Returns the deployment with both clusters, and reads it again once no other command can change it.
+  private func open(_ directory: String) throws -> (Record, production: Side, standby: Side) {
+    let first = try record(in: directory)
+    guard first.isReady else {
+      throw ControlError("the creation of this deployment has not finished; if it was interrupted, run `borealis blue-green finish`")
+    }
+    let sides = (try Side(first.production), try Side(first.standby))
+    let record = try record(in: directory)
+    return record.production == first.production ? (record, sides.0, sides.1) : (record, sides.1, sides.0)
+  }
+
+  package func status(of directory: String) throws -> Status {
+    let (record, production, standby) = try open(directory)
+    let versions = (try production.server.client.majorVersion(), try standby.server.client.majorVersion())
+    guard record.unfinished == nil else {
+      let obstacle = "a switch was interrupted; run `borealis blue-green switch` again to put both clusters in order"
+      return Status(record: record, versions: versions, lag: nil, obstacles: [obstacle])
+    }
+    var obstacles = try obstacles(production, standby)
+    let begin = ContinuousClock.now
+    let follows = try obstacles.isEmpty && production.server.isFollowed(by: standby.server, within: .seconds(10))
+    if obstacles.isEmpty, !follows { obstacles.append(try lagMessage(production, standby)) }
+    return Status(record: record, versions: versions, lag: follows ? .now - begin : nil, obstacles: obstacles)
+  }
+  private func obstacles(_ production: Side, _ standby: Side) throws -> [String] {
+    guard try !production.server.backlog().isBroken else {
+      return [
+        "a replication slot is missing or has lost WAL, so the standby can never catch up; run `borealis blue-green "
+          + "finish`, and create a new deployment"
+      ]
+    }
+    return try production.server.obstacles(isSetUp: true)
+      + production.server.differences(from: standby.server).map {
+        "only one cluster has the \($0), which is not replicated; make the same change in both"
+      }
+  }
+  private func lagMessage(_ production: Side, _ standby: Side) throws -> String {
+    "the standby is \(ByteCount(try production.server.backlog().bytes)) of WAL behind; if it does not catch up, "
+      + "`borealis logs \(ShellWord.quoted(standby.directory))` shows why"
+  }
+
+  // MARK: The switch
+
+  /// Exchanges the roles, and returns the time for which clients could not connect.
+  ///
+  /// After an interrupted switch, it only puts both clusters into the roles that are recorded, and returns nil.
+  package func switchOver(_ directory: String, timeout: Duration) throws -> (Record, downtime: Duration?) {
+    var (record, old, new) = try open(directory)
+    guard record.unfinished == nil else {
+      try settle(&record, production: old, standby: new)
+      return (record, nil)
+    }
+    try prepareSwitch(old, new, timeout: timeout)
+    record.unfinished = Record.Switch(production: Listeners(old.file), standby: Listeners(new.file))
+    try record.save()
+    let begin = ContinuousClock.now
+    do {
+      try old.perform(Listeners.closing)
+      try old.server.setReadOnly(true)
+      try old.server.disconnectClients()
+      guard try old.server.isFollowed(by: new.server, within: Self.catchUpTimeout) else {
+        throw ControlError(try lagMessage(old, new))
+      }
+      // Clients may have made such a change since the first check.
+      if let obstacle = try obstacles(old, new).first { throw ControlError(obstacle) }
+      try old.server.copyPasswords(to: new.server)
+      try old.server.copySequences(to: new.server)
+    } catch {
+      try settle(&record, production: old, standby: new)
+      throw ControlError("the switch was undone, and \(record.production) is still production: \(error)")
+    }
+    (record.production, record.standby) = (record.standby, record.production)
+    try record.save()
+    return (record, try settle(&record, production: new, standby: old) - begin)
+  }
+  /// Waits until the standby is less than a second behind.
+  private func prepareSwitch(_ production: Side, _ standby: Side, timeout: Duration) throws {
+    let found = try obstacles(production, standby)
+    guard found.isEmpty else { throw ControlError("nothing was switched:\n  " + found.joined(separator: "\n  ")) }
+    if let password = try? production.engine.password(), password != (try? standby.engine.password()) {
+      try production.server.copyPasswords(to: standby.server)
+      try standby.engine.engine.store(password: password, of: standby.file.identifier)
+    }
+    let deadline = ContinuousClock.now + timeout
+    while try !production.server.isFollowed(by: standby.server, within: .seconds(1)) {
+      let message = try lagMessage(production, standby)
+      guard .now < deadline else { throw ControlError("nothing was switched, because \(message)") }
+      onProgress("waiting: " + message.prefix { $0 != ";" })
+    }
+  }
+  /// Puts both clusters into their recorded roles, and returns when production began to accept clients.
+  @discardableResult
+  private func settle(_ record: inout Record, production: Side, standby: Side) throws -> ContinuousClock.Instant {
+    guard let listeners = record.unfinished, let port = listeners.production.ports["cluster"] else { return .now }
+    do {
+      // Slots that exist before the first write have all later changes, and none of those that were replicated.
+      try production.server.unsubscribe()
+      try production.server.createSlots()
+      try standby.perform(listeners.standby.opening)
+      try production.server.setReadOnly(false)
+      try production.perform(listeners.production.opening)
+      let opened = ContinuousClock.now
+      try standby.server.dropSlots()
+      try standby.server.subscribe(to: EngineAddress(host: production.engine.engine.options.host, port: port))
+      record.unfinished = nil
+      try record.save()
+      return opened
+    } catch {
+      throw ControlError(
+        "the switch is incomplete, and clients may be unable to write; run `borealis blue-green switch` again, with "
+          + "both clusters running: \(error)")
+    }
+  }
+
+  // MARK: The end
+
+  /// Ends the replication and allows DDL in production again; a standby that runs stays read-only.
+  package func finish(_ directory: String) throws -> Record {
+    let production = try Side(record(in: directory).production)
+    var record = try record(in: directory)
+    guard record.production == production.directory else { throw ControlError("the roles have changed; try again") }
+    let standby = ControlClient.isRunning(record.standby) ? try Side(record.standby) : nil
+    if let listeners = record.unfinished {
+      if let standby {
+        try settle(&record, production: production, standby: standby)
+      } else {
+        try production.server.setReadOnly(false)
+        try production.perform(listeners.production.opening)
+      }
+    }
+    try standby?.server.tearDown()
+    try production.server.tearDown()
+    record.remove()
+    return record
+  }
+}

@@ -1,0 +1,91 @@
+import Borealis
+import BorealisSystem
+
+// A patch restarts servers with the installed minor version and the pending parameters.
+//
+// A promoted reader has to restart its server just as a writer does, so the writer restarts in place. That takes no
+// longer than a failover, needs no reader, and leaves every instance in its role.
+extension EngineService {
+  /// The time that the readers may take to start.
+  private static let readerTimeout = Duration.seconds(600)
+
+  /// Tries the change everywhere before it restarts anything, and returns what was done.
+  func patch(_ step: Step) async throws -> [String] {
+    var done: [String] = []
+    do { try await performInAllRegions(step.with(.trial)) { done += $0 } } catch {
+      throw ManagementError(.refused, "\(ManagementError(error))\nNo instance was restarted.")
+    }
+    guard !done.isEmpty else { return [] }
+    do { try await performInAllRegions(step.with(.restart)) { done += $0 } } catch {
+      throw ManagementError(
+        .failed,
+        "\(ManagementError(error))\n`borealis status` shows which instances are patched; run the command again to "
+          + "continue.")
+    }
+    cluster.post("patched", "the patch is complete: " + done.joined(separator: "; "))
+    return done
+  }
+
+  func tryReader(isForced: Bool) async throws -> [String] {
+    // A version or a parameter that has just changed may not have reached this host's servers yet.
+    await settings.apply()
+    let instances = await localInstances()
+    guard isForced || instances.contains(where: \.needsPatch) else { return [] }
+    cluster.showProgress("trying the change on a temporary reader")
+    try await cluster.resume()
+    do { try await cluster.tryReader() } catch {
+      throw ManagementError(.refused, "the temporary reader has failed: \(error)")
+    }
+    return ["a temporary reader has started and answered a query"]
+  }
+
+  func restartWriter(isForced: Bool, patience: Duration) async throws -> [String] {
+    guard let writer = await localInstances().first(where: { $0.role == "writer" }), isForced || writer.needsPatch
+    else { return [] }
+    let deadline = ContinuousClock.now + patience
+    while patience > .zero, let ids = await settings.askWriter(engine.adapter.longTransactionsQuery), !ids.isEmpty {
+      let list = ids.prefix(10).map { "\($0[0])" }.joined(separator: ", ")
+      guard .now < deadline else {
+        throw ManagementError(
+          .refused,
+          "the writer was not restarted, because the connections \(list) have long transactions; let them finish, or "
+            + "use --patience 0 to roll them back")
+      }
+      cluster.showProgress("waiting for the long transactions of the connections \(list)")
+      try await Task.sleep(for: .milliseconds(250))
+    }
+    return [try await restart(writer)]
+  }
+
+  func restartReaders(isForced: Bool) async throws -> [String] {
+    var done: [String] = []
+    try await awaitInstances()
+    for reader in await localInstances() where reader.role == "reader" && (isForced || reader.needsPatch) {
+      done.append(try await restart(reader))
+    }
+    return done
+  }
+  /// Waits until the readers that restart with their writer are available.
+  func awaitInstances() async throws {
+    let deadline = ContinuousClock.now + Self.readerTimeout
+    while let late = await cluster.status().instances.first(where: { ["changing", "failed"].contains($0.state) }) {
+      guard .now < deadline else {
+        throw ManagementError(.failed, "\(late.identifier) has not started again; `borealis events` shows why")
+      }
+      cluster.showProgress("waiting for \(late.identifier)")
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  private func restart(_ instance: ClusterStatus.Instance) async throws -> String {
+    cluster.showProgress("restarting \(instance.identifier)")
+    try await cluster.reboot(InstanceIdentifier(instance.identifier))
+    let changes = (instance.pendingEngineVersion.map { ["version \($0)"] } ?? []) + (instance.pendingRestart ?? [])
+    return "\(instance.role) \(instance.identifier) was restarted"
+      + (changes.isEmpty ? "" : " to apply \(changes.joined(separator: ", "))")
+  }
+}
+
+extension ClusterStatus.Instance {
+  fileprivate var needsPatch: Bool { pendingEngineVersion != nil || pendingRestart != nil }
+}

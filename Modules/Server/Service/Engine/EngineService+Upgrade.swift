@@ -1,0 +1,79 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisPostgreSQL
+import BorealisSystem
+
+// The part of a major upgrade that the writer's process performs; `EngineUpgrade` rehearses it first.
+extension EngineService {
+  func upgrade(_ arguments: [String: String]) async throws -> [String: String] {
+    guard let postgreSQL = engine.engine as? PostgreSQLEngine else {
+      throw ManagementError(
+        .refused, "only PostgreSQL has major upgrades; move a \(engine.kind.title) database with a dump")
+    }
+    guard let version = Int(arguments["version"] ?? ""), PostgreSQLInstallation.versions.contains(version) else {
+      let range = PostgreSQLInstallation.versions
+      throw ManagementError(.invalidArgument, "the major version must be from \(range.lowerBound) to \(range.upperBound)")
+    }
+    let from = try await checkUpgrade(to: version, postgreSQL)
+    guard arguments["check"] == nil else { return ["from": "\(from)"] }
+    let (snapshot, name) = (arguments["snapshot"], engine.cluster)
+    // What is archived now does not have to be archived while the servers are stopped.
+    if snapshot != nil { try await cluster.archive() }
+    guard let writer = await localInstances().first(where: { $0.role == "writer" }) else {
+      throw ManagementError(.refused, "the writer has moved; try again")
+    }
+    let (stoppedAt, isUpgraded) = (Guarded(ContinuousClock.now), Guarded(false))
+    do {
+      try await cluster.withStoppedServers(for: "the upgrade to PostgreSQL \(version)") {
+        stoppedAt.withLock { $0 = .now }
+      } body: { [cluster] volume in
+        if let snapshot { try await cluster.snapshot(snapshot) }
+        try await onThread(throwing: {
+          try postgreSQL.upgrade(volume, of: name, on: InstanceIdentifier(writer.identifier), to: version) {
+            cluster.showProgress($0)
+          }
+        })
+        isUpgraded.withLock { $0 = true }
+      }
+    } catch {
+      let outcome =
+        isUpgraded.withLock { $0 }
+        ? "The data has been upgraded, but the writer has not started; `borealis events` shows its progress."
+        : "`borealis status` shows the version that runs; an upgrade that did not finish has changed no data."
+      throw ManagementError(.failed, "\(ManagementError(error))\n\(outcome)")
+    }
+    let milliseconds = Int((.now - stoppedAt.withLock { $0 }) / .milliseconds(1))
+    cluster.post("engineUpgraded", "the database was upgraded from PostgreSQL \(from) to \(version)")
+    var results = ["milliseconds": "\(milliseconds)"]
+    do {
+      try await withAdmin(postgreSQL) { [cluster] in try $0.analyze { cluster.showProgress($0) } }
+      try await awaitInstances()
+    } catch { results["warning"] = "the upgrade is complete, but run ANALYZE and check the readers: \(error)" }
+    return results
+  }
+
+  /// Returns the current major version, unless something speaks against the upgrade.
+  private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
+    try await cluster.resume()
+    let (from, obstacles) = try await withAdmin(postgreSQL) { (try $0.majorVersion(), try $0.obstaclesToUpgrade()) }
+    guard from < version else {
+      throw ManagementError(
+        .refused,
+        "the database has version \(from), and can only be upgraded to a later one; a backtrack or a restore undoes "
+          + "an upgrade")
+    }
+    guard obstacles.isEmpty else { throw ManagementError(.refused, obstacles.joined(separator: "\n")) }
+    try await performInAllRegions(Step(kind: .findVersion, number: version))
+    return from
+  }
+  private func withAdmin<T: Sendable>(_ postgreSQL: PostgreSQLEngine, _ body: @escaping @Sendable (AdminClient) throws -> T)
+    async throws -> T
+  {
+    guard await localInstances().contains(where: { $0.role == "writer" }),
+      let address = await cluster.standing.writer?.address
+    else { throw ManagementError(.refused, "this cluster has no writer; in a global database, use the primary Region") }
+    return try await onThread(throwing: { [name = engine.cluster] in
+      try body(AdminClient(postgreSQL, cluster: name, at: address))
+    })
+  }
+}

@@ -1,0 +1,156 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisRouter
+import BorealisSystem
+import Foundation
+
+/// The operations behind `borealis proxy`.
+package enum ProxyOperation {
+  static let (setName, holdName, vouchName) = ("set-proxy", "hold-proxy", "confirm-proxy-login")
+
+  /// Adds, changes or, for nil, removes the proxy.
+  ///
+  /// If `isChecked`, settings with which the proxy does not start on this host are refused.
+  package static func set(_ settings: ProxySettings?, isChecked: Bool = true) -> ManagementOperation {
+    var arguments = ["checked": "\(isChecked)"]
+    arguments["settings"] = settings.map { StoredJSON.encode($0) }
+    return ManagementOperation(setName, arguments: arguments)
+  }
+  static func settings(in arguments: [String: String]) throws -> ProxySettings? {
+    try arguments["settings"].map { try JSONDecoder().decode(ProxySettings.self, from: Data($0.utf8)) }
+  }
+}
+
+#if Router
+  /// Runs the proxy that the cluster definition describes, and holds the clients of all hosts together.
+  final class ProxyService: Sendable {
+    private struct State: Sendable {
+      var applied: ProxySettings?
+      /// Whether a blue/green switch has closed the ports.
+      var isSuspended = false
+      var task: Task<Void, Never>?
+    }
+    private let settings: DefinitionService
+    private let access: AccessService?
+    private let supervisor: ProxySupervisor?
+    private let state = Guarded(State())
+
+    init(_ settings: DefinitionService, _ access: AccessService?) {
+      var peers = ProxySupervisor.Peers()
+      if let host = settings.launcher.host {
+        peers.count = { host.hostCount }
+        peers.send = { hold, readersOnly in
+          var arguments = ["hold": hold]
+          arguments["readersOnly"] = readersOnly.map { "\($0)" }
+          // The clients of a host that does not respond in time lose their open transactions, as in a crash.
+          _ = await host.performOnOtherHosts(within: 1500) { _ in
+            ManagementOperation(ProxyOperation.holdName, arguments: arguments)
+          }
+        }
+      }
+      (self.settings, self.access, supervisor) = (settings, access, try? ProxySupervisor(settings.cluster, peers: peers))
+    }
+
+    /// Starts the proxy, whose failure does not keep the cluster from running, and adds its operations to `hooks`.
+    func start(with hooks: inout ManagementService.Hooks) async {
+      hooks.operations[ProxyOperation.setName] = { [self] arguments, _ in
+        try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
+        try await set(ProxyOperation.settings(in: arguments), isChecked: arguments["checked"] == "true")
+        await settings.distribute()
+        return [:]
+      }
+      guard let supervisor else { return }
+      hooks.operations[ProxyOperation.holdName] = { arguments, _ in
+        try DefinitionService.check(arguments, has: ["hold"], mayHave: ["readersOnly"])
+        if let readersOnly = arguments["readersOnly"] {
+          await supervisor.holdHere(arguments["hold"] ?? "", readersOnly: readersOnly == "true", expires: true)
+        } else {
+          await supervisor.releaseHere(arguments["hold"] ?? "")
+        }
+        return [:]
+      }
+      hooks.operations[ProxyOperation.vouchName] = { [self] arguments, _ in
+        try DefinitionService.check(arguments, has: ["role"], mayHave: ["token"])
+        return ["connecting": "\(await isConnectingHere(as: arguments["role"] ?? "", arguments["token"]))"]
+      }
+      access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) } }
+      await follow()
+      let task = settings.repeating { [self] in await follow() }
+      state.withLock { $0.task = task }
+    }
+    func stop() async {
+      state.withLock { $0.task }?.cancel()
+      access?.isProxyConnecting.current = nil
+      await suspend()
+    }
+
+    /// Stops the proxy after the open transactions of its clients, until the next call of `set`.
+    func suspend() async {
+      try? await settings.inTurn { [self] in
+        state.withLock { ($0.isSuspended, $0.applied) = (true, nil) }
+        await settings.cluster.holdingClients { await supervisor?.stop() }
+      }
+    }
+    /// Applies settings on this host, and makes them a revision of the definition.
+    func set(_ new: ProxySettings?, isChecked: Bool) async throws {
+      guard let supervisor else {
+        throw ManagementError(.refused, "\(ProxyError.noPooler(for: settings.engine?.kind.title ?? "SQLite"))")
+      }
+      if new != nil { try await settings.requireFormatLevel(for: "a proxy") }
+      try await settings.inTurn { [self] in
+        let file = await settings.snapshot().accepted
+        guard !isChecked || new?.requiresIAM != true || file.iamCredentials != nil else {
+          throw ManagementError(.refused, "IAM authentication is not enabled; start the cluster with --iam-credentials")
+        }
+        do { try await supervisor.apply(new, isRequired: isChecked) } catch {
+          throw ManagementError(.refused, "\(error). Nothing was changed")
+        }
+        state.withLock { ($0.isSuspended, $0.applied) = (false, new) }
+        let change = [file.key(of: "proxy"): new.map { StoredJSON.encode($0) }]
+        try await onThread(throwing: { [settings] in try settings.store.change(change, settings.keeper) })
+        await settings.apply()
+      }
+    }
+    /// Applies what another host or an edit of `cluster.json` has changed.
+    private func follow() async {
+      @Sendable func change() async -> ProxySettings?? {
+        let wanted = await settings.snapshot().accepted.proxy
+        return state.withLock { $0.isSuspended || $0.applied == wanted } ? .none : .some(wanted)
+      }
+      guard await change() != nil else { return }
+      try? await settings.inTurn { [self] in
+        guard let wanted = await change() else { return }
+        state.withLock { $0.applied = wanted }
+        try await supervisor?.apply(wanted, isRequired: false)
+      }
+    }
+
+    private func isConnectingHere(as role: String, _ token: String?) async -> Bool {
+      guard token.map({ access?.hasProxyAccepted($0, for: role) == true }) ?? true else { return false }
+      return await supervisor?.isConnecting(as: role) == true
+    }
+    private func isConnecting(as role: String, _ token: String?) async -> Bool {
+      guard state.withLock({ $0.applied != nil }) else { return false }
+      if await isConnectingHere(as: role, token) { return true }
+      var arguments = ["role": role]
+      arguments["token"] = token
+      let replies = await settings.launcher.host?.performOnOtherHosts { _ in
+        ManagementOperation(ProxyOperation.vouchName, arguments: arguments)
+      }
+      return replies?.contains { (try? $0.result.get())?["connecting"] == "true" } == true
+    }
+  }
+#else
+  /// A placeholder for builds without the trait Router, which have no proxy.
+  struct ProxyService: Sendable {
+    init(_ settings: DefinitionService, _ access: AccessService?) {}
+    func start(with hooks: inout ManagementService.Hooks) async {
+      hooks.operations[ProxyOperation.setName] = { _, _ in
+        throw ManagementError(.refused, "a proxy needs endpoints; rebuild borealis with the trait Router")
+      }
+    }
+    func stop() async {}
+  }
+#endif

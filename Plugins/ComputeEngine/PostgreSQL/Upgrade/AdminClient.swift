@@ -1,0 +1,71 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+/// Runs statements in any database of a server as the cluster's own role, from any process; all calls block.
+///
+/// The sessions fire no triggers, and can write while the server's default is read-only.
+package final class AdminClient {
+  private var target: ConnectionTarget
+  private var sessions: [String: PQSession] = [:]
+
+  package init(_ engine: PostgreSQLEngine, cluster: String, at address: EngineAddress) throws(ServerError) {
+    target = ConnectionTarget(
+      host: address.host, port: address.port, user: ClusterRole.name,
+      password: try engine.directories.clusterPassword(of: cluster),
+      security: engine.certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
+      application: OwnConnection.role.rawValue)
+  }
+
+  /// The password with which another server of the same cluster can connect as this client does.
+  var password: String { target.password ?? "" }
+
+  /// Runs statements, by default in a database that always exists, and returns the rows of the last one.
+  @discardableResult
+  func run(_ sql: String, _ parameters: String..., in database: String? = nil) throws(SQLError) -> [SQLRow] {
+    let key = database ?? ""
+    if sessions[key]?.isLost != false {
+      var target = target
+      (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
+      let session = try PQSession(target, timeoutMilliseconds: 60_000)
+      _ = try session.execute("SET session_replication_role = replica; SET lock_timeout = '1min'", parameters: [])
+      sessions[key] = session
+    }
+    return try sessions[key]?.query(sql, parameters: parameters.map(SQLValue.text)) ?? []
+  }
+  /// Returns the first column of a query, which must be a text or NULL.
+  func texts(_ sql: String, in database: String? = nil) throws(SQLError) -> [String] {
+    try run(sql, in: database).compactMap { if case .text(let text) = $0[0] { text } else { nil } }
+  }
+  /// Closes the connection to one database.
+  func close(_ database: String) { sessions[database] = nil }
+  static func literal(_ text: String) -> String {
+    "E'" + text.replacing("\\", with: "\\\\").replacing("'", with: "''") + "'"
+  }
+
+  /// Returns the names of the databases that accept connections, without the templates.
+  package func databases() throws(SQLError) -> [String] {
+    try texts("SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1")
+  }
+  /// Returns the major version of the server.
+  package func majorVersion() throws(SQLError) -> Int {
+    try run("SELECT current_setting('server_version_num')::int / 10000").first?.get(0) ?? 0
+  }
+  /// Returns why `pg_upgrade` would lose something or fail, as far as the running server can tell.
+  package func obstaclesToUpgrade() throws(SQLError) -> [String] {
+    try texts(
+      """
+      SELECT format('the replication slot %I would be lost; drop it with pg_drop_replication_slot', slot_name)
+      FROM pg_replication_slots
+      WHERE NOT temporary AND (slot_type = 'physical' OR current_setting('server_version_num')::int < 170000)
+      UNION ALL SELECT format('the prepared transaction %L must be committed or rolled back', gid) FROM pg_prepared_xacts
+      """)
+  }
+  /// Collects the planner statistics of all databases, which `pg_upgrade` does not keep.
+  package func analyze(onProgress: (String) -> Void) throws(SQLError) {
+    for database in try databases() {
+      onProgress("collecting the statistics of database \(database)")
+      try run("ANALYZE (SKIP_LOCKED)", in: database)
+      close(database)
+    }
+  }
+}

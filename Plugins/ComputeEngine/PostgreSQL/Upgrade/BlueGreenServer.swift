@@ -1,0 +1,250 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+/// The writer of one of the two clusters of a blue/green deployment; all calls block, and all changes can be repeated.
+///
+/// Both clusters have the same publication, DDL guard and marker table in each database, because green is a copy of
+/// blue. Production has a replication slot for each database, and the standby has a read-only default and the
+/// subscriptions.
+package struct BlueGreenServer {
+  /// The name of the schema, the publication and the subscription, and the prefix of the slots and the triggers.
+  private static let name = "borealis_blue_green"
+  private static let slot = "'\(name)_' || left(md5(current_database()), 16)"
+  private static let ownSlots = "pg_replication_slots WHERE starts_with(slot_name::text, '\(name)_')"
+  private static let subscription = """
+    pg_subscription WHERE subname = '\(name)'
+      AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+    """
+  private static let userRelations = """
+    pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE c.oid >= 16384 AND relpersistence <> 't' AND nspname <> 'information_schema'
+    """
+
+  package let client: AdminClient
+  private let databases: [String]
+
+  package init(_ client: AdminClient) throws(SQLError) { (self.client, databases) = (client, try client.databases()) }
+
+  // MARK: Setup
+
+  /// Returns why logical replication could not carry all changes of this server.
+  package func obstacles(isSetUp: Bool) throws(SQLError) -> [String] {
+    var found = try client.texts(
+      """
+      SELECT 'wal_level must be logical; run `borealis parameters DIRECTORY set wal_level=logical` and `borealis patch '
+        || 'DIRECTORY`' WHERE current_setting('wal_level') <> 'logical'
+      UNION ALL SELECT format('%s must be at least %s; set it with `borealis parameters`, and run `borealis patch`',
+          name, \(databases.count) + spare)
+        FROM (VALUES ('max_logical_replication_workers', 0), ('max_replication_slots', 0), ('max_worker_processes', 1))
+          AS needs (name, spare) WHERE current_setting(name)::int < \(databases.count) + spare
+      UNION ALL SELECT format('the subscription %I would not be replicated; drop it', subname)
+        FROM pg_subscription WHERE subname <> '\(Self.name)'
+      UNION ALL SELECT format('the replication slot %I would stay behind; drop it', slot_name)
+        FROM pg_replication_slots WHERE NOT temporary AND NOT (\(isSetUp) AND starts_with(slot_name::text, '\(Self.name)_'))
+      UNION ALL SELECT format('the prepared transaction %L must be committed or rolled back', gid) FROM pg_prepared_xacts
+      """)
+    for database in databases {
+      found += try client.texts(
+        """
+        (SELECT format(CASE relpersistence WHEN 'u' THEN 'the table %s is unlogged; run ALTER TABLE %1$s SET LOGGED'
+            ELSE 'the table %s has no replica identity; give it a primary key, or run ALTER TABLE %1$s REPLICA IDENTITY FULL'
+            END, c.oid::regclass)
+          FROM \(Self.userRelations) AND relkind = 'r' AND (relpersistence = 'u' OR relreplident <> 'f' AND NOT EXISTS (
+            SELECT FROM pg_index WHERE indrelid = c.oid AND indimmediate
+              AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)) ORDER BY 1 LIMIT 20)
+        UNION ALL SELECT 'large objects are not replicated; store them as bytea'
+          WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
+        """, in: database
+      ).map { "in database \(database), \($0)" }
+    }
+    return found
+  }
+  /// Publishes all tables, and refuses DDL other than that of temporary objects, because it would not be replicated.
+  package func publish() throws(SQLError) {
+    let statements = """
+      CREATE SCHEMA \(Self.name);
+      CREATE TABLE \(Self.name).marker (id int PRIMARY KEY, token text);
+      INSERT INTO \(Self.name).marker VALUES (1, '');
+      CREATE FUNCTION \(Self.name).refuse_ddl() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $$
+      BEGIN
+        IF tg_event = 'sql_drop' THEN
+          PERFORM FROM pg_event_trigger_dropped_objects() WHERE original AND NOT is_temporary;
+        ELSE
+          PERFORM FROM pg_event_trigger_ddl_commands() WHERE schema_name IS DISTINCT FROM 'pg_temp' AND tg_tag <> 'REINDEX';
+        END IF;
+        IF FOUND THEN
+          RAISE '% is not allowed during a blue/green deployment, because it would not be replicated', tg_tag
+            USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Run `borealis blue-green finish` first.';
+        END IF;
+      END $$;
+      CREATE EVENT TRIGGER \(Self.name)_ddl ON ddl_command_end EXECUTE FUNCTION \(Self.name).refuse_ddl();
+      CREATE EVENT TRIGGER \(Self.name)_drop ON sql_drop EXECUTE FUNCTION \(Self.name).refuse_ddl();
+      CREATE PUBLICATION \(Self.name) FOR ALL TABLES
+      """
+    for database in databases { try client.run(statements, in: database) }
+  }
+  /// Removes everything that the deployment has added, except the read-only default.
+  package func tearDown() throws(SQLError) {
+    try unsubscribe()
+    try dropSlots()
+    for database in databases {
+      try client.run(
+        "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)
+    }
+  }
+
+  // MARK: Slots and subscriptions
+
+  /// Creates the slots that are missing, which waits for the transactions that are writing.
+  package func createSlots() throws(SQLError) {
+    for database in databases {
+      try client.run(
+        """
+        SELECT pg_create_logical_replication_slot(\(Self.slot), 'pgoutput')::text
+        WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = \(Self.slot))
+        """, in: database)
+    }
+  }
+  package func dropSlots() throws(SQLError) {
+    for attempt in 1... {
+      try client.run("SELECT pg_terminate_backend(active_pid) FROM \(Self.ownSlots)")
+      do throws(SQLError) {
+        try client.run("SELECT pg_drop_replication_slot(slot_name)::text FROM \(Self.ownSlots)")
+        return
+      } catch {
+        // The process that uses a slot takes a moment to exit.
+        guard error.state == "55006", attempt < 3000 else { throw error }
+        usleep(10_000)
+      }
+    }
+  }
+  /// Returns the position in the source's WAL at which the crash recovery of a copy has ended.
+  package func endOfRecovery() throws(SQLError) -> String {
+    guard let position = try client.texts("SELECT pg_last_wal_replay_lsn()::text").first else {
+      throw SQLError(.engine, "the copy has restarted, so the position at which it was taken is unknown; try again")
+    }
+    return position
+  }
+  /// Follows the server at an address, from a position in its WAL or else from the creation of its slots.
+  package func subscribe(to address: EngineAddress, after position: String? = nil) throws(SQLError) {
+    for database in databases {
+      if try client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty {
+        let target = [
+          ("host", address.host), ("port", "\(address.port)"), ("dbname", database), ("user", ClusterRole.name),
+          ("password", client.password), ("sslcert", "/dev/null/none"), ("sslrootcert", "/dev/null/none"),
+          ("gssencmode", "disable"),
+        ].map { "\($0)=\(ServerFiles.quoted($1))" }.joined(separator: " ")
+        let slot = try client.texts("SELECT \(Self.slot)", in: database).first ?? ""
+        try client.run(
+          """
+          CREATE SUBSCRIPTION \(Self.name) CONNECTION \(AdminClient.literal(target)) PUBLICATION \(Self.name)
+          WITH (create_slot = false, slot_name = '\(slot)', copy_data = false, enabled = false)
+          """, in: database)
+        if let position {
+          try client.run(
+            "SELECT pg_replication_origin_advance('pg_' || oid, $1::pg_lsn)::text FROM \(Self.subscription)", position,
+            in: database)
+        }
+      }
+      try client.run("ALTER SUBSCRIPTION \(Self.name) ENABLE", in: database)
+    }
+  }
+  /// Drops the subscriptions without contacting their source; its commit also makes all applied changes durable.
+  package func unsubscribe() throws(SQLError) {
+    for database in databases where try !client.run("SELECT FROM \(Self.subscription)", in: database).isEmpty {
+      try client.run(
+        "ALTER SUBSCRIPTION \(Self.name) DISABLE; ALTER SUBSCRIPTION \(Self.name) SET (slot_name = NONE)", in: database)
+      try client.run("DROP SUBSCRIPTION \(Self.name)", in: database)
+    }
+  }
+  /// Returns the WAL that the standby has not confirmed, and whether a slot is missing or has lost WAL.
+  package func backlog() throws(SQLError) -> (bytes: UInt64, isBroken: Bool) {
+    let row = try client.run(
+      """
+      SELECT coalesce(max(pg_current_wal_lsn() - confirmed_flush_lsn), 0)::bigint,
+        count(*) FILTER (WHERE wal_status <> 'lost') FROM \(Self.ownSlots)
+      """
+    ).first
+    return (UInt64(clamping: try row?.get(0, as: Int.self) ?? 0), try row?.get(1, as: Int.self) ?? 0 == 0)
+  }
+
+  // MARK: The switch
+
+  /// Commits a marker in each database, and returns whether `standby` has applied all of them within the timeout.
+  package func isFollowed(by standby: BlueGreenServer, within timeout: Duration) throws(SQLError) -> Bool {
+    let (token, deadline) = (ServerDirectories.randomPassword(), ContinuousClock.now + timeout)
+    for database in databases { try client.run("UPDATE \(Self.name).marker SET token = $1", token, in: database) }
+    for database in databases {
+      while try standby.client.texts("SELECT token FROM \(Self.name).marker", in: database) != [token] {
+        guard .now < deadline else { return false }
+        usleep(5000)
+      }
+    }
+    return true
+  }
+  /// Returns the databases, roles and memberships that only one of two servers has; replication does not carry them.
+  package func differences(from other: BlueGreenServer) throws(SQLError) -> [String] {
+    let query = """
+      SELECT format('database %I', datname) FROM pg_database WHERE datallowconn AND NOT datistemplate
+      UNION ALL SELECT format('role %I (%s)', rolname, concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END,
+          CASE WHEN rolcreaterole THEN 'CREATEROLE' END, CASE WHEN rolcreatedb THEN 'CREATEDB' END,
+          CASE WHEN rolreplication THEN 'REPLICATION' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
+          CASE WHEN rolcanlogin THEN 'LOGIN' ELSE 'NOLOGIN' END))
+        FROM pg_roles WHERE rolname !~ '^(pg|borealis)_'
+      UNION ALL SELECT format('membership of %s in %s', member::regrole, roleid::regrole) FROM pg_auth_members
+        WHERE member::regrole::text !~ '^pg_' AND roleid::regrole::text !~ '^borealis_'
+      """
+    return Set(try client.texts(query)).symmetricDifference(try other.client.texts(query)).sorted()
+  }
+  package func copyPasswords(to standby: BlueGreenServer) throws(SQLError) {
+    let query = """
+      SELECT format('ALTER ROLE %I PASSWORD %L VALID UNTIL %L', rolname, rolpassword, coalesce(rolvaliduntil, 'infinity'))
+      FROM pg_authid WHERE rolname !~ '^(pg|borealis)_' AND rolname <> '\(ClusterRole.name)'
+      """
+    let known = Set(try standby.client.texts(query))
+    for statement in try client.texts(query) where !known.contains(statement) { try standby.client.run(statement) }
+  }
+  package func copySequences(to standby: BlueGreenServer) throws(SQLError) {
+    for database in databases {
+      let queries = try client.texts(
+        """
+        SELECT format('SELECT format(''SELECT setval(%%L, %%s, %%L)'', %L, last_value, is_called) FROM %1$s', c.oid::regclass)
+        FROM \(Self.userRelations) AND relkind = 'S'
+        """, in: database)
+      for start in stride(from: 0, to: queries.count, by: 200) {
+        let statements = try client.texts(queries[start...].prefix(200).joined(separator: " UNION ALL "), in: database)
+        try standby.client.run(statements.joined(separator: ";"), in: database)
+      }
+    }
+  }
+  /// Sets the default of all transactions, and returns when new sessions have it.
+  package func setReadOnly(_ isReadOnly: Bool) throws(SQLError) {
+    let loaded = "SELECT pg_conf_load_time()::text"
+    try client.run("ALTER SYSTEM \(isReadOnly ? "SET" : "RESET") default_transaction_read_only\(isReadOnly ? " = on" : "")")
+    let before = try client.texts(loaded)
+    try client.run("SELECT pg_reload_conf()")
+    // The postmaster reloads before it signals the sessions.
+    for _ in 0..<30_000 {
+      guard try client.texts(loaded) == before else { return }
+      usleep(1000)
+    }
+    throw SQLError(.engine, "the server has not reloaded its configuration")
+  }
+  /// Closes all client connections, after up to a second for their transactions, and waits until nothing can commit.
+  package func disconnectClients() throws(SQLError) {
+    let own = OwnConnection.allCases.filter { $0 != .session }.map { "'\($0.rawValue)'" }.joined(separator: ", ")
+    let begin = ContinuousClock.now
+    while .now < begin + .seconds(30) {
+      let remaining = try client.run(
+        """
+        SELECT CASE WHEN xact_start IS NULL OR \(.now > begin + .seconds(1)) THEN pg_terminate_backend(pid) END
+        FROM pg_stat_activity WHERE CASE backend_type WHEN 'client backend'
+          THEN application_name NOT IN (\(own)) OR backend_xid IS NOT NULL AND pid <> pg_backend_pid()
+          ELSE backend_xid IS NOT NULL END
+        """)
+      guard !remaining.isEmpty else { return }
+      usleep(5000)
+    }
+    throw SQLError(.engine, "clients keep connecting to the writer's own address; stop them, or use the endpoints")
+  }
+}

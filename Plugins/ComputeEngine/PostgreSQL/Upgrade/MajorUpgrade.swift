@@ -1,0 +1,164 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import BorealisVolumeHost
+
+/// Upgrades the database on a volume to another major version with `pg_upgrade --link`; all calls block.
+///
+/// The new data directory is built beside the old one, whose files it shares through hard links and does not change.
+/// One atomic rename then exchanges the two. Whenever the process ends, `pgdata` therefore holds one whole version, and
+/// `cleanUp` removes the other.
+struct MajorUpgrade {
+  /// The new data directory before the exchange, and the old one after it.
+  private static let otherFolder: FileName = "pgdata.upgrade"
+  /// The parameters that the servers of `pg_upgrade` must not have, by the beginnings of their names.
+  private static let omitted = [
+    "archive_", "max_slot_wal_keep_size", "idle_replication_slot_timeout", "shared_buffers", "default_transaction_",
+    "statement_timeout", "synchronous_standby_names",
+  ]
+
+  let order: ServerOrder
+  let target: PostgreSQLInstallation
+  let onProgress: @Sendable (String) -> Void
+
+  /// Undoes an upgrade that was interrupted before the exchange, or completes one that was interrupted after it.
+  static func cleanUp(_ files: VolumeFileSystem) throws(FileSystemError) {
+    let leftovers = try files.all(of: .root).filter { $0.name.bytes.starts(with: otherFolder.bytes) }
+    guard !leftovers.isEmpty else { return }
+    // pg_upgrade renames the old control file before it links, so that the old server cannot be started by mistake.
+    let global = try files.attributes(at: "/\(ServedDatabase.folder)/global").inode
+    if try !files.all(of: global).contains(where: { $0.name == "pg_control" }) {
+      try files.rename("pg_control.old", in: global, to: "pg_control", in: global)
+    }
+    for entry in leftovers { try remove(entry, in: .root, files) }
+  }
+  private static func remove(_ entry: DirectoryEntry, in parent: InodeNumber, _ files: VolumeFileSystem)
+    throws(FileSystemError)
+  {
+    guard entry.type == .directory else { return try files.unlink(entry.name, in: parent) }
+    for child in try files.all(of: entry.inode) { try remove(child, in: entry.inode, files) }
+    try files.removeDirectory(entry.name, in: parent)
+  }
+
+  func run(on volume: Volume) throws {
+    let (engine, files) = (order.engine, try VolumeFileSystem.mount(volume))
+    defer { try? files.unmount() }
+    try Self.cleanUp(files)
+    // The directory is the writer's, whose next start removes what a killed process leaves there.
+    let path = engine.directories.claim(order.cluster, order.instance, engine.mounter)
+    defer { engine.directories.release(path) }
+    let account = try engine.directories.account(of: order.cluster, engine.options, engine.mounter)
+    try order.withInitializerMount(files, in: path, account, nil) { mount in
+      defer {
+        ProcessTree.killOrphans(below: mount)
+        ServerFiles.removeLeftovers(notedIn: path + "/server")
+      }
+      try build(on: mount, in: path, account)
+    }
+    // The volume keeps the order of changes, so the exchange is durable only together with all that precedes it.
+    try files.rename(Self.otherFolder, in: .root, to: ServedDatabase.folder, in: .root, .exchange)
+    try files.syncAll()
+  }
+
+  private func build(on mount: String, in directory: String, _ account: ServerAccount?) throws {
+    let (old, new) = ("\(mount)/\(ServedDatabase.folder)", "\(mount)/\(Self.otherFolder)")
+    guard !mount.contains(where: "\"$`\\\n".contains) else {
+      throw PostgreSQLError(.file, mount, "pg_upgrade passes this path to a shell; move the cluster to a plainer path")
+    }
+    let version = Int(try PostgreSQLServer.shell(#"cat "$0/PG_VERSION""#, old).first ?? "") ?? 0
+    guard version < target.version else {
+      throw PostgreSQLError(.unusableData, "the database", "already has version \(version)")
+    }
+    let source = try PostgreSQLInstallation.find(version: version, in: order.engine.options.places)
+    onProgress("creating the catalogs of PostgreSQL \(target.version)")
+    try order.initialize(
+      at: new, password: ServerDirectories.randomPassword(), in: directory, account, places: [target.directory])
+    let work = try prepareWork(in: directory, for: [source, target], owner: account?.initializer)
+    var program = Program(
+      path: target.program("pg_upgrade"),
+      arguments: [
+        "--link", "--jobs=\(min(8, SystemInfo.processors))", "--old-bindir=\(source.directory)",
+        "--new-bindir=\(target.directory)", "--old-datadir=\(old)", "--new-datadir=\(new)", "--socketdir=\(work)",
+        "--username=\(order.engine.options.superuser)", "--old-options=-c config_file=\(work)/\(source.version).conf",
+        "--new-options=-c config_file=\(work)/\(target.version).conf",
+      ], user: account?.initializer, directory: work)
+    program.environment = ["PGCTLTIMEOUT=3600"]
+    try runToEnd(program, reportsBelow: [new, work])
+    try PostgreSQLServer.shell(#"cat "$0/$2" >"$1/$2""#, old, new, "postgresql.auto.conf")
+    // This fails if `ALTER SYSTEM` has set a parameter that the new version does not have.
+    let check = ["-C", "port", "-D", new, "-c", "config_file=\(work)/\(target.version).conf"]
+    _ = try ChildProcess.run(
+      Program(path: target.program("postgres"), arguments: check, user: account?.initializer, directory: work),
+      milliseconds: 60_000)
+  }
+
+  /// Returns a directory with a short path for the sockets, which has a configuration file for each version.
+  private func prepareWork(in directory: String, for installations: [PostgreSQLInstallation], owner: ServiceUser?)
+    throws(PostgreSQLError) -> String
+  {
+    let work = ServerFiles.temporaryPath()
+    ServerFiles.removeLeftovers(notedIn: directory + "/server")
+    try SystemFiles.makeOwnDirectory(directory + "/server")
+    try ServerFiles.makeTemporaryDirectory(work, notedIn: directory + "/server")
+    // pg_upgrade turns TCP off, and only its own user can enter this directory.
+    try SystemFiles.write("local all all trust\n", to: work + "/pg_hba.conf", mode: 0o600, owner: owner)
+    for installation in installations {
+      let settings = ServerSettings(version: installation.version, capacity: InstanceClass.localLarge.capacity)
+      let parameters = try ServerParameter.table(settings, user: order.engine.parameters.current)
+        .filter { parameter in !Self.omitted.contains { parameter.name.hasPrefix($0) } }
+      let lines = (parameters.map { ($0.name, $0.value) } + [("hba_file", work + "/pg_hba.conf")])
+        .map { "\($0) = \(ServerFiles.quoted($1))\n" }
+      try SystemFiles.write(lines.joined(), to: "\(work)/\(installation.version).conf", mode: 0o600, owner: owner)
+    }
+    try SystemFiles.give(work, to: owner)
+    return work
+  }
+
+  /// Runs `pg_upgrade`, and adds the reports to which its output refers to an error, since they are about to be removed.
+  private func runToEnd(_ program: Program, reportsBelow folders: [String]) throws(PostgreSQLError) {
+    let output = Guarded<[String]>([])
+    let child = try ChildProcess(program) { [onProgress] line in
+      output.withLock { $0 = $0.suffix(40) + [line] }
+      if line.hasSuffix(" ok") { onProgress("pg_upgrade: " + line.split(separator: "  ")[0].lowercased()) }
+    }
+    var (ending, ticks, idleRounds) = (child.waitForEnd(milliseconds: 10_000), UInt64(0), 0)
+    while ending == nil {
+      // The servers are not its descendants, but each step starts new client programs or keeps one busy.
+      let now = ([child.pid] + ProcessTree.descendants(of: child.pid)).reduce(0) {
+        $0 + UInt64($1) + ProcessTree.processorTicks(of: $1)
+      }
+      (idleRounds, ticks) = (now == ticks ? idleRounds + 1 : 0, now)
+      if idleRounds >= 60 { _ = child.whileThere(ProcessTree.kill) }
+      ending = child.waitForEnd(milliseconds: 10_000)
+    }
+    guard let ending, ending != .exited(0) else { return }
+    let lines = output.withLock { $0 }.filter { !$0.isEmpty }
+    let said = lines.suffix(from: lines.lastIndex { $0.hasSuffix(" ok") }.map { $0 + 1 } ?? 0)
+    let reports = try? PostgreSQLServer.shell(
+      """
+      find "$0/pg_upgrade_output.d" "$1" -type f \\( -name '*.txt' -o -name '*.log' \\) 2>/dev/null | while read -r f; do
+        case $f in *.txt) head -n 20 "$f" ;; *) grep -E 'FATAL|ERROR|error:' "$f" | head -n 5 ;; esac
+      done
+      """, folders[0], folders[1])
+    let cause = idleRounds >= 60 ? "made no progress for ten minutes" : "\(ending)"
+    throw PostgreSQLError(.program, "pg_upgrade", cause + ":" + (said + (reports ?? [])).map { "\n  " + $0 }.joined())
+  }
+}
+
+extension PostgreSQLEngine {
+  /// Upgrades the database on a volume whose servers have all been shut down; blocks.
+  ///
+  /// After an error, the next writer starts with the old version.
+  package func upgrade(
+    _ volume: Volume, of cluster: String, on writer: InstanceIdentifier, to version: Int,
+    onProgress: @escaping @Sendable (String) -> Void
+  ) throws {
+    let capacity = InstanceClass.localSmall.capacity
+    let order = ServerOrder(
+      engine: self, cluster: cluster, instance: writer, bounds: capacity...capacity, onLog: { _ in }, onWait: { _ in })
+    let target = try PostgreSQLInstallation.find(version: version, in: options.places)
+    try MajorUpgrade(order: order, target: target, onProgress: onProgress).run(on: volume)
+  }
+}

@@ -1,0 +1,150 @@
+#if Router
+  import BorealisCluster
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisConnectionProxy
+  import BorealisCore
+  import BorealisEndpointResolver
+  import BorealisSystem
+
+  /// A pooler in front of one endpoint, and the private route through which it reaches the endpoint's instances.
+  ///
+  /// The route makes new server connections wait: while there is no instance, during a hold, and at the limit of
+  /// connections. The pooler is never paused, because one that abandons a login rejects clients until its next one.
+  final class PooledEndpoint: Sendable {
+    /// The server connections that no pool gets, so that logins and cancellations never wait.
+    private static let spareConnections = 3
+    /// What the pooler is told.
+    private struct Limits: Equatable {
+      let poolSize: Int
+      let isReusing: Bool
+    }
+    private struct State: Sendable {
+      /// The connections that one instance offers, and when it is asked again.
+      var offered: (connections: Int, until: Instant)
+      var connectionsMax = 1
+      var isHeld = false
+      var isRebalancing = false
+      var statistics = ProxyStatistics()
+      var respondedAt = SystemClock.now
+      var sent: Limits?
+
+      var limits: Limits {
+        Limits(
+          poolSize: max(1, (connectionsMax - PooledEndpoint.spareConnections) / max(1, statistics.activePools)),
+          isReusing: !isHeld && !isRebalancing)
+      }
+    }
+    let endpoint: ClusterEndpoint
+    let pool: any ConnectionPool
+    private let router: EndpointRouter
+    private let limitQuery: String
+    private let state: Guarded<State>
+
+    /// Starts the route and the pooler, which has one server connection until the first `review`.
+    init(_ endpoint: ClusterEndpoint, of cluster: Cluster, _ proxy: any ConnectionProxy, _ settings: ProxySettings)
+      async throws(ProxyError)
+    {
+      let name = "\(endpoint.endpoint)"
+      let offered = await cluster.status().instances.map(\.connectionsMax).min() ?? 10
+      let router: EndpointRouter
+      do throws(RouterError) {
+        router = try await .start(cluster, [Route(endpoint, waitMilliseconds: 120_000)], forwarding: .relay)
+      } catch { throw ProxyError(.failed, "\(error)") }
+      let (host, port) =
+        name == "reader" ? (settings.readerHost ?? settings.host, settings.readerPort) : (settings.host, settings.port)
+      let start = ProxyStart(
+        cluster: cluster.identifier, endpoint: name, settings: settings, host: host, port: port ?? 0,
+        server: router.routes[0].address)
+      do { pool = try await proxy.start(start) } catch {
+        await router.stop()
+        throw error
+      }
+      (self.endpoint, self.router, limitQuery) = (endpoint, router, proxy.connectionLimitQuery)
+      state = Guarded(State(offered: (offered, .zero)))
+    }
+    func stop() async {
+      await pool.stop()
+      await router.stop()
+    }
+
+    var isReader: Bool { endpoint.endpoint == .reader }
+    var serverConnections: Int { router.statistics.first?.open ?? 0 }
+    /// The time since the pooler last responded.
+    var silence: Duration { .nanoseconds(SystemClock.now.nanoseconds(since: state.withLock { $0.respondedAt })) }
+    func describe(in status: inout ClusterStatus.Proxy) {
+      let known = state.withLock { $0 }
+      status.pooler = pool.name
+      if isReader { status.readerAddress = "\(pool.address)" } else { status.address = "\(pool.address)" }
+      status.clients += known.statistics.clients
+      status.waitingClients += known.statistics.waitingClients
+      status.serverConnections += serverConnections
+      status.serverConnectionsMax += known.connectionsMax
+    }
+
+    /// Asks the pooler what it is doing, and divides `share` of the instances' connections among its pools.
+    func review(share: Double) async throws(ProxyError) {
+      let statistics = try await pool.statistics()
+      askForLimit()
+      let instances = Double(max(1, endpoint.targets.count))
+      let relay = router.statistics.first ?? RouteStatistics()
+      let isStarved = state.withLock { state in
+        (state.statistics, state.respondedAt, state.sent) = (statistics, SystemClock.now, nil)
+        state.connectionsMax = max(2, Int(Double(state.offered.connections) * instances * share))
+        // A busy pool never has an idle connection that it could give up for a pool that has become active.
+        state.isRebalancing = !state.isHeld && relay.waiting > 0 && relay.open >= state.connectionsMax
+        return state.isRebalancing
+      }
+      defer { state.withLock { $0.isRebalancing = false } }
+      try await sendLimits()
+      guard isStarved else { return }
+      try? await Task.sleep(for: .milliseconds(50))
+      state.withLock { $0.isRebalancing = false }
+      try await sendLimits()
+    }
+    /// Asks an instance for its limit, but only while the pool uses it, so that an idle cluster can pause.
+    private func askForLimit() {
+      let isDue = state.withLock { [isUsed = serverConnections > 0] state in
+        guard isUsed, !state.isHeld, SystemClock.now >= state.offered.until else { return false }
+        state.offered.until = SystemClock.now.advanced(byMilliseconds: 30_000)
+        return true
+      }
+      guard isDue else { return }
+      Task { [endpoint, limitQuery, state] in
+        guard let connection = try? await endpoint.connect() else { return }
+        defer { connection.close() }
+        let row = try? await connection.rows(limitQuery, parameters: [SQLValue]()).first
+        if let limit = try? row?.get(0, as: Int.self) { state.withLock { $0.offered.connections = limit } }
+      }
+    }
+
+    /// Begins or ends a hold, during which the pooler closes each server connection after its transaction.
+    ///
+    /// `isHeld` is called under the lock, so that an older answer never replaces a newer one.
+    func update(isHeld: () -> Bool) async {
+      let isChanged = state.withLock { state in
+        guard state.isHeld != isHeld() else { return false }
+        // The next instance may have another limit.
+        (state.isHeld, state.offered.until) = (!state.isHeld, .zero)
+        return true
+      }
+      guard isChanged else { return }
+      // After a failure, the next review sends the limits again.
+      _ = await withTimeLimit(milliseconds: 1000) { [self] in try? await sendLimits() }
+    }
+    /// Sends the current limits until they have not changed during a call, so that concurrent calls end with the last.
+    private func sendLimits() async throws(ProxyError) {
+      while true {
+        let limits = state.withLock { state -> Limits? in
+          router.limit(connections: state.isHeld ? 0 : state.connectionsMax)
+          guard state.sent != state.limits else { return nil }
+          state.sent = nil
+          return state.limits
+        }
+        guard let limits else { return }
+        try await pool.limit(serverConnections: limits.poolSize, reusing: limits.isReusing)
+        state.withLock { $0.sent = limits }
+      }
+    }
+  }
+#endif
