@@ -11,11 +11,14 @@
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
-#   aws       the AWS CLI and boto3       opentofu   OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
+#   aws       the AWS CLI, boto3, psycopg and asyncpg
+#   opentofu  OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   chromium  a headless browser          prometheus  Prometheus and promtool
 #   key-services  moto and Vault           pgaudit    the audit extension of the installed PostgreSQL
 #   mariadb-audit  the audit plugin of MariaDB, which is part of its full server package
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
+#   pgbouncer  PgBouncer 1.21 or later    pgjdbc     the JDBC driver of PostgreSQL
+#   postgresql17  two minor versions of PostgreSQL 17, for patches and upgrades
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
@@ -24,7 +27,9 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
 biome_version=2.4.10
-aws_clients=(awscli==1.45.11 boto3==1.43.11)
+aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0)
+pgbouncer_version=1.24.1
+pgbouncer_sha256=da72a3aba13072876d055a3e58dd4aba4a5de4ed6148e73033185245598fd3e0
 moto='moto[server]==5.2.7'
 opentofu=(opentofu=1.11.5 terraform-provider-aws=6.46.0)
 packages=()
@@ -99,6 +104,45 @@ install_mysql() { # install_mysql SERIES
     echo "MySQL $1 could not be installed from conda-forge. Put its 'mysqld' on the PATH." >&2
     exit 3
   fi
+}
+
+# Debian 12 has one version of PostgreSQL. These lie where Borealis does not look unless a test asks for them.
+install_postgresql() { # install_postgresql VERSION
+  local prefix=$root/.build-postgresql-$1 conda
+  if [ "$(id -u)" = 0 ]; then prefix=/opt/borealis-tests/postgresql-$1; fi
+  if [ -x "$prefix/bin/pg_upgrade" ]; then return; fi
+  rm -rf "$prefix"
+  if ! conda=$(command -v micromamba || command -v mamba || command -v conda) ||
+    ! (umask 022 && "$conda" create -q -y -p "$prefix" --override-channels -c conda-forge "postgresql=$1"); then
+    echo "PostgreSQL $1 could not be installed from conda-forge. Install micromamba, and then try again." >&2
+    exit 3
+  fi
+}
+
+# The PgBouncer of Debian 12 has no prepared statements, so it is built from the source in the archive of Debian 13.
+install_pgbouncer() {
+  local found work mirror archive=pgbouncer_$pgbouncer_version.orig.tar.gz
+  for found in "$(command -v pgbouncer)" /opt/pgbouncer/bin/pgbouncer; do
+    if [ -x "$found" ] && [[ $("$found" --version) =~ ^PgBouncer\ 1\.(2[1-9]|[3-9][0-9]) ]]; then return; fi
+  done
+  if [ "$(id -u)" != 0 ]; then
+    echo "PgBouncer 1.21 or later is missing. Install it, or run 'sudo $0 pgbouncer'." >&2
+    exit 3
+  fi
+  packages+=(libevent-dev libpam0g-dev libssl-dev pkg-config make)
+  install_packages
+  work=$(mktemp -d)
+  # shellcheck disable=SC2016 # apt replaces these fields.
+  mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages' | sed -n 1p)
+  if ! /usr/lib/apt/apt-helper download-file "${mirror}pool/main/p/pgbouncer/$archive" "$work/$archive" \
+    "SHA256:$pgbouncer_sha256"; then
+    echo "The source of PgBouncer could not be downloaded. Install PgBouncer 1.21 or later." >&2
+    exit 3
+  fi
+  tar -xf "$work/$archive" -C "$work" --strip-components=1
+  (cd "$work" && ./configure -q --without-cares --with-pam && make -s -j2 pgbouncer)
+  (umask 022 && install -D "$work/pgbouncer" /opt/pgbouncer/bin/pgbouncer)
+  rm -rf "$work"
 }
 
 install_ruff() {
@@ -208,6 +252,12 @@ for group in "$@"; do
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
+  postgresql17) install_postgresql 17.9; install_postgresql 17.10 ;;
+  pgbouncer) install_pgbouncer ;;
+  pgjdbc)
+    [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)
+    program javac default-jdk-headless
+    ;;
   linters) program python3 python3; program shellcheck shellcheck; install_packages; install_ruff; install_biome ;;
   chromium) program chromium chromium; [ -d /usr/share/fonts/truetype/dejavu ] || packages+=(fonts-dejavu-core) ;;
   prometheus) program prometheus prometheus ;;

@@ -5,41 +5,11 @@ import BorealisSystem
 
 /// The files that PgBouncer reads, which lie in its working directory; all calls block.
 struct PgBouncerFiles: Sendable {
-  /// The beginning of the warning with which the reset reports session state.
-  static let discardMark = "the proxy has discarded "
   /// Looks up a password; every name is qualified, because the owner of a database chooses its `search_path`.
   private static let authQuery = """
     SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END \
     FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin
     """
-  /// Discards what `DISCARD ALL` does except PgBouncer's own prepared statements, and reports it once per connection.
-  ///
-  /// PgBouncer ignores an error of this query and would reuse the connection, so an error ends the server process.
-  private static let resetQuery = """
-    SET exit_on_error = on; DO $$ DECLARE before pg_catalog.text := \(settingsExpression); kinds pg_catalog.text; \
-    one pg_catalog.text; seen pg_catalog.bool; prepared pg_catalog.text; BEGIN \
-    SET SESSION AUTHORIZATION DEFAULT; RESET ALL; SET exit_on_error = on; \
-    IF before OPERATOR(pg_catalog.<>) \(settingsExpression) THEN kinds := 'settings'; END IF; \
-    SET LOCAL search_path = pg_catalog, pg_temp; \
-    FOR one IN SELECT name FROM pg_prepared_statement() WHERE from_sql OR NOT starts_with(name, 'PGBOUNCER_') LOOP \
-    IF one = 'borealis_reported' THEN seen := true; \
-    ELSE EXECUTE format('DEALLOCATE %I', one); prepared := 'prepared statements'; END IF; END LOOP; \
-    IF seen IS NULL THEN \
-    IF pg_my_temp_schema() <> 0 THEN SELECT concat_ws(', ', kinds, (SELECT 'temporary tables' FROM pg_depend \
-    WHERE refclassid = 2615 AND refobjid = pg_my_temp_schema() LIMIT 1)) INTO kinds; END IF; \
-    SELECT concat_ws(', ', nullif(kinds, ''), prepared, (SELECT 'LISTEN' FROM pg_listening_channels() LIMIT 1), \
-    (SELECT 'advisory locks' FROM pg_lock_status() WHERE locktype = 'advisory' AND pid = pg_backend_pid() LIMIT 1)) \
-    INTO kinds; \
-    IF kinds <> '' THEN RAISE WARNING '\(discardMark)% of role %', kinds, session_user; \
-    EXECUTE 'PREPARE borealis_reported AS SELECT'; END IF; END IF; END $$; \
-    CLOSE ALL; UNLISTEN *; SELECT pg_catalog.pg_advisory_unlock_all(); DISCARD TEMP; DISCARD SEQUENCES; \
-    RESET exit_on_error
-    """
-  /// The settings whose loss is reported; comparing all of them would take longer than most transactions.
-  private static let settingsExpression =
-    "pg_catalog.concat(current_user"
-    + ["search_path", "statement_timeout", "lock_timeout", "default_transaction_isolation", "work_mem"]
-    .map { ", pg_catalog.current_setting('\($0)')" }.joined() + ")"
 
   let engine: PostgreSQLEngine
   let start: ProxyStart
@@ -106,7 +76,7 @@ struct PgBouncerFiles: Sendable {
   private func poolValues(_ settings: ProxySettings) -> [(String, String)] {
     var values = [
       ("pool_mode", settings.mode == .session ? "session" : "transaction"),
-      ("server_reset_query", settings.mode == .transaction ? Self.resetQuery : "DISCARD ALL"),
+      ("server_reset_query", settings.mode == .transaction ? SessionReset.query : "DISCARD ALL"),
       ("server_reset_query_always", settings.mode == .transaction ? "1" : "0"),
       ("max_client_conn", "\(max(100, OpenFileLimit.current - 500))"),
       ("client_idle_timeout", "\(settings.idleClientSeconds)"),

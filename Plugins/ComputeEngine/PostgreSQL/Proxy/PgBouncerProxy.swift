@@ -17,7 +17,7 @@ struct PgBouncerProxy: ConnectionProxy {
   }
   func discardedState(in line: String) -> (role: String, state: String)? {
     // A client can write such a line itself, but that only causes a warning.
-    let mark = "] client backend WARNING:  " + PgBouncerFiles.discardMark
+    let mark = "] client backend WARNING:  " + SessionReset.warning
     guard let rest = line.firstRange(of: mark).map({ line[$0.upperBound...] }),
       let middle = rest.firstRange(of: " of role ")
     else { return nil }

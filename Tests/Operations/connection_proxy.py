@@ -1,0 +1,279 @@
+#!/usr/bin/env python3
+"""The connection proxy, with real drivers. Usage: connection_proxy.py BINARY [SCENARIO...]"""
+
+import asyncio
+import os
+import re
+import resource
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import asyncpg
+import psycopg
+from workload import (
+    IS_FULL_SIZE,
+    PASSWORD,
+    SINGLE,
+    USER,
+    Fleet,
+    Load,
+    Place,
+    add_proxy,
+    connect,
+    create_ledger,
+    environment,
+    equal,
+    expect,
+    free_port,
+    proxy_address,
+    settle,
+    shop,
+    sites,
+    sql,
+    start,
+    value,
+)
+
+
+def poolers(place: Place) -> list[int]:
+    processes = [pid for process in place.running.values() for pid in sites.family(process.pid)]
+    return [pid for pid in processes if Path(f"/proc/{pid}/comm").exists() and read(pid, "comm") == "pgbouncer\n"]
+
+
+def read(pid: int, name: str) -> str:
+    try:
+        return Path(f"/proc/{pid}/{name}").read_text()
+    except OSError:
+        return ""
+
+
+async def open_clients(address: str, count: int) -> list[asyncpg.Connection]:
+    host, port = address.rsplit(":", 1)
+    limit = asyncio.Semaphore(200)
+
+    async def open_one() -> asyncpg.Connection:
+        async with limit:
+            return await asyncpg.connect(
+                host=host, port=port, user=USER, password=PASSWORD, database="postgres", ssl=False, timeout=300
+            )
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    return await asyncio.gather(*(open_one() for _ in range(count)))
+
+
+async def ask_all(clients: list[asyncpg.Connection]) -> None:
+    answers = await asyncio.gather(*(one.fetchval("SELECT $1::int", i) for i, one in enumerate(clients)))
+    equal(answers, list(range(len(clients))))
+
+
+def drivers(binary: str) -> None:
+    """psycopg, asyncpg and pgjdbc prepare statements on the server at their defaults."""
+    with Fleet(binary, "postgresql") as fleet:
+        address = add_proxy(shop(fleet, *SINGLE, "--readers", "0"))
+        with connect(address, autocommit=False) as first, connect(address, autocommit=False) as second:
+            for number in range(40):
+                connection = (first, second)[number % 2]
+                equal(connection.execute("SELECT %s + 1", [number]).fetchall(), [(number + 1,)])
+                if number % 3 == 0:
+                    connection.commit()
+                if number % 16 == 15:
+                    connection.rollback()
+            with first.cursor().copy("COPY ledger (n) FROM STDIN") as copy:
+                copy.write("-1\n-2\n")
+            first.commit()
+            equal(value(second, "SELECT count(*) FROM ledger"), 2)
+
+        async def use_asyncpg() -> None:
+            clients = await open_clients(address, 50)
+            for _ in range(3):
+                await ask_all(clients)
+            # The driver cancels the statement at its timeout.
+            await asyncio.gather(clients[0].execute("SELECT pg_sleep(600)", timeout=0.5), return_exceptions=True)
+            await ask_all(clients)
+
+        asyncio.run(use_asyncpg())
+        url = f"jdbc:postgresql://{address}/postgres?user={USER}&password={PASSWORD}"
+        command = ["java", "-cp", "/usr/share/java/postgresql.jar", str(Path(__file__).with_name("Drivers.java")), url]
+        equal(subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout, "820\n")
+
+
+def session_state(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--readers", "0")
+        sql(place, "CREATE ROLE other", f"GRANT other TO {USER}")
+        address = add_proxy(place)
+        leaks = {
+            "SET search_path = hidden": "SELECT current_setting('search_path') = 'hidden'",
+            "SET app.tenant = 'a'": "SELECT current_setting('app.tenant', true) IS NOT DISTINCT FROM 'a'",
+            "SET ROLE other": "SELECT current_user = 'other'",
+            "CREATE TEMP TABLE private (n int)": "SELECT to_regclass('private') IS NOT NULL",
+            "PREPARE mine AS SELECT 1": "SELECT EXISTS (SELECT FROM pg_prepared_statements WHERE name = 'mine')",
+            "LISTEN news": "SELECT EXISTS (SELECT FROM pg_listening_channels())",
+            "SELECT pg_advisory_lock(7)": "SELECT EXISTS (SELECT FROM pg_locks WHERE locktype = 'advisory')",
+            "DECLARE kept CURSOR WITH HOLD FOR SELECT 1": "SELECT EXISTS (SELECT FROM pg_cursors WHERE name = 'kept')",
+        }
+        with connect(address) as first, connect(address) as second:
+            for statement, is_left in leaks.items():
+
+                def shares_a_backend(statement: str = statement, is_left: str = is_left) -> bool:
+                    backend = first.execute(f"SELECT pg_backend_pid(); {statement}", prepare=False).fetchall()[0][0]
+                    time.sleep(0.05)
+                    found = second.execute(f"SELECT pg_backend_pid(), ({is_left})", prepare=False).fetchall()[0]
+                    expect(found[0] != backend or not found[1], f"another client has the state of `{statement}`")
+                    return found[0] == backend
+
+                fleet.until("both clients have used one backend", shares_a_backend)
+        fleet.until("the status names the role", lambda: f"--session-role {USER}" in place.ask("status"))
+        place.ask("proxy modify", "--session-role", USER)
+        expect("--session-role" not in place.ask("status"), "the status still warns")
+        for statement, is_left in leaks.items():
+            with connect(address) as first, connect(address) as second:
+                first.execute(statement)
+                expect(value(first, is_left), f"session pooling has lost the state of `{statement}`")
+                expect("advisory" in statement or not value(second, is_left), f"`{statement}` has leaked")
+        place.ask("proxy modify", "--remove-session-role", USER)
+        with connect(address) as first:
+            first.execute("SET search_path = hidden")
+            expect(value(first, "SHOW search_path") != "hidden", "the role has kept session pooling")
+
+
+def failovers(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet)
+        address = add_proxy(place)
+        rounds, clients = (20, 200) if IS_FULL_SIZE else (3, 40)
+        with Load(fleet, [address], clients) as load:
+            for _ in range(rounds):
+                place.ask("failover")
+                settle(place)
+                load.goes_on()
+        load.check(place, without_errors=True)
+        print(f"{rounds} failovers, {clients} clients, {sum(load.counts)} commits: {load.longest_pause:.2f} s at most")
+
+        # Only statements in flight fail when the writer is killed, and they are not repeated.
+        with connect(address) as idle, Load(fleet, [address], clients) as load:
+            place.ask("chaos", "kill-writer")
+            load.goes_on()
+            equal(value(idle, "SELECT pg_is_in_recovery()"), False)
+        load.check(place, without_errors=False)
+        settle(place)
+        with connect(address, autocommit=False) as unfinished:
+            unfinished.execute("INSERT INTO ledger VALUES (-1)")
+            place.ask("failover")
+            try:
+                unfinished.commit()
+                expect(False, "a transaction has been committed that the old writer had begun")
+            except psycopg.OperationalError:
+                equal(sql(place, "SELECT count(*) FROM ledger WHERE n = -1"), "0")
+
+
+def supervision(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--key", sites.new_key(fleet))
+        taken = sites.address(place).split(":")[1]
+        expect("cannot listen" in place.ask("proxy add", "--port", taken, fails=True), "a used port was taken")
+        address = add_proxy(place, "--reader-port", str(free_port()))
+        expect("already has" in place.ask("proxy add", fails=True), "a second proxy was added")
+        with connect(place.status()["proxy"]["readerAddress"]) as reader:
+            equal(value(reader, "SELECT pg_is_in_recovery()"), True)
+
+        def works(user: str = USER, password: str = PASSWORD) -> bool:
+            return sites.client("postgresql", address, user, password) is None
+
+        equal((works(), works(password="wrong"), works("unknown")), (True, False, False))
+        sql(place, f"ALTER USER {USER} PASSWORD 'second'")
+        equal((works(), works(password="second")), (False, True))
+        sql(place, f"ALTER USER {USER} PASSWORD '{PASSWORD}'")
+        for pid in poolers(place):
+            os.kill(pid, signal.SIGKILL)
+        fleet.until("the pooler has been restarted", works)
+        place.kill()
+        fleet.unmount(fleet.work)
+        start(place)
+        fleet.until("the proxy has its port after a restart", works)
+        place.ask("secrets rotate-password")
+        expect(works("postgres", place.ask("secrets password").strip()), "the new password does not work")
+        place.ask("proxy remove")
+        equal((works(), poolers(place)), (False, []))
+        place.stop()
+
+        old = Path(fleet.work, "pgbouncer")
+        old.write_text("#!/bin/sh\necho PgBouncer 1.18.0\n")
+        old.chmod(0o755)
+        with environment(BOREALIS_PGBOUNCER=str(old)):
+            expect("pgbouncer 1.21 or later" in place.ask("proxy add", fails=True), "the package is not named")
+            place.ask("proxy add", "--mode", "session")
+
+
+def tokens(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--iam-credentials", sites.credentials_file(fleet))
+        sql(place, "CREATE USER other IN ROLE rds_iam", "CREATE USER third IN ROLE rds_iam")
+        address = add_proxy(place, "--iam")
+        good = sites.token(address, "other")
+        with connect(address, "other", good) as connection:
+            equal(value(connection, "SELECT current_user"), "other")
+            for user, bad in [("third", good), ("other", good[:-1] + "x"), (USER, PASSWORD), ("other", "")]:
+                expect(sites.client("postgresql", address, user, bad), f"{user} has logged in with {bad[-9:]!r}")
+            expect(sites.client("postgresql", address, "other", good, tls=False), "a token was taken without TLS")
+            place.ask("failover")
+            equal(value(connection, "SELECT current_user"), "other")
+
+
+def pause(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--readers", "0", "--class", "serverless 0-2 pause 5s")
+        address = add_proxy(place)
+
+        async def idle_and_wake() -> None:
+            clients = await open_clients(address, 1000 if IS_FULL_SIZE else 100)
+            for _ in range(2):
+                await ask_all(clients)
+                fleet.until("the writer has paused", lambda: place.status()["instances"][0]["state"] == "paused")
+                equal(place.status()["proxy"]["clients"], len(clients))
+            begin = time.monotonic()
+            await ask_all(clients[:1])
+            print(f"{len(clients)} idle clients: the first answer after a pause took {time.monotonic() - begin:.2f} s")
+
+        asyncio.run(idle_and_wake())
+
+
+def many_clients(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, "--readers", "0", "--class", "local.small")
+        address = add_proxy(place)
+
+        async def use() -> None:
+            clients = await open_clients(address, 10_000 if IS_FULL_SIZE else 500)
+            for _ in range(3):
+                await ask_all(clients)
+            peak = int(re.findall(r"VmHWM:\s+(\d+)", read(poolers(place)[0], "status"))[0]) * 1024
+            print(f"{len(clients)} clients: the pooler has used {peak / 1e6:.0f} MB")
+            expect(peak < 200e6, "the pooler has used too much memory")
+
+        asyncio.run(use())
+
+
+def hosts(binary: str) -> None:
+    """Every host runs the proxy, and holds its clients when another host asks for a failover."""
+    with Fleet(binary, "postgresql", backup="backup") as fleet:
+        fleet.join()
+        for machine in fleet.machines:
+            machine.start()
+        create_ledger(fleet.whole())
+        add_proxy(fleet.machines[0])
+        addresses = [proxy_address(machine) for machine in fleet.machines]
+        with Load(fleet, addresses, 30) as load:
+            for machine in fleet.machines:
+                machine.ask("failover")
+                fleet.writer()
+                load.goes_on()
+            expect("was restarted" in fleet.machines[1].ask("patch", "--force"), "nothing was restarted")
+        load.check(fleet.machines[0], without_errors=True)
+        print(f"three failovers and a patch on three hosts: {load.longest_pause:.2f} s at most")
+
+
+if __name__ == "__main__":
+    sites.run_scenarios(drivers, session_state, failovers, supervision, tokens, pause, many_clients, hosts)
