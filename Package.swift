@@ -486,7 +486,11 @@ let package = Package(
       name: "PostgresFirstHour", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
       path: "Examples/PostgresFirstHour"),
     .executableTarget(name: "Quickstart", dependencies: ["Borealis"], path: "Examples/Quickstart"),
+    .executableTarget(name: "ReadHeavyWebApp", dependencies: ["Borealis"], path: "Examples/ReadHeavyWebApp"),
     .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
+    .executableTarget(
+      name: "ServerlessApp", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
+      path: "Examples/ServerlessApp"),
     .executableTarget(
       name: "StoragePlugin", dependencies: ["Borealis", "BorealisConformance"], path: "Examples/StoragePlugin"),
     .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),

@@ -89,7 +89,7 @@ def refused_patch(binary: str) -> None:
 def mysql_patch(binary: str) -> None:
     with Fleet(binary, "mariadb") as fleet:
         place = start(fleet.place("shop"), "--engine", "mariadb", *SINGLE)
-        expect("no proxy" in place.ask("proxy add", fails=True), "the refusal does not say that there is no proxy")
+        expect("no connection proxy" in place.ask("proxy add", fails=True), "the refusal does not say that there is no proxy")
         expect(None not in versions(place), "the status has no versions")
         place.ask("parameters", "set", "back_log=77")
         said = place.ask("patch")
@@ -133,24 +133,28 @@ def upgrade(binary: str) -> None:
 
 def killed_upgrade(binary: str) -> None:
     """kill -9 of all processes, after one step after the other."""
-    steps = ["creating the catalogs", "checking cluster versions", "creating dump of global", "restoring global"]
-    steps += ["adding \".old\" suffix", "setting next oid", "checking for extension", "collecting the statistics"]
     with fleet_with_package(binary) as fleet:
         place = shop(fleet, *SINGLE, "--readers", "0")
         fill(place, 20)
         old, before = majors(place), checksum(place)
         install(fleet, "17.10")
-        for number, step in enumerate(steps if IS_FULL_SIZE else steps[4:6]):
+        for number, step in enumerate(range(0, 26, 2) if IS_FULL_SIZE else (8, 18)):
             sql(place, f"INSERT INTO ledger VALUES ({number})")
             place.ask("snapshot", f"step-{number}")
             command = [binary, "upgrade", place.directory, "--engine-version", "17"]
-            with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as upgrading:
-                last = next((line for line in upgrading.stderr or [] if step in line and "rehearsal" not in line), None)
+            with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as upgrading:
+                seen: list[str] = []
+                while upgrading.poll() is None and len(seen) <= step:
+                    doing = re.sub(r" \(\d+ s\)", "", (place.status() or {}).get("underWay", [""])[-1])
+                    if any(word in doing for word in ("catalogs", "pg_upgrade", "statistics")) and doing not in seen:
+                        seen.append(doing)
+                    time.sleep(0.005)
                 place.kill()
+            expect(seen, "the status has shown no step of the upgrade")
             fleet.unmount(fleet.work)
             start(place)
             equal((checksum(place), sql(place, "SELECT count(*) FROM ledger")), (before, str(number + 1)))
-            print(f"killed after {(last or 'the end').strip()}: version {min(majors(place))}", flush=True)
+            print(f"killed after {seen[-1]!r}: version {min(majors(place))}", flush=True)
             if majors(place) != old:
                 place.ask("backtrack", "--to", f"snapshot:step-{number}", "--yes")
                 equal(majors(place), old)

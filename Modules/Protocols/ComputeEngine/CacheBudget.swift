@@ -14,7 +14,7 @@ package struct CacheBudget: Sendable {
   private var buffers: [ObjectIdentifier: UInt64] = [:]
   private var pages: [ObjectIdentifier: UInt64] = [:]
 
-  package init(memoryBytes: UInt64) { bytes = (memoryBytes - min(memoryBytes, 512 << 20)) / 4 * 3 }
+  package init(memoryBytes: UInt64) { bytes = (memoryBytes - min(memoryBytes, 768 << 20)) / 4 * 3 }
 
   /// Replaces the buffers of a server, and returns their size, which leaves at least as much for later servers.
   package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {

@@ -76,7 +76,8 @@ import Foundation
       hooks.onEndpoints = { try await follow($0) }
       hooks.operations[BlueGreen.Listeners.operationName] = { arguments, _ in
         guard let listeners = try BlueGreen.Listeners(arguments) else {
-          await proxy.suspend()
+          try await keeper.change { $0.ports = nil }
+          try await cluster.holdingClients { try await proxy.set(nil, isChecked: false) }
           try await move(to: nil)
           return [:]
         }

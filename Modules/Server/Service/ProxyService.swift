@@ -28,8 +28,7 @@ package enum ProxyOperation {
   final class ProxyService: Sendable {
     private struct State: Sendable {
       var applied: ProxySettings?
-      /// Whether a blue/green switch has closed the ports.
-      var isSuspended = false
+      var isStopped = false
       var task: Task<Void, Never>?
     }
     private let settings: DefinitionService
@@ -83,16 +82,13 @@ package enum ProxyOperation {
     func stop() async {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
-      await suspend()
-    }
-
-    /// Stops the proxy after the open transactions of its clients, until the next call of `set`.
-    func suspend() async {
       try? await settings.inTurn { [self] in
-        state.withLock { ($0.isSuspended, $0.applied) = (true, nil) }
+        state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
+        // The open transactions of the clients get a moment to finish.
         await settings.cluster.holdingClients { await supervisor?.stop() }
       }
     }
+
     /// Applies settings on this host, and makes them a revision of the definition.
     func set(_ new: ProxySettings?, isChecked: Bool) async throws {
       guard let supervisor else {
@@ -107,7 +103,7 @@ package enum ProxyOperation {
         do { try await supervisor.apply(new, isRequired: isChecked) } catch {
           throw ManagementError(.refused, "\(error). Nothing was changed")
         }
-        state.withLock { ($0.isSuspended, $0.applied) = (false, new) }
+        state.withLock { $0.applied = new }
         let change = [file.key(of: "proxy"): new.map { StoredJSON.encode($0) }]
         try await onThread(throwing: { [settings] in try settings.store.change(change, settings.keeper) })
         await settings.apply()
@@ -117,7 +113,7 @@ package enum ProxyOperation {
     private func follow() async {
       @Sendable func change() async -> ProxySettings?? {
         let wanted = await settings.snapshot().accepted.proxy
-        return state.withLock { $0.isSuspended || $0.applied == wanted } ? .none : .some(wanted)
+        return state.withLock { $0.isStopped || $0.applied == wanted } ? .none : .some(wanted)
       }
       guard await change() != nil else { return }
       try? await settings.inTurn { [self] in

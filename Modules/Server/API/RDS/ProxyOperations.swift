@@ -5,9 +5,10 @@
 
   extension APIContext {
     /// The members of a proxy that are stored and returned, but have no effect.
-    private static let storedMembers = [
-      "RoleArn", "VpcSubnetIds", "VpcSecurityGroupIds", "DebugLogging", "DefaultAuthScheme", "EndpointNetworkType",
-      "TargetConnectionNetworkType",
+    private static let storedMembers = ["RoleArn", "DebugLogging", "DefaultAuthScheme"]
+    /// The same for members that only `CreateDBProxy` has.
+    private static let networkMembers = [
+      "VpcSubnetIds", "VpcSecurityGroupIds", "EndpointNetworkType", "TargetConnectionNetworkType",
     ]
 
     /// The operations of RDS Proxy that concern a proxy and its endpoints.
@@ -16,7 +17,7 @@
       let (paging, endpoint) = (["Filters", "MaxRecords", "Marker"], "DBProxyEndpointName")
       let endpointSettings = ["TargetRole", "VpcSubnetIds", "VpcSecurityGroupIds", "EndpointNetworkType", "Tags"]
       return [
-        AWSOperation(.rds, "CreateDBProxy", members: settings + ["EngineFamily", "Tags"]) { request in
+        AWSOperation(.rds, "CreateDBProxy", members: settings + Self.networkMembers + ["EngineFamily", "Tags"]) { request in
           ["DBProxy": Self.describe(try await createProxy(request))]
         },
         AWSOperation(.rds, "ModifyDBProxy", members: settings + ["NewDBProxyName", "SecurityGroups"]) { request in
@@ -115,7 +116,7 @@
     private static func read(_ request: AWSRequest, into settings: inout ProxySettings, _ annotations: inout Annotations)
       throws
     {
-      for member in storedMembers + ["Auth"] where request[member] != .null {
+      for member in storedMembers + networkMembers + ["Auth"] where request[member] != .null {
         annotations[attribute: member] = request[member]
       }
       if request["SecurityGroups"] != .null { annotations[attribute: "VpcSecurityGroupIds"] = request["SecurityGroups"] }
@@ -133,7 +134,7 @@
       }
       let name = try Self.checkedName(request.requiredText("DBProxyEndpointName"))
       var annotations = Annotations(tags: try request.tags())
-      for member in Self.storedMembers where request[member] != .null { annotations[attribute: member] = request[member] }
+      for member in Self.networkMembers where request[member] != .null { annotations[attribute: member] = request[member] }
       return try await changeProxy(request) { [annotations] proxy, catalog in
         guard name != "default", !catalog.proxies.contains(where: { $0.region == request.region && $0.readerEndpoint?.name == name }) else {
           throw AWSError("DBProxyEndpointAlreadyExistsFault", "The endpoint \(name) already exists. Choose another name.")
@@ -152,7 +153,7 @@
         "RequireTLS": .bool(proxy.settings.requiresTLS), "IdleClientTimeout": AWSValue(proxy.settings.idleClientSeconds),
         "DebugLogging": false, "CreatedDate": AWSValue(nanoseconds: proxy.created), "Auth": proxy.annotations[attribute: "Auth"],
       ]
-      for member in storedMembers where proxy.annotations[attribute: member] != .null {
+      for member in storedMembers + networkMembers where proxy.annotations[attribute: member] != .null {
         value[member] = proxy.annotations[attribute: member]
       }
       return value

@@ -7,7 +7,7 @@ extension BlueGreen {
   /// The ports of a cluster's endpoints and its proxy, which belong to a role and move with it.
   struct Listeners: Codable, Equatable, Sendable {
     static let operationName = "set-listeners"
-    /// Closes all ports until the next operation or restart.
+    /// Closes and forgets all ports, so that the other cluster can take them even if this one restarts.
     static let closing = ManagementOperation(operationName)
 
     var ports: [String: UInt16]

@@ -132,6 +132,7 @@ package struct BlueGreen {
       // Slots that exist before the first write have all later changes, and none of those that were replicated.
       try production.server.unsubscribe()
       try production.server.createSlots()
+      try production.perform(Listeners.closing)
       try standby.perform(listeners.standby.opening)
       try production.server.setReadOnly(false)
       try production.perform(listeners.production.opening)

@@ -45,7 +45,7 @@ final class ServedDatabase: Sendable {
   init(_ order: ServerOrder, _ storage: EngineStorage) throws(EngineError) {
     order.prepareWriter(storage)
     let view: View
-    do throws(FileSystemError) { view = try View(storage) { order.engine.options.overlayLimit } } catch {
+    do throws(FileSystemError) { view = try View(storage, for: order) } catch {
       throw EngineError(error, starting: order.instance, on: storage)
     }
     let path = order.engine.directories.claim(order.cluster, order.instance, order.engine.mounter)
@@ -139,14 +139,18 @@ private struct View {
   let files: VolumeFileSystem
   var overlay: OverlaySpace?
 
-  init(_ storage: EngineStorage, limit: () -> ByteCount) throws(FileSystemError) {
+  init(_ storage: EngineStorage, for order: ServerOrder) throws(FileSystemError) {
     switch storage {
     case .writer(let volume):
       files =
         try VolumeFileSystem.exists(on: volume)
         ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
     case .reader(let reader, _):
-      let overlay = OverlaySpace(on: ReadPointSpace(reader), limit: limit())
+      let (limit, folder) = (order.engine.options.overlayLimit, order.engine.directories.secrets(of: order.cluster))
+      // With little memory, the pages go to a file, which the kernel caches only while it can.
+      let isSpilled = limit.value > SystemInfo.memoryBytes / 16
+      let spill = isSpilled ? try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize) : nil
+      let overlay = OverlaySpace(on: ReadPointSpace(reader), limit: limit, spill: spill)
       files = try VolumeFileSystem.mount(overlay)
       self.overlay = overlay
     }

@@ -1,0 +1,162 @@
+#!/usr/bin/env python3
+"""Container limits and instance sizes, in control groups made for the test. Usage: sizes.py BINARY [SCENARIO...]
+
+The scenario `benchmark` prints what the manual reports, and asserts no speed.
+"""
+
+import contextlib
+import os
+import re
+import statistics
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import psycopg
+from workload import PASSWORD, SINGLE, USER, Fleet, Place, checksum, connect, create_ledger, environment, equal, expect, fill, settle, sites, start
+
+SPIN = "SELECT count(*) FROM generate_series(1, 100) a, generate_series(1, 1000) b"
+
+
+def own_groups() -> dict[str, Path]:
+    """The directories of this process's groups for the controllers `cpu` and `memory`."""
+    lines = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+    found = {name: f"{names}{path}" for _, names, path in lines for name in names.split(",")}
+    return {name: Path("/sys/fs/cgroup/" + found.get(name, found.get("", ""))) for name in ("cpu", "memory")}
+
+
+class Container:
+    """New control groups below those of this process, and a command prefix that enters them."""
+
+    def __init__(self, fleet: Fleet, name: str) -> None:
+        self.groups = {key: path / f"borealis-test-{os.getpid()}-{name}" for key, path in own_groups().items()}
+        self.is_unified = self.groups["cpu"] == self.groups["memory"]
+        paths = sorted(set(self.groups.values()))
+        for path in paths:
+            path.mkdir()
+        fleet.endings.append(lambda: self.remove(fleet, paths))
+        expect(not self.is_unified or (paths[0] / "cpu.max").exists(), "the test's group may not distribute the CPU")
+        # A group that Borealis has taken over has its own processes in `main`.
+        joins = "".join(f"cd {path}; [ ! -d main ] || cd main; echo $$ >cgroup.procs; " for path in paths)
+        self.prefix = ["sh", "-ec", joins + 'cd /; exec "$@"', "sh"]
+
+    @staticmethod
+    def remove(fleet: Fleet, paths: list[Path]) -> None:
+        def is_removed(path: Path) -> bool:
+            with contextlib.suppress(OSError):
+                for folder, _, _ in os.walk(path, topdown=False):
+                    Path(folder).rmdir()
+            return not path.exists()
+
+        fleet.until("the groups are empty", lambda: all(is_removed(path) for path in paths))
+
+    def limit(self, processors: float, memory: int) -> None:
+        quota = str(int(processors * 100_000))
+        (self.groups["cpu"] / ("cpu.max" if self.is_unified else "cpu.cfs_quota_us")).write_text(quota)
+        (self.groups["memory"] / ("memory.max" if self.is_unified else "memory.limit_in_bytes")).write_text(str(memory))
+
+    def processors(self, instance: str = "shop-1") -> float | None:
+        path = self.groups["cpu"] / f"server-shop.{instance}" / ("cpu.max" if self.is_unified else "cpu.cfs_quota_us")
+        quota = path.read_text().split()[0]
+        return None if quota in ("max", "-1") else int(quota) / 100_000
+
+    def start(self, fleet: Fleet, name: str, size: str, *, is_delegated: bool, readers: int = 0) -> Place:
+        place = fleet.place(name, self.prefix)
+        with environment(BOREALIS_CGROUP="delegated" if is_delegated else "off"):
+            start(place, "--name", name, "--engine", "postgresql", *SINGLE, f"--readers={readers}", "--class", size)
+        place.prefix = []
+        create_ledger(place)
+        return place
+
+
+def pgbench(place: Place, clients: int, seconds: int) -> subprocess.Popen[str]:
+    script = Path(place.fleet.work, "spin.sql")
+    script.write_text(SPIN)
+    target = f"postgresql://{USER}:{PASSWORD}@{sites.address(place)}/postgres"
+    command = ["pgbench", "-n", "-f", str(script), "-c", str(clients), "-T", str(seconds), target]
+    return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+
+
+def rate(place: Place, clients: int, seconds: int = 5) -> float:
+    return float(re.findall(r"tps = ([\d.]+)", pgbench(place, clients, seconds).communicate()[0])[0])
+
+
+@contextlib.contextmanager
+def busy(place: Place, clients: int) -> Iterator[None]:
+    with pgbench(place, clients, 3600) as process:
+        try:
+            yield
+        finally:
+            process.kill()
+
+
+def container(binary: str) -> None:
+    """Two instances of 16 GiB scan more data than fits in a container of 1.5 GiB."""
+    with Fleet(binary, "postgresql") as fleet:
+        box = Container(fleet, "small")
+        box.limit(1.5, 3 << 29)
+        place = box.start(fleet, "shop", "db.r6g.large", is_delegated=False, readers=1)
+        resources = place.status()["resources"]
+        equal((resources["memoryBytes"], resources["processors"]), (3 << 29, min(1.5, os.cpu_count() or 1)))
+        expect("sizes are not enforced" in place.ask("status"), "the status does not say that sizes are not enforced")
+        fill(place, 1200)
+        before = checksum(place)
+        fleet.until("the reader has all rows", lambda: checksum(place, "reader") == before)
+        equal((checksum(place), settle(place)["failovers"]), (before, []))
+
+
+def enforced(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        box = Container(fleet, "sized")
+        place = box.start(fleet, "shop", "local.small", is_delegated=True, readers=1)
+        expect("not enforced" not in place.ask("status"), place.ask("status"))
+        with connect(sites.address(place)) as client:
+            backend = client.execute("SELECT pg_backend_pid()").fetchall()[0][0]
+            expect("server-shop.shop-1" in Path(f"/proc/{backend}/cgroup").read_text(), "the server has no group")
+            fleet.until("the CPU is limited", lambda: box.processors() == 1)
+            with contextlib.suppress(psycopg.OperationalError):
+                client.execute("SELECT cardinality(array_agg(repeat('x', 1000) || i)) FROM generate_series(1, 900000) i")
+                expect(False, "a query has used more memory than its instance has")
+        fleet.until("an event names the limit", lambda: "memory limit" in place.ask("events"))
+        fleet.until("the reader has taken over", lambda: place.status()["failovers"])
+        writer = next(one["identifier"] for one in settle(place)["instances"] if one["role"] == "writer")
+        place.ask("modify", writer, "--class", "serverless 0.5-4")
+        fleet.until("the idle instance is limited", lambda: (box.processors(writer) or 1) < 1)
+        with busy(place, 2):
+            fleet.until("the busy instance has grown", lambda: box.processors(writer) == 1)
+        equal(len(settle(place)["failovers"]), 1)
+
+
+def benchmark(binary: str) -> None:
+    for is_delegated in (False, True):
+        with Fleet(binary, "postgresql") as fleet:
+            # Both clusters are in one group, as those of `borealis serve` are.
+            box = Container(fleet, "shared")
+            noisy = box.start(fleet, "noisy", "4 GiB, 0.5 processors", is_delegated=is_delegated)
+            quiet = box.start(fleet, "quiet", "local.medium", is_delegated=is_delegated)
+            ratios = []
+            for _ in range(3):
+                alone = rate(quiet, 1)
+                with busy(noisy, 8):
+                    ratios.append(rate(quiet, 1) / alone)
+            kind = "enforced" if is_delegated else "not enforced"
+            print(f"sizes {kind}: beside a noisy cluster, another keeps {statistics.median(ratios):.2f} of its rate")
+    with Fleet(binary, "postgresql") as fleet:
+        box = Container(fleet, "growing")
+        place = box.start(fleet, "shop", "serverless 0.5-8", is_delegated=True)
+        fleet.until("the idle instance is limited", lambda: box.processors() == 0.125)
+        with busy(place, 2):
+            begin, steps = time.monotonic(), [0.125]
+            while steps[-1] < 2 and time.monotonic() < begin + 30:
+                if (now := box.processors() or 0) > steps[-1]:
+                    steps.append(now)
+                    print(f"after {time.monotonic() - begin:.2f} s, the serverless instance has {now} CPUs")
+                time.sleep(0.005)
+        for acu in (1, 2, 4, 8):
+            place.ask("modify", "shop-1", "--class", f"serverless {acu}-{acu}")
+            print(f"{acu} ACU: {statistics.median(rate(place, 2, 3) for _ in range(3)):.0f} queries/s")
+
+
+if __name__ == "__main__":
+    sites.run_scenarios(container, enforced, benchmark)
