@@ -2,6 +2,9 @@
 """The connection proxy, with real drivers. Usage: connection_proxy.py BINARY [SCENARIO...]"""
 
 import asyncio
+import base64
+import hashlib
+import hmac
 import os
 import re
 import resource
@@ -47,6 +50,15 @@ def read(pid: int, name: str) -> str:
         return Path(f"/proc/{pid}/{name}").read_text()
     except OSError:
         return ""
+
+
+def speed_up_logins(place: Place) -> None:
+    """Stores the password with one round of hashing, because asyncpg takes 50 ms for the usual 4,096 rounds."""
+    salt = os.urandom(16)
+    key = hashlib.pbkdf2_hmac("sha256", PASSWORD.encode(), salt, 1)
+    stored = hashlib.sha256(hmac.digest(key, b"Client Key", "sha256")).digest()
+    parts = [base64.b64encode(part).decode() for part in (salt, stored, hmac.digest(key, b"Server Key", "sha256"))]
+    sql(place, f"ALTER USER {USER} PASSWORD 'SCRAM-SHA-256$1:{parts[0]}${parts[1]}:{parts[2]}'")
 
 
 async def open_clients(address: str, count: int) -> list[asyncpg.Connection]:
@@ -225,6 +237,7 @@ def tokens(binary: str) -> None:
 def pause(binary: str) -> None:
     with Fleet(binary, "postgresql") as fleet:
         place = shop(fleet, *SINGLE, "--readers", "0", "--class", "serverless 0-2 pause 5s")
+        speed_up_logins(place)
         address = add_proxy(place)
 
         async def idle_and_wake() -> None:
@@ -243,6 +256,7 @@ def pause(binary: str) -> None:
 def many_clients(binary: str) -> None:
     with Fleet(binary, "postgresql") as fleet:
         place = shop(fleet, "--readers", "0", "--class", "local.small")
+        speed_up_logins(place)
         address = add_proxy(place)
 
         async def use() -> None:

@@ -64,6 +64,7 @@ CEPH_QUICK = r"^RADOSTests\.RADOS(Volume|MetadataStore)Tests"
 CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 
 AWS_MYSQL = ("aws", "mysql", "mariadb")
+WITH_PROXY = ("aws", "pgbouncer", "postgresql17")
 WITH_CEPH = "Tests/Ceph/cluster.sh run"
 BUILD_PACKAGE = (
     'rm -rf "$folder"; Modules/Server/Debian/link.sh "$BUILD" "$folder/borealis"; '
@@ -90,6 +91,11 @@ def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
 def security(**scenarios: str) -> str:
     """The command that runs scenarios of the scripts in Tests/Security."""
     return "; ".join(aws(f"{script}.py", names, "Security") for script, names in scenarios.items())
+
+
+def operations(**scenarios: str) -> str:
+    """The command that runs scenarios of the scripts in Tests/Operations."""
+    return "; ".join(aws(f"{script}.py", names, "Operations") for script, names in scenarios.items())
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -221,8 +227,9 @@ PARTS = [
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
-    Part("examples", QUICK, 80, 900,
-         'for one in $(dirname Examples/*/*.swift | uniq); do echo "== $one"; "$BUILD/$(basename "$one")"; done'),
+    Part("examples", QUICK, 110, 900,
+         'for one in $(dirname Examples/*/*.swift | uniq); do echo "== $one"; "$BUILD/$(basename "$one")"; done',
+         needs=("pgbouncer",)),
 
     # `borealis serve`, with the real AWS clients.
     Part("aws-smoke", QUICK, 35, 900, aws("lifecycle.py", "smoke authentication refusals listing manual"),
@@ -235,6 +242,23 @@ PARTS = [
     Part("aws-metrics", CI, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
+
+    # The proxy, patches, upgrades and instance sizes.
+    Part("proxy-smoke", QUICK, 15, 900, operations(connection_proxy="session_state"), needs=("aws", "pgbouncer")),
+    Part("proxy", CI, 90, 1500,
+         operations(connection_proxy="drivers failovers supervision tokens pause many_clients", api="proxies"),
+         needs=(*WITH_PROXY, "pgjdbc")),
+    Part("engine-versions", CI, 170, 1800,
+         operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="switches"),
+         needs=(*WITH_PROXY, "mariadb")),
+    Part("engine-versions-long", LONG, 280, 2400,
+         operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions", api="engine_versions",
+                    connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd"),
+         sources=("Modules/Server/Service/Engine/", "Modules/Server/Service/BlueGreen/", "Tests/Operations/",
+                  "Plugins/ComputeEngine/PostgreSQL/Upgrade/", "Plugins/Frontends/Router/Proxy/")),
+    Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True,
+         sources=("Modules/Base/System/ControlGroup.swift", "Modules/Base/System/ResourceGroup.swift",
+                  "Modules/Protocols/ComputeEngine/CacheBudget.swift", "Tests/Operations/sizes.py")),
 
     # Encryption, logins and the audit trail.
     Part("security-units", QUICK, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),
@@ -299,6 +323,10 @@ PARTS = [
          'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
          "--rounds 1; done", alone=True, needs=("mysql", "mariadb", "mysql-clients", "etcd")),
     Part("aws-targets", LONG, 900, 3600, aws("targets.py"), alone=True, needs=("aws",)),
+    Part("operations-targets", LONG, 900, 3600,
+         "export BOREALIS_FULL_SIZE=1; " + operations(
+             connection_proxy="failovers pause many_clients", engine_versions="patch upgrade", blue_green="switches",
+             sizes="benchmark"), alone=True, needs=WITH_PROXY, needs_root=True),
     Part("monitoring-targets", LONG, 400, 3600, aws("targets.py", "", "Monitoring"), alone=True,
          needs=("aws", "chromium")),
     Part("screenshot", LONG, 45, 900, aws("screenshot.py", '"$BUILD/console.png"', "Monitoring"),

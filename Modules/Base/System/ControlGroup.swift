@@ -84,6 +84,12 @@ package struct ControlGroup: Sendable {
     let reclaimable = group.counter(group.isUnified ? "inactive_file" : "total_inactive_file", in: "memory.stat") ?? 0
     return limit - min(limit, used - min(used, reclaimable))
   }
+  /// Returns the bytes that count against the limit and that the kernel cannot drop, or nil without a limit.
+  package func pinnedMemoryBytes() -> UInt64? {
+    guard let group = memoryBound?.group else { return nil }
+    return (group.isUnified ? ["anon", "shmem"] : ["total_rss", "total_shmem"])
+      .reduce(0) { $0 + (group.counter($1, in: "memory.stat") ?? 0) }
+  }
   /// Returns the CPU time that has counted against the limit, or nil if there is no limit or the time is not known.
   package func processorNanoseconds() -> UInt64? {
     guard let group = cpuBound?.group else { return nil }

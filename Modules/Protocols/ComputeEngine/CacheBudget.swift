@@ -14,7 +14,32 @@ package struct CacheBudget: Sendable {
   private var buffers: [ObjectIdentifier: UInt64] = [:]
   private var pages: [ObjectIdentifier: UInt64] = [:]
 
-  package init(memoryBytes: UInt64) { bytes = (memoryBytes - min(memoryBytes, 768 << 20)) / 4 * 3 }
+  /// What the page caches give up because everything else has turned out to need more than its part.
+  private var withheld: UInt64 = 0
+  private let memoryBytes: UInt64
+  private var nextReview = ContinuousClock.now
+
+  package init(memoryBytes: UInt64) {
+    (self.memoryBytes, bytes) = (memoryBytes, (memoryBytes - min(memoryBytes, 768 << 20)) / 4 * 3)
+  }
+
+  /// Compares the memory of the container with its limit, at most once a second; blocks.
+  static func review() {
+    let isDue = own.withLock { budget in
+      guard .now >= budget.nextReview else { return false }
+      budget.nextReview = .now + .seconds(1)
+      return true
+    }
+    guard isDue, let pinned = ControlGroup.own.pinnedMemoryBytes() else { return }
+    if own.withLock({ $0.observe(pinnedBytes: pinned) }) { _ = WorkerThread("heap trimmer") { HeapMemory.giveBack() } }
+  }
+  /// Shrinks the page caches above four fifths of the memory, lets them grow below 70 %, and returns whether it is short.
+  package mutating func observe(pinnedBytes pinned: UInt64) -> Bool {
+    let (low, high) = (memoryBytes / 10 * 7, memoryBytes / 5 * 4)
+    if pinned > high { withheld = min(bytes, withheld + pinned - high) }
+    if pinned < low { withheld -= min(withheld, (low - pinned) / 8) }
+    return pinned > high
+  }
 
   /// Replaces the buffers of a server, and returns their size, which leaves at least as much for later servers.
   package mutating func reserveBuffers(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
@@ -27,7 +52,7 @@ package struct CacheBudget: Sendable {
   /// Returns the current share of a page cache, which changes when others come, go or are resized.
   package mutating func sharePages(_ wanted: UInt64, for owner: ObjectIdentifier) -> UInt64 {
     pages[owner] = wanted
-    let (free, total) = (bytes - min(bytes, buffers.values.reduce(0, +)), pages.values.reduce(0, +))
+    let (free, total) = (bytes - min(bytes, buffers.values.reduce(withheld, +)), pages.values.reduce(0, +))
     return max(Self.pagesMin, total <= free ? wanted : UInt64(Double(wanted) * Double(free) / Double(total)))
   }
   package mutating func release(_ owner: ObjectIdentifier) { (buffers[owner], pages[owner]) = (nil, nil) }

@@ -40,7 +40,8 @@ package final class InstanceResources: Sendable {
   }
   /// Returns the size that the instance's page cache should have, or nil if that is unchanged since the last call.
   package func takeCacheChange() -> ByteCount? {
-    state.withLock { state in
+    CacheBudget.review()
+    return state.withLock { state in
       let wanted = Self.cacheBytes(of: state.capacity).value
       let share = CacheBudget.own.withLock { $0.sharePages(wanted, for: ObjectIdentifier(self)) }
       return exchange(&state.cacheBytes, with: share) == share ? nil : ByteCount(share)

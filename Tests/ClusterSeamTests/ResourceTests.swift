@@ -1,0 +1,48 @@
+import BorealisComputeEngine
+import BorealisSystem
+import Foundation
+import Testing
+
+@Suite struct ResourceTests {
+  private final class Owner {}
+
+  /// Reads the limits of a process in the group `/outer/inner` of a hierarchy that consists of `files`.
+  private func group(_ files: [String: String], controllers: String = "") throws -> (Double?, UInt64?, UInt64?) {
+    let root = FileManager.default.temporaryDirectory.appending(path: UUID().uuidString).path
+    try FileManager.default.createDirectory(atPath: root + "/outer/inner", withIntermediateDirectories: true)
+    defer { try? FileManager.default.removeItem(atPath: root) }
+    for (name, text) in files { try (text + "\n").write(toFile: "\(root)/\(name)", atomically: true, encoding: .utf8) }
+    let kind = controllers.isEmpty ? "cgroup2 cgroup2 rw" : "cgroup cgroup rw,\(controllers)"
+    let group = ControlGroup(membership: "0:\(controllers):/outer/inner\n", mounts: "1 2 0:3 / \(root) rw - \(kind)\n")
+    return (group.processorLimit, group.memoryLimit, group.pinnedMemoryBytes())
+  }
+
+  @Test func theLowestLimitOfTheEnclosingGroupsCounts() throws {
+    let unified = try group([
+      "outer/cpu.max": "150000 100000", "outer/inner/cpu.max": "max 100000", "outer/memory.max": "4000",
+      "outer/inner/memory.max": "max", "outer/inner/memory.high": "3000",
+      "outer/inner/memory.stat": "anon 100\nfile 900\nshmem 20",
+    ])
+    #expect(unified == (1.5, 3000, 120))
+    let separate = try group(
+      [
+        "outer/inner/cpu.cfs_quota_us": "-1", "outer/inner/cpu.cfs_period_us": "100000",
+        "outer/inner/memory.limit_in_bytes": "9223372036854771712",
+      ], controllers: "cpu,memory")
+    #expect(separate == (nil, nil, nil))
+  }
+
+  @Test(arguments: [2, 8, 64] as [UInt64]) func allCachesFitInTheBudget(gibibytes: UInt64) {
+    var budget = CacheBudget(memoryBytes: gibibytes << 30)
+    let owners = (0..<4).map { _ in Owner() }
+    let buffers = owners.map { budget.reserveBuffers(32 << 30, for: ObjectIdentifier($0)) }.reduce(0, +)
+    func pages() -> UInt64 { owners.map { budget.sharePages(96 << 30, for: ObjectIdentifier($0)) }.reduce(0, +) }
+    _ = pages()
+    let usual = pages()
+    #expect(buffers + usual <= budget.bytes && buffers + usual > budget.bytes / 10 * 9)
+    let isShort = budget.observe(pinnedBytes: gibibytes << 30)
+    #expect(isShort && pages() < usual)
+    for _ in 0..<100 { _ = budget.observe(pinnedBytes: 0) }
+    #expect(pages() == usual)
+  }
+}
