@@ -36,6 +36,7 @@ let package = Package(
     .library(name: "BorealisKeyServices", targets: ["BorealisKeyServices"]),
     .library(name: "BorealisLifecycle", targets: ["BorealisLifecycle"]),
     .library(name: "BorealisMachines", targets: ["BorealisMachines"]),
+    .library(name: "BorealisModelServices", targets: ["BorealisModelServices"]),
     .library(name: "BorealisMount", targets: ["BorealisMount"] + formerModules),
     .library(name: "BorealisMySQL", targets: ["BorealisMySQL"]),
     .library(name: "BorealisObservability", targets: ["BorealisObservability"] + formerModules),
@@ -63,6 +64,9 @@ let package = Package(
     .trait(name: "GRDB", description: "BorealisGRDB: GRDB applications on a cluster", enabledTraits: ["CommandLine"]),
     .trait(
       name: "KeyServices", description: "BorealisKeyServices: keys in AWS KMS and Vault (the system's libcurl)",
+      enabledTraits: ["CommandLine", "S3"]),
+    .trait(
+      name: "ModelServices", description: "BorealisModelServices: models behind HTTP APIs (the system's libcurl)",
       enabledTraits: ["CommandLine", "S3"]),
     .trait(
       name: "MySQL", description: "BorealisMySQL: MySQL and MariaDB servers on a cluster (the system's libmariadb)",
@@ -122,6 +126,7 @@ let package = Package(
     .target(
       name: "BorealisKeyProvider", dependencies: ["BorealisBackupSink", "BorealisStorageBackend", "BorealisSystem"],
       path: "Modules/Protocols/KeyProvider"),
+    .target(name: "BorealisModelEndpoint", dependencies: ["BorealisSystem"], path: "Modules/Protocols/ModelEndpoint"),
     .target(name: "BorealisClusterModel", dependencies: ["BorealisCore"], path: "Modules/Base/ClusterModel"),
     .target(
       name: "BorealisEndpointResolver", dependencies: ["BorealisClusterModel", "BorealisCore"],
@@ -184,7 +189,7 @@ let package = Package(
 
     .target(
       name: "BorealisComputeEngine",
-      dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisSystem", "BorealisVolumeHost"],
+      dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolumeHost"],
       path: "Modules/Protocols/ComputeEngine"),
     .target(
       name: "BorealisConnectionProxy", dependencies: ["BorealisComputeEngine"],
@@ -206,8 +211,8 @@ let package = Package(
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
         "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider",
-        "BorealisMetadataStore", "BorealisReplicationPolicy", "BorealisStorageBackend", "BorealisStorageFleet",
-        "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisMetadataStore", "BorealisModelEndpoint", "BorealisReplicationPolicy", "BorealisStorageBackend",
+        "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
         "BorealisWire", "CBorealisRelease",
       ], path: "Modules/ControlPlane/Cluster"),
     .target(
@@ -233,7 +238,7 @@ let package = Package(
       name: "BorealisConformance",
       dependencies: [
         "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisReplicationPolicy",
+        "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisModelEndpoint", "BorealisReplicationPolicy",
         "BorealisStorageBackend", "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
@@ -284,6 +289,9 @@ let package = Package(
       name: "BorealisKeyServices",
       dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
       path: "Plugins/KeyProvider/Services"),
+    .target(
+      name: "BorealisModelServices", dependencies: ["BorealisBackupSink", "BorealisModelEndpoint", "BorealisS3"],
+      path: "Plugins/ModelEndpoint/Services"),
     .systemLibrary(
       name: "CBorealisTCP", path: "Plugins/Transport/TCP/C", pkgConfig: crypto,
       providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
@@ -299,8 +307,8 @@ let package = Package(
     .target(
       name: "BorealisSQLite",
       dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
-        "BorealisVolume", "BorealisVolumeHost", "CBorealisSQLite",
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisModelEndpoint",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "BorealisWire", "CBorealisSQLite",
       ], path: "Plugins/ComputeEngine/SQLite", exclude: ["C"]),
     .systemLibrary(
       name: "CBorealisPQ", path: "Plugins/ComputeEngine/PostgreSQL/C", pkgConfig: pq,
@@ -309,9 +317,10 @@ let package = Package(
       name: "BorealisPostgreSQL",
       dependencies: [
         "BorealisClusterModel", "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCore",
-        "BorealisDatabaseServer", "BorealisFileSystem", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost",
-        "CBorealisPQ", "CBorealisSystem",
-      ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"]),
+        "BorealisDatabaseServer", "BorealisFileSystem", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolume",
+        "BorealisVolumeHost", "CBorealisPQ", "CBorealisSystem",
+      ], path: "Plugins/ComputeEngine/PostgreSQL", exclude: ["C"],
+      resources: [.embedInCode("Models/aws_ml.control"), .embedInCode("Models/aws_ml--1.0.sql")]),
     .systemLibrary(
       name: "CBorealisMariaDB", path: "Plugins/ComputeEngine/MySQL/C",
       providers: [.apt(["libmariadb-dev"]), .brew(["mariadb-connector-c"])]),
@@ -384,8 +393,8 @@ let package = Package(
         "BorealisComputeEngine", "BorealisConnectionProxy", "BorealisCoordinator", "BorealisCore", "BorealisCost",
         "BorealisDirectoryBackupSink",
         "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
-        "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisReplicationPolicy",
-        "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
+        "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisModelEndpoint",
+        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
         "BorealisWire",
       ], path: "Modules/Library/Borealis"),
@@ -409,8 +418,8 @@ let package = Package(
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisParsing",
-        "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
+        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisModelServices",
+        "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
       ],
       path: "Modules/Server/ClusterDirectory"),
     .target(

@@ -31,6 +31,7 @@ import Testing
       let header = MessageHeader(volume: VolumeID(1), sender: .instance(1), volumeEpoch: .zero)
       var bytes = Message.begin(kind: kind, header, capacity: 0)
       Message.seal(&bytes)
+      if FilteredRead.isOne(bytes) { return true }
       do { _ = try Message.decodeWithList(bytes) } catch { return "\(error.structure)" != "message.kind" }
       return true
     case .journalEntry:

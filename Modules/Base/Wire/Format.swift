@@ -20,7 +20,7 @@ package enum Format: CaseIterable, Sendable {
     case (.frameKind, 1...6): 1
     case (.frameKind, 7): 2
     case (.messageKind, 1...34): 1
-    case (.messageKind, 35...36): 2
+    case (.messageKind, 35...37): 2
     case (.recordKind, 1...3): 1
     case (.rpcKind, 1...8): 1
     case (.rpcTopic, 1...10): 1

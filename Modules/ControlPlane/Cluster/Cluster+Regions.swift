@@ -85,8 +85,10 @@ extension Cluster {
 package struct FloatingEndpoint: Sendable {
   package let endpoint: ClusterEndpoint
 
-  package init(_ identifier: String) {
-    endpoint = ClusterEndpoint(.cluster, EndpointDirectory(ClusterConfiguration(identifier)))
+  package init(for described: ClusterConfiguration) {
+    var configuration = ClusterConfiguration(described.identifier)
+    configuration.multipleWriters = described.multipleWriters
+    endpoint = ClusterEndpoint(.cluster, EndpointDirectory(configuration))
   }
   package func lead(to instances: [OfferedInstance]) {
     _ = endpoint.directory.setElsewhere(instances.map(EndpointDirectory.Entry.init))

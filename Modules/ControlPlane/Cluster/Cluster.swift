@@ -100,7 +100,7 @@ public actor Cluster {
     archiving = configuration.archiving(engine: engine.name)
     host = LocalInstanceHost(
       cluster: configuration.identifier, engine: engine, access: fleet.access, options: options, archiving: archiving,
-      onNotice: Cluster.listener(beginning, servers, activities))
+      features: configuration.features, onNotice: Cluster.listener(beginning, servers, activities))
     directory = EndpointDirectory(configuration)
     writer = ClusterEndpoint(.cluster, directory)
     reader = ClusterEndpoint(.reader, directory)

@@ -1,6 +1,7 @@
 import BorealisStorageNode
 import BorealisCapacityScaler
 import BorealisClusterModel
+import BorealisComputeEngine
 import BorealisCore
 import BorealisEndpointResolver
 import BorealisReplicationPolicy
@@ -45,6 +46,7 @@ extension ClusterConfiguration {
     checkInstances(note)
     checkReaderScaling(note)
     checkEndpoints(note)
+    checkFeatures(of: engine?.name ?? "sqlite", note)
     if !Backup.windows.contains(backup.window) {
       note("backup.window", "is \(backup.window / .days(1)) days", "specify 1 to 35 days")
     }

@@ -70,6 +70,10 @@ public struct ClusterConfiguration: Sendable {
   package var allowsEmptyEndpoints = false
   /// The connection proxy, which `Proxy` from `BorealisRouter` sets.
   package var proxy: ProxyStarter?
+  /// What `ParallelQuery` and `InferenceModel` ask of the engine.
+  package var features = EngineFeatures()
+  /// Whether transactions run on the nearest instance, which `MultipleWriters` sets.
+  package var multipleWriters: MultipleWriters?
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 

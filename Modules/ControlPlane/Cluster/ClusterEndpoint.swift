@@ -46,17 +46,27 @@ public final class ClusterEndpoint: Sendable {
   private let latest: ClusterEndpoint?
   private let statementTimeout: Duration?
   /// A connection, and the engine that it is to: an instance that was started again has another one under its name.
-  private struct Lent {
+  struct Lent {
     let connection: any SQLConnection
     let engine: any EngineInstance
     let kept: KeptConnections
   }
   private let idle = Mutex<[Lent]>([])
+  /// Runs the write transactions if the cluster has `MultipleWriters`.
+  private let optimistic: OptimisticWriter?
 
   init(
     _ endpoint: Endpoint, _ directory: EndpointDirectory, from zone: ZoneID? = nil, timeout: UInt64 = 10_000,
-    _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil
+    _ consistency: Consistency = .session, latest: ClusterEndpoint? = nil, statementTimeout: Duration? = nil,
+    isPlain: Bool = false
   ) {
+    func plain(_ endpoint: Endpoint) -> ClusterEndpoint {
+      ClusterEndpoint(endpoint, directory, from: zone, timeout: timeout, isPlain: true)
+    }
+    let takesWrites = if case .instance = endpoint { true } else { endpoint == .cluster }
+    optimistic = (isPlain || !takesWrites ? nil : directory.multipleWriters).map {
+      OptimisticWriter(writer: plain(.cluster), local: plain(endpoint), $0)
+    }
     self.latest = latest
     self.statementTimeout = statementTimeout
     self.endpoint = endpoint
@@ -116,7 +126,9 @@ public final class ClusterEndpoint: Sendable {
   /// - Throws: `.unavailable` if no instance accepted a connection within the connect timeout, and
   ///   `.tooManyConnections` if the instance has reached its limit.
   public func connect() async throws(SQLError) -> any SQLConnection {
-    try await acquire(reuse: false).connection
+    let connection = try await acquire(reuse: false).connection
+    guard let optimistic, endpoint == .cluster, directory.tentativeReader(for: endpoint) != nil else { return connection }
+    return OptimisticConnection(connection, optimistic)
   }
 
   /// Runs one or more statements and discards their rows; the parameters are `$1`, `$2`, … of the first statement.
@@ -128,6 +140,7 @@ public final class ClusterEndpoint: Sendable {
     try await execute(sql, values: parameters.map(\.sqlValue))
   }
   func execute(_ sql: String, values: [SQLValue]) async throws(SQLError) -> Int {
+    if let changed = try await exactlyOnce(sql, { try $0.execute(sql, parameters: values) }) { return changed }
     let lent = try await acquire(reuse: true)
     defer { release(lent) }
     let changed = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
@@ -141,6 +154,13 @@ public final class ClusterEndpoint: Sendable {
     try await rows(sql, values: parameters.map(\.sqlValue))
   }
   func rows(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    if let rows = try await exactlyOnce(sql, { try $0.query(sql, parameters: values) }) { return rows }
+    guard optimistic != nil, StatementKind.firstWord(of: sql) == "select", StatementKind(sql).isWhole else {
+      return try await rowsOnce(sql, values: values)
+    }
+    return try await OptimisticWriter.repeating { () async throws(SQLError) in try await rowsOnce(sql, values: values) }
+  }
+  private func rowsOnce(_ sql: String, values: [SQLValue]) async throws(SQLError) -> [SQLRow] {
     let lent = try await acquire(reuse: true)
     defer { release(lent) }
     let rows = try await withStatementTimeout(statementTimeout) { () async throws(SQLError) in
@@ -170,12 +190,29 @@ public final class ClusterEndpoint: Sendable {
   }
   /// Runs `body` as one transaction, and returns its result once the commit is durable.
   ///
-  /// `body` runs at most once, on the connection's thread, where it may block.
+  /// `body` runs on the connection's thread, where it may block. It runs at most once, unless the cluster has
+  /// `MultipleWriters`.
   ///
   /// - Throws: The error of `body`, after a rollback, or `SQLError`. If `isOutcomeUnknown` is true, the transaction may
   ///   have been committed as a whole.
   public func transaction<T: Sendable>(
     _ kind: TransactionKind = .write, _ body: @escaping @Sendable (any SQLSession) throws -> T
+  ) async throws -> T {
+    guard let optimistic else { return try await transactionOnce(kind, body) }
+    guard kind == .write else { return try await OptimisticWriter.repeating { try await transactionOnce(kind, body) } }
+    return try await limited { try await optimistic.transaction(body) }
+  }
+  /// Runs a statement that changes rows as an optimistic transaction, or returns nil if it has to run as usual.
+  private func exactlyOnce<T: Sendable>(_ sql: String, _ body: @escaping @Sendable (any SQLSession) throws -> T)
+    async throws(SQLError) -> T?
+  {
+    guard optimistic != nil, OptimisticWriter.changesRows(sql) else { return nil }
+    do { return try await transaction(.write, body) } catch {
+      throw error as? SQLError ?? SQLError(.engine, "\(error)", sql: sql)
+    }
+  }
+  private func transactionOnce<T: Sendable>(
+    _ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T
   ) async throws -> T {
     let lent = try await acquire(reuse: true)
     defer { release(lent) }
@@ -243,6 +280,14 @@ public final class ClusterEndpoint: Sendable {
       }
     }
   }
+  /// Returns a tentative connection to a reader of this process, or nil if there is none.
+  func lendTentative() async -> Lent? {
+    guard let entry = directory.tentativeReader(for: endpoint), let engine = entry.engine as? any TentativeEngineInstance,
+      await isFresh(entry, true)
+    else { return nil }
+    if let lent = takeIdle(to: engine) { return lent }
+    return (try? await engine.connectTentatively()).map { Lent(connection: $0, engine: engine, kept: entry.kept) }
+  }
   /// Whether an instance shows what it must; waits for a reader that is a little behind.
   private func isFresh(_ entry: EndpointDirectory.Entry, _ reuse: Bool) async -> Bool {
     guard reuse, consistency == .session, entry.role == .reader else { return true }
@@ -269,7 +314,7 @@ public final class ClusterEndpoint: Sendable {
     }
     return found
   }
-  private func release(_ lent: Lent) {
+  func release(_ lent: Lent) {
     guard lent.connection.isUsable, !lent.connection.isInTransaction else { return lent.connection.close() }
     let isKept = idle.withLock { idle in
       guard idle.count(where: { $0.engine === lent.engine }) < ClusterEndpoint.idleMax else { return false }

@@ -64,11 +64,14 @@ final class EndpointDirectory: Sendable {
   /// The monotonic time until which this host's writer may start statements; the maximum if there are no other hosts.
   let servesUntil = Atomic(UInt64.max)
   let isCutOff = Atomic(false)
+  let multipleWriters: MultipleWriters?
+  /// The tickets that no transaction is using.
+  let tickets = Guarded<[CommitTicket]>([])
   private let state: Mutex<State>
   private let balancing: any EndpointResolver
 
   init(_ configuration: ClusterConfiguration) {
-    balancing = configuration.balancing
+    (balancing, multipleWriters) = (configuration.balancing, configuration.multipleWriters)
     state = Mutex(State(customEndpoints: configuration.customEndpoints))
   }
 
@@ -204,6 +207,13 @@ final class EndpointDirectory: Sendable {
     let entries = state.withLock { $0.entries(for: endpoint, at: now) }
     let names = endpoint.eligible(entries.map(\.member)).map(\.instance)
     return entries.filter { names.contains($0.instance) }
+  }
+  /// Returns the reader of this process that runs an endpoint's optimistic transactions, or nil if the writer does.
+  func tentativeReader(for endpoint: Endpoint) -> Entry? {
+    let available = entries.filter(\.isAvailable)
+    let readers = available.filter { $0.role == .reader && $0.engine is any TentativeEngineInstance }
+    guard endpoint == .cluster else { return readers.first { endpoint == .instance($0.instance) } }
+    return available.contains { $0.role == .writer } ? nil : readers.randomElement()
   }
   /// The instance for a new connection; nil where there is none now.
   func choose(_ endpoint: Endpoint, from zone: ZoneID?) -> Entry? {

@@ -39,6 +39,7 @@ package final class LocalInstanceHost: InstanceHost {
   }
   private let cluster: String
   private let engine: any ComputeEngine
+  private let features: EngineFeatures
   private let storage: InstanceStorage
   private let archiving: ArchiverSettings
   private let tell: @Sendable (InstanceNotice) -> Void
@@ -51,12 +52,12 @@ package final class LocalInstanceHost: InstanceHost {
   ///   - onNotice: called on any thread; it must not block.
   package init(
     cluster: String, engine: any ComputeEngine, access: VolumeAccess, options: VolumeOptions,
-    archiving: ArchiverSettings,
+    archiving: ArchiverSettings, features: EngineFeatures = EngineFeatures(),
     onNotice: @escaping @Sendable (InstanceNotice) -> Void
   ) {
     self.cluster = cluster
     self.engine = engine
-    self.archiving = archiving
+    (self.archiving, self.features) = (archiving, features)
     var access = access
     access.findOrigins(in: archiving.places, own: archiving.place)
     storage = InstanceStorage(access: access, options: options)
@@ -140,7 +141,7 @@ package final class LocalInstanceHost: InstanceHost {
       var start = InstanceStart(
         cluster: cluster, instance: name, zone: order.zone, capacity: order.capacity, storage: storage,
         onLog: { tell(.log(name, $0, $1)) }, onWait: { tell(.waits(name, $0)) })
-      (start.bounds, start.resources) = (order.bounds, resources(of: name))
+      (start.bounds, start.resources, start.features) = (order.bounds, resources(of: name), features)
       start.onEvent = { tell(.event(name, $0, $1, $2)) }
       let started = try await engine.start(start)
       state.withLock { state in

@@ -8,6 +8,7 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
   case commitThroughput, commitLatency, readIOPS, writeIOPS, writeThroughput, writeLatency
   case volumeBytes, volumeReads, volumeWrites, backupBytes, globalLag
   case load, loadCPU, loadNonCPU
+  case pagesPruned, bytesSaved
 
   /// The units, whose raw values are those of CloudWatch.
   package enum Unit: String, Sendable {
@@ -67,6 +68,8 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .load: ("borealis_active_sessions", .gauge)
     case .loadCPU: ("borealis_active_sessions_on_cpu", .gauge)
     case .loadNonCPU: ("borealis_active_sessions_waiting", .gauge)
+    case .pagesPruned: ("borealis_parallel_query_pruned_pages_total", .counter)
+    case .bytesSaved: ("borealis_parallel_query_saved_bytes_total", .counter)
     }
   }
 
@@ -103,6 +106,10 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .load: ("DBLoad", .none, .instance, "The number of active sessions.")
     case .loadCPU: ("DBLoadCPU", .none, .instance, "The number of active sessions that are not waiting.")
     case .loadNonCPU: ("DBLoadNonCPU", .none, .instance, "The number of active sessions that are waiting.")
+    case .pagesPruned:
+      ("ParallelQueryPagesPruned", .countPerSecond, .instance, "The pages that the storage nodes have filtered.")
+    case .bytesSaved:
+      ("ParallelQueryBytesSaved", .bytesPerSecond, .instance, "The bytes of filtered pages that were not transferred.")
     }
   }
 }

@@ -12,6 +12,7 @@
 @_exported public import BorealisKeyProvider
 @_exported public import BorealisManagement
 @_exported public import BorealisMetadataStore
+@_exported public import BorealisModelEndpoint
 @_exported public import BorealisStorageFleet
 @_exported public import BorealisStorageNodeHost
 @_exported public import BorealisVolumeHost

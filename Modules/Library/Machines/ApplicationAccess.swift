@@ -14,6 +14,13 @@ struct ApplicationAccess: Sendable {
   var listeners: [RPCMessage.Topic: RPCEndpoint.Listener] = [:]
   var servers: [RPCMessage.Topic: RPCEndpoint.Server] = [:]
 
+  /// Decodes a volume message unless it is too large; a filtered read counts as the read that it contains.
+  static func volumeMessage(_ bytes: [UInt8]) -> (header: MessageHeader, message: Message)? {
+    guard FilteredRead.isOne(bytes) else { return bytes.count <= volumeMessageBytesMax ? try? Message.decode(bytes) : nil }
+    guard bytes.count <= volumeMessageBytesMax + FilteredRead.filterBytesMax else { return nil }
+    return (try? FilteredRead.decode(bytes)).map { ($0.0, $0.read) }
+  }
+
   /// The access to storage nodes, which serve pages.
   ///
   /// - Parameter promisedEpoch: Returns the current volume epoch of a running node.

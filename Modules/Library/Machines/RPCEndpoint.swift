@@ -260,9 +260,7 @@ final class RPCEndpoint: MessageReceiver {
   func acceptApplications(with access: ApplicationAccess) {
     transport.acceptApplications { [self] incoming, mayBeSender in
       guard incoming.to == peer else {
-        guard incoming.bytes.count <= ApplicationAccess.volumeMessageBytesMax,
-          let (header, message) = try? Message.decode(incoming.bytes)
-        else { return false }
+        guard let (header, message) = ApplicationAccess.volumeMessage(incoming.bytes) else { return false }
         return mayBeSender(header.sender) && access.allows(header, message, incoming.to)
       }
       guard let message = RPCMessage(incoming.bytes), mayBeSender(message.sender) else { return false }

@@ -66,6 +66,7 @@ public struct InstanceStart: Sendable {
   package var onEvent: @Sendable (_ name: String, LogLevel, _ message: String) -> Void = { _, _, _ in }
   /// The control group and the memory budget of the instance, or nil if no cluster has started it.
   package var resources: InstanceResources?
+  package var features = EngineFeatures()
 
   /// Makes the order to start an instance.
   public init(
@@ -226,6 +227,8 @@ public struct EngineStatistics: Hashable, Sendable {
   public var dataBytes: UInt64?
   /// Bytes of `dataBytes` that are free, to be used again.
   public var freeDataBytes: UInt64?
+  /// What Parallel Query has saved, or nil if the storage nodes filter no pages for this engine.
+  public var parallelQuery: ParallelQueryCounts?
   /// All zero.
   public init() {}
 }

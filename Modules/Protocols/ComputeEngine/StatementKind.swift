@@ -15,7 +15,7 @@ package enum StatementKind: Hashable {
       self = .several
       return
     }
-    switch sql.withoutLeadingComments.prefix(while: { $0.isLetter }).lowercased() {
+    switch Self.firstWord(of: sql) {
     case "commit", "end": self = .commit
     case "begin", "start", "rollback", "abort", "savepoint", "release", "show", "set", "reset", "declare", "fetch",
       "close", "listen", "discard":
@@ -25,6 +25,10 @@ package enum StatementKind: Hashable {
     case "create", "drop", "alter": self = sql.lowercased().contains("concurrently") ? .procedure : .single
     default: self = .single
     }
+  }
+  /// Returns the first keyword of a statement in lowercase.
+  package static func firstWord(of sql: String) -> String {
+    sql.withoutLeadingComments.prefix(while: { $0.isLetter }).lowercased()
   }
   /// Whether it is committed as a whole or not at all: not several, nor a procedure, which may commit as it goes.
   package var isWhole: Bool { self != .several && self != .procedure }
@@ -46,6 +50,26 @@ package enum StatementKind: Hashable {
     let ends = kind == .several ? ["commit", "end", "release", "rollback", "abort"] : ["release"]
     return sql.utf8.lazy.split { !(97...122).contains($0 | 32) }.contains { word in
       ends.contains { word.elementsEqual($0.utf8) { $0 | 32 == $1 } }
+    }
+  }
+}
+
+/// What a statement does to its transaction as a whole.
+package enum TransactionBoundary: Sendable {
+  case begin, commit, rollback
+
+  /// Returns nil for a statement that does nothing of this, or more than that (`ROLLBACK TO`, `AND CHAIN`).
+  package init?(_ sql: String) {
+    // None of them is longer, and others may have hundreds of megabytes.
+    guard sql.utf8.count <= 4096, ["commit", "end", "rollback", "abort", "begin", "start"].contains(StatementKind.firstWord(of: sql))
+    else { return nil }
+    let words = sql.withoutLeadingComments.split(whereSeparator: { !$0.isLetter }).map { $0.lowercased() }
+      .filter { $0 != "transaction" && $0 != "work" }
+    switch words {
+    case ["commit"], ["end"]: self = .commit
+    case ["rollback"], ["abort"]: self = .rollback
+    case _ where words.first == "begin" || words.first == "start": self = .begin
+    default: return nil
     }
   }
 }

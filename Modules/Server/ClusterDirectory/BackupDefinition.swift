@@ -97,8 +97,8 @@ package struct BackupDefinition: Sendable {
     var file = original
     (file.storage, file.nodes, file.bundle, file.insecure) = (nil, nil, nil, nil)
     (file.host, file.region, file.isBegun) = (nil, nil, nil)
-    // Keys come from the operator, never from a backup.
-    (file.key, file.otherKeys) = (nil, nil)
+    // Keys, and the addresses to which models send data, come from the operator and never from a backup.
+    (file.key, file.otherKeys, file.models) = (nil, nil, nil)
     // Only a managed cluster can have an endpoint without members.
     file.endpoints.removeAll { $0.only == [] }
     // Ceph provided the redundancy of the original.

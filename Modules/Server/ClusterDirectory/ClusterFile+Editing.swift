@@ -62,6 +62,9 @@ extension ClusterFile {
     take(\.allow)
     take(\.iamCredentials)
     take(\.proxy)
+    take(\.multipleWriters)
+    take(\.parallelQuery)
+    take(\.models)
     take(\.auditSQL)
     take(\.auditDays)
     if let ports {

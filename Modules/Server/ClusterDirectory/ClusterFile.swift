@@ -134,6 +134,12 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   ///
   /// It has no effect on a database that exists.
   public var initialVersion: Int?
+  /// Whether write transactions of SQLite run on the nearest instance; nil for no.
+  public var multipleWriters: Bool?
+  /// Whether large scans run in parallel; nil for no.
+  public var parallelQuery: Bool?
+  /// The models that SQL can call, by name, each as in `openai:URL,model=NAME`.
+  public var models: [String: String]?
   /// Whether the statements that change a SQLite database are audited; nil for no.
   public var auditSQL: Bool?
   /// For how many days audit records are kept; nil for 90.
@@ -278,6 +284,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     configuration.encryption = try keyring()
     configuration.storage.encryption = configuration.encryption
     _ = try Self.networks(allow ?? [])
+    try addFeatures(to: &configuration)
     do { try proxy?.validate() } catch { throw ControlError("the setting \"proxy\" is invalid: \(error)") }
     for instance in instances {
       let size: any CapacityScaler

@@ -55,7 +55,7 @@ public final class ControlExecutor: SQLExecutor {
       client = try ControlClient(directory: directory)
       // What came of a commit that was cut nobody knows; any other transaction is lost, and the rest of it must not be
       // committed.
-      isInTransaction = isInTransaction && ControlSession.boundary(last) != .commit
+      isInTransaction = isInTransaction && TransactionBoundary(last) != .commit
       instance = try client.ask(
         ControlRequest("connect", ["endpoint": endpoint, "lost": isInTransaction ? "yes" : "no"]))
       isBroken = false
@@ -74,7 +74,7 @@ public final class ControlExecutor: SQLExecutor {
     let isQuery =
       sql.drop { $0.isWhitespace }.prefix(6).lowercased() == "select"
       && (try? ClusterFile.load(from: directory))?.engineKind.isServer != true
-    let isHarmless = isInTransaction && ControlSession.boundary(sql) == nil || isQuery
+    let isHarmless = isInTransaction && TransactionBoundary(sql) == nil || isQuery
     return SQLiteError(code: 9, message: "interrupted", sql: sql, isOutcomeUnknown: !isHarmless)
   }
   /// Runs one statement.
@@ -86,7 +86,7 @@ public final class ControlExecutor: SQLExecutor {
     var summary = SQLSummary(changes: nil, elapsed: .zero)
     var failure: (any Error)?
     do throws(ControlError) {
-      try client.ask(ControlRequest("sql", ["sql": sql])) { reply in
+      summary.note = try client.ask(ControlRequest("sql", ["sql": sql])) { reply in
         switch reply {
         case .event(_, _, let text): progress?(text)
         case .columns(let names): pass(.columns(names))

@@ -15,8 +15,6 @@ extension ControlSession {
     /// Rolled back with its connection, and the client was told.
     case lost
   }
-  /// What begins or ends one.
-  enum Boundary { case begin, commit, rollback }
 
   func connect(_ name: String) throws -> any SQLConnection {
     let cluster = cluster
@@ -98,6 +96,7 @@ extension ControlSession {
       try socket.write(ControlReply.statement(changes: nil, isInTransaction: false))
       return ""
     }
+    let begin = ContinuousClock.now
     let changes: Int?
     do { changes = try run(text, parameters, on: connection) } catch {
       // That is final, also where the instance goes on.
@@ -107,7 +106,12 @@ extension ControlSession {
     }
     note(text, on: connection)
     try socket.write(ControlReply.statement(changes: changes, isInTransaction: transaction != .none))
-    return ""
+    // A statement that was quick has not scanned much, and asking would double its time.
+    guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false, .now > begin + .milliseconds(2),
+      ["select", "with"].contains(StatementKind.firstWord(of: text))
+    else { return "" }
+    let status = try? wait { try await connection.rows(ParallelQueryCounts.statusStatement, parameters: []) }
+    return try status?.first?.get(0) ?? ""
   }
 
   /// Runs a statement and sends its rows; gives how many it has changed, where that is known.
@@ -162,7 +166,7 @@ extension ControlSession {
       return
     }
     // A connection that is lost knows nothing any more.
-    switch ControlSession.boundary(sql) {
+    switch TransactionBoundary(sql) {
     case .commit?, .rollback?: transaction = .none
     case .begin? where failure == nil: transaction = .open
     default:
@@ -177,7 +181,7 @@ extension ControlSession {
   /// As PostgreSQL does after an error, until the client ends the transaction; or begins another one, once it knows.
   /// - Returns: whether the statement has ended it; else it begins another one, and is to be run.
   private func endLost(_ sql: String) throws -> Bool {
-    let boundary = ControlSession.boundary(sql)
+    let boundary = TransactionBoundary(sql)
     if boundary == .begin, transaction == .lost { return false }
     transaction = boundary == .commit || boundary == .rollback ? .none : .lost
     if boundary == .rollback { return true }
@@ -185,18 +189,5 @@ extension ControlSession {
       .connectionLost,
       "the connection was lost, and with it the open transaction: none of its changes were committed; "
         + (transaction == .lost ? "ROLLBACK, or begin again" : "begin again"), sql: sql)
-  }
-
-  /// What a statement does to the transaction as a whole; nil: nothing, or more than that (`ROLLBACK TO`, `AND CHAIN`).
-  static func boundary(_ sql: String) -> Boundary? {
-    // None of them is longer, and others may have hundreds of megabytes.
-    guard sql.utf8.count <= 4096 else { return nil }
-    let words = sql.split(whereSeparator: { !$0.isLetter }).map { $0.lowercased() }
-      .filter { $0 != "transaction" && $0 != "work" }
-    switch words {
-    case ["commit"], ["end"]: return .commit
-    case ["rollback"], ["abort"]: return .rollback
-    default: return words.first == "begin" || words.first == "start" ? .begin : nil
-    }
   }
 }

@@ -41,6 +41,8 @@ public struct SQLSummary: Sendable {
   public var changes: Int?
   /// From the call to the last row, and for a commit until it is durable.
   public var elapsed: Duration
+  /// A line about how the statement ran, such as what Parallel Query has saved, or an empty string.
+  package var note = ""
   /// Makes one.
   public init(changes: Int?, elapsed: Duration) {
     self.changes = changes

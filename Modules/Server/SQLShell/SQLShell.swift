@@ -197,6 +197,7 @@ public final class SQLShell {
     if showsChanges, writer == nil, let changes = summary.changes, changes > 0 {
       output("\(changes) row\(changes == 1 ? "" : "s") changed\n")
     }
+    if !summary.note.isEmpty { errors(summary.note + "\n") }
     if isTimed { output("Time: \(SQLShell.milliseconds(summary.elapsed)) ms\n") }
   }
   private static func asksForRows(_ sql: String) -> Bool {

@@ -69,6 +69,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let lastStatistics = Guarded(StorageNodeStatistics())
   private let reader: DiskReader
   private let readThreads = ReadThreads()
+  private let filters: FilterJobs
   /// Number of the read that the node is answering; 0: none. (Relaxed: a question that is asked once more for nothing
   /// does no harm.)
   private let answering = Atomic<UInt64>(0)
@@ -104,7 +105,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     self.transport = transport
     self.tickMilliseconds = tickMilliseconds
     queuesLogJobs = backend.queuesLogJobs
-    reader = DiskReader(backend)
+    (reader, filters) = (DiskReader(backend), FilterJobs(pageSize: configuration.pageSize))
     var machine = try StorageNode(
       id: id, volume: volume, backend: backend, configuration: configuration,
       incarnation: UInt64.random(in: 1...UInt64.max), now: SystemClock.now)
@@ -125,6 +126,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Takes one message; answers on this thread, unless that would have to wait for the disk.
   public func receive(_ bytes: [UInt8]) {
     guard isRunning.load(ordering: .acquiring) else { return }
+    if FilteredRead.isOne(bytes), let plain = filters.begin(bytes) { return receive(plain) }
     let question = ReadQuestion(bytes)
     if let question, answering.load(ordering: .relaxed) == question.number { return sayBusy(to: bytes) }
     var out: [Outgoing] = []
@@ -307,7 +309,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   }
 
   private func send(_ out: [Outgoing]) {
-    if !out.isEmpty { transport.send(out) }
+    if !out.isEmpty { transport.send(filters.finish(out)) }
   }
 
   private func runLog() {

@@ -237,6 +237,14 @@ public final class VolumeReaderHost: MessageReceiver {
   /// Gives back a read point of `openReadPoint`.
   public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
+  /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
+  package func filteredReads(at readPoint: LSN, _ filter: some PageFilter) -> FilteredReads? {
+    guard heirs.active(at: readPoint) == nil else { return nil }
+    return FilteredReads(access, at: readPoint, filter) { [self] first, count in
+      reader.withLock { $0.route(from: first, count: count, at: readPoint) }
+    }
+  }
+
   /// Records from now on which pages the stream changes; call it before you open the first read point.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
   /// Returns at least the pages that were changed after an open read point, except for those of discarded objects.

@@ -7,7 +7,7 @@ import Synchronization
 /// What a connection is doing, which its own thread publishes and a sampler reads.
 final class ConnectionActivity: Sendable {
   enum Wait: UInt8 {
-    case none, pageRead, commit, writeLock, client
+    case none, pageRead, commit, writeLock, client, model
   }
   private let wait = Atomic(Wait.none.rawValue)
   private let statement = Mutex<String?>(nil)
@@ -32,6 +32,7 @@ final class ConnectionActivity: Sendable {
       case .commit: ("IO", "Commit")
       case .writeLock: ("Lock", "WriteLock")
       case .client: ("Client", "ClientWrite")
+      case .model: ("Extension", "Model")
       }
     return ActiveSession(waitType: type, waitEvent: event, statement: sql.reported)
   }

@@ -36,6 +36,8 @@ final class ConnectionScope: @unchecked Sendable {
   /// Why the last call failed.
   var lastError: (any Error)?
   var progress = StatementProgress()
+  /// Set if the connection may use Parallel Query.
+  var parallel: ParallelScans?
   let activity = ConnectionActivity()
   private(set) var handles: [DatabaseHandle] = []
   private(set) var snapshot: Snapshot?

@@ -14,6 +14,10 @@ extension DatabaseHandle {
   /// With a journal in memory SQLite goes through the first phase in all files of a connection and then through the
   /// second in each. So the last one to come submits for all; the ones before keep their locks until then.
   func commitPhaseTwo() -> Int32 {
+    if isTentative, !staging.isEmpty {
+      isBroken = true
+      return SQLITE_READONLY
+    }
     guard holdsWriteLock else { return SQLITE_OK }
     if writing == .staging { writing = .final }
     if scope.isCommitIncomplete {

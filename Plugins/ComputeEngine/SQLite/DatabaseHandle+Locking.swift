@@ -12,7 +12,7 @@ extension DatabaseHandle {
       return fail(
         VolumeError(
           .closed, operation: "lock", outcome: .unknown,
-          detail: "a commit across several database files failed partway; reopen the connection"), .lock)
+          detail: "the connection's cache is invalid after a commit or a scan has failed partway; reopen the connection"), .lock)
     }
     if level >= wanted { return SQLITE_OK }
     do {
@@ -20,7 +20,7 @@ extension DatabaseHandle {
         let code = try share()
         guard code == SQLITE_OK else { return code }
       }
-      if wanted >= Level.reserved, !holdsWriteLock {
+      if wanted >= Level.reserved, !holdsWriteLock, !isTentative {
         let code = try reserve()
         guard code == SQLITE_OK else { return code }
       }
@@ -34,7 +34,7 @@ extension DatabaseHandle {
     // SQLite may have all that it needs in its own cache, and never notice.
     if case .writer(let volume) = vfs.origin, volume.isFenced { throw VolumeError(.fenced, operation: "lock") }
     if vfs.origin.hasEnded { throw VolumeError(.closed, operation: "lock") }
-    if let file, scope.intent == .write {
+    if let file, scope.intent == .write, !isTentative {
       guard waitForWriteLock(of: file) else { return SQLITE_BUSY }
       // Another file of this transaction was read at an earlier moment: what was moved between the two would be seen
       // twice.

@@ -35,6 +35,8 @@ import Synchronization
 /// | staging, final | `unlock`, which drops what is still staged | reading or unlocked |
 /// | reading | `unlock` to NONE | unlocked |
 ///
+/// A handle that `isTentative` is always unlocked or reading, and has `staging` on top of its snapshot.
+///
 /// Only `unlock` clears `isPrepared`. A file is `isBroken` for good when SQLite was told that its commit is done, and
 /// the last file then fails or gives up. From then on it refuses every lock.
 final class DatabaseHandle: @unchecked Sendable {
@@ -88,6 +90,10 @@ final class DatabaseHandle: @unchecked Sendable {
   let staging: Staging
   private var locator: PageLocator
   var journal = Journal.inMemory
+  /// Whether writes are only staged, at the snapshot and without the write lock; such a handle never commits.
+  var isTentative = false
+  /// The scans of the running statement whose leaves the storage nodes filter.
+  var scans: [TableScan] = []
 
   var writing = Writing.no
   /// Whether the first phase of a commit has found something staged, so that the other files wait for this one.
@@ -95,7 +101,7 @@ final class DatabaseHandle: @unchecked Sendable {
   /// SQLite believes a commit done that was not: its cache is wrong, so that nothing may be done any more.
   var isBroken = false
 
-  var needsBoundedJournal: Bool { journal == .inMemory && file != nil }
+  var needsBoundedJournal: Bool { journal == .inMemory && (file != nil || isTentative) }
   var holdsWriteLock: Bool { writing != .no }
   /// Whether the second phase of a commit has come.
   var isFinal: Bool { writing != .no && writing != .staging }
@@ -159,6 +165,12 @@ final class DatabaseHandle: @unchecked Sendable {
       buffer.storeBytes(of: stamp.bytes.1, toByteOffset: 8, as: UInt64.self)
       return buffer.count
     }
+    if !scans.isEmpty, buffer.count == pageSize,
+      scans.contains(where: { $0.read(offset / UInt64(pageSize) + 1, into: buffer) })
+    {
+      scope.progress.count(isWrite: false, bytes: pageSize, of: size)
+      return pageSize
+    }
     return try withView { try readInView(at: offset, into: buffer) }
   }
   private func readInView(at offset: UInt64, into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) -> Int {
@@ -211,6 +223,11 @@ final class DatabaseHandle: @unchecked Sendable {
     UnsafeMutableRawBufferPointer(rebasing: buffer[Int(end0 - start)...])
       .initializeMemory(as: UInt8.self, repeating: 0)
   }
+  /// Returns where the volume has a page, by SQLite's number, or nil if that cannot be found.
+  func location(of number: UInt64) -> PageID? {
+    guard number >= 1, number <= view.size / UInt64(pageSize) else { return nil }
+    return try? locator.locate(number - 1, in: view) { id, buffer throws(VolumeError) in try read(id, buffer) }
+  }
   private func read(_ id: PageID, _ buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
     guard let snapshot else { throw VolumeError(.invalidArgument, operation: "read", detail: "SQLite holds no lock") }
     try scope.activity.waiting(for: .pageRead) { () throws(VolumeError) in
@@ -221,7 +238,7 @@ final class DatabaseHandle: @unchecked Sendable {
   // MARK: Writing
 
   func write(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws {
-    guard holdsWriteLock else {
+    guard holdsWriteLock || isTentative else {
       throw VolumeError(.invalidArgument, operation: "write", detail: "SQLite wrote without holding a RESERVED lock")
     }
     var done = 0
@@ -279,7 +296,7 @@ final class DatabaseHandle: @unchecked Sendable {
         + "of \(most >> 20) MiB; free pages are reused without VACUUM")
   }
   func truncate(to size: UInt64) throws {
-    guard holdsWriteLock else {
+    guard holdsWriteLock || isTentative else {
       throw VolumeError(
         .invalidArgument, operation: "truncate", detail: "SQLite truncated the file without holding a RESERVED lock")
     }

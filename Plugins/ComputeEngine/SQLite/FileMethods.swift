@@ -159,6 +159,12 @@ enum FileMethods {
     _ handle: DatabaseHandle, _ arguments: UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>
   ) -> Int32 {
     guard let name = arguments[1] else { return SQLITE_NOTFOUND }
+    if strcasecmp(name, "parallel_query") == 0 || strcasecmp(name, "parallel_query_status") == 0 {
+      let (code, text) = ParallelScans.pragma(
+        String(cString: name).lowercased(), arguments[2].map { String(cString: $0) }, of: handle.scope.parallel)
+      arguments[0] = text.flatMap { borealis_sqlite_text($0) }
+      return code
+    }
     if strcasecmp(name, "locking_mode") == 0 {
       arguments[0] = borealis_sqlite_text("normal")
       return SQLITE_OK

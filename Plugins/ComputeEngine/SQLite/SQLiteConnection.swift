@@ -23,17 +23,19 @@ public final class SQLiteConnection: Sendable {
   public convenience init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64 = 5000
   ) async throws(SQLiteError) {
-    try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil, progress: nil)
+    try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil)
   }
-  /// The same, with somebody who counts its processor time, and who hears how far long statements are.
+  /// The same, with an account for its CPU time; `setUp` receives the session and the flag that `interrupt` sets.
   init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
-    log: StatementLog? = nil, progress: (@Sendable (String) -> Void)?
+    isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, Guarded<Bool>) -> Void = { _, _ in }
   ) async throws(SQLiteError) {
     try await queue.start { [running] () throws(SQLiteError) in
-      let session = try SQLiteSession(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds)
-      session.onProgress(progress)
-      session.log = log
+      let session =
+        isTentative
+        ? try SQLiteSession(tentativelyOn: vfs, path)
+        : try SQLiteSession(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds)
+      setUp(session, running.isInterrupted)
       running.begin(on: session.handle)
       account?.enter()
       return session
@@ -150,10 +152,13 @@ public final class SQLiteConnection: Sendable {
 private final class RunningStatement: Sendable {
   /// SQLite's handle as a number; 0: it is not open.
   private let handle = Mutex<UInt>(0)
+  /// Ends a wait for a model, which SQLite's own flag does not.
+  let isInterrupted = Guarded(false)
 
   func begin(on open: OpaquePointer) { handle.withLock { $0 = UInt(bitPattern: open) } }
   func end() { handle.withLock { $0 = 0 } }
   func interrupt() {
+    isInterrupted.withLock { $0 = true }
     // Within the lock: it must not be closed meanwhile.
     handle.withLock { if let open = OpaquePointer(bitPattern: $0) { sqlite3_interrupt(open) } }
   }

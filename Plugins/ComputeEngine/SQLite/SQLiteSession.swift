@@ -24,7 +24,9 @@ public final class SQLiteSession {
   public let handle: OpaquePointer
   /// The VFS of the database; nil for a local file.
   public let vfs: SQLiteVFS?
-  private let scope: ConnectionScope?
+  let scope: ConnectionScope?
+  /// The functions that call models, if the cluster has any.
+  var models: ModelFunctions?
   private var statements: [String: SQLiteStatement] = [:]
   private var order: [String] = []
   /// The transaction under way was begun by `transaction` and only reads.
@@ -54,9 +56,14 @@ public final class SQLiteSession {
   public convenience init(localFile path: String, busyTimeoutMilliseconds: UInt64 = 5000) throws(SQLiteError) {
     try self.init(path, vfs: nil, busyTimeoutMilliseconds)
   }
-  private init(_ path: String, vfs: SQLiteVFS?, _ timeout: UInt64) throws(SQLiteError) {
+  /// Opens a database whose writes stay private to their transaction, also on a reader, and can never be committed.
+  convenience init(tentativelyOn vfs: SQLiteVFS, _ path: String) throws(SQLiteError) {
+    try self.init(vfs.uri(path) + "&tentative=1", vfs: vfs, 0, flags: SQLITE_OPEN_URI)
+    sqlite3_commit_hook(handle, { _ in 1 }, nil)
+  }
+  private init(_ path: String, vfs: SQLiteVFS?, _ timeout: UInt64, flags: Int32 = 0) throws(SQLiteError) {
     var opened: OpaquePointer?
-    let flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
+    let flags = flags | SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE | SQLITE_OPEN_NOMUTEX
     let code = sqlite3_open_v2(path, &opened, flags, vfs?.name)
     guard code == SQLITE_OK, let opened else {
       let message = opened.map { String(cString: sqlite3_errmsg($0)) } ?? "out of memory"
@@ -212,6 +219,20 @@ public final class SQLiteSession {
     if order.count > SQLiteSession.statementsMax { statements[order.removeFirst()] = nil }
   }
   private func run(
+    _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
+  ) throws(SQLiteError) {
+    guard let models else { return try runScanning(statement, parameters, body) }
+    try models.run(statement, body) { [self] body throws(SQLiteError) in try runScanning(statement, parameters, body) }
+  }
+  private func runScanning(
+    _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
+  ) throws(SQLiteError) {
+    guard let parallel = scope?.parallel else { return try runOnce(statement, parameters, body) }
+    try parallel.run(statement, parameters, body) { [self] statement, body throws(SQLiteError) in
+      try runOnce(statement, parameters, body)
+    }
+  }
+  private func runOnce(
     _ statement: SQLiteStatement, _ parameters: [SQLiteValue], _ body: (() -> SQLiteRow) -> Bool
   ) throws(SQLiteError) {
     noteCommitByHandle()

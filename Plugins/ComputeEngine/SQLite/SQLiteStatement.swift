@@ -10,6 +10,7 @@ final class SQLiteStatement {
   private let handle: OpaquePointer
   private let connection: OpaquePointer
   private var names: (preparation: Int32, columns: [String]) = (-1, [])
+  private var preparationWithoutScan: Int32?
 
   /// Prepares the first statement of `sql`, and gives what follows; nil where there are only space and comments.
   static func prepare(
@@ -78,6 +79,22 @@ final class SQLiteStatement {
     }
     return SQLITE_OK
   }
+  /// Returns the value that `bind` gives to the parameter with one of SQLite's numbers.
+  func value(ofParameter number: Int, in values: [SQLiteValue]) -> SQLiteValue? {
+    places.indices.contains(number - 1) ? values[places[number - 1]] : nil
+  }
+  /// Whether it is a PRAGMA, which must not run more than once.
+  private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
+  /// Whether its text names a function that calls a model.
+  private(set) lazy var callsModels = sql.withCString { text in
+    sqlite3_strlike("%ml!_%", text, 33) == 0 && ModelFunctions.names.contains { sqlite3_strlike("%\($0.name)%", text, 0) == 0 }
+  }
+  /// False if `noteHasNoScan` was called since SQLite last prepared it.
+  var mayScan: Bool { preparationWithoutScan != sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
+  func noteHasNoScan() { preparationWithoutScan = sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }
+  /// Makes the progress handler count from the next step on.
+  func resetInstructionCount() { sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_VM_STEP, 1) }
+
   func step() -> Int32 { sqlite3_step(handle) }
   /// Ends the statement: what it held is let go of.
   @discardableResult func reset() -> Int32 {

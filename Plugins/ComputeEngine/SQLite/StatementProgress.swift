@@ -22,6 +22,7 @@ struct StatementProgress {
     guard isDue() else { return }
     report?("committing: \(100 * done / max(1, total)) % of \(ByteCount(total))")
   }
+  mutating func calledModel(answers: Int) { if isDue() { report?("\(answers) results of models received") } }
   private mutating func isDue() -> Bool {
     guard report != nil else { return false }
     let now = SystemClock.now

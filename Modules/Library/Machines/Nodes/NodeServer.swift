@@ -77,6 +77,7 @@ public final class NodeServer: Sendable {
       throw MachinesError(.invalidArgument, "'\(options.zone)' is not a valid zone name: it \(problem)")
     }
     self.options = options
+    PageFilters.register(LeafFilter.self)
     directory = try NodeDirectory(options.directory, keyProvider: options.keyProvider)
     rollbacks = RollbackWatch(directory: options.directory)
     let membership = try directory.load()

@@ -35,7 +35,7 @@ public final class GlobalDatabase: Sendable {
   private init(_ configuration: ClusterConfiguration) {
     let all = configuration.regionalClusters
     (regions, clusters) = (all.map(\.name), all.map(\.cluster))
-    (floating, lines) = (FloatingEndpoint(configuration.identifier), MemoryLines(configuration.link))
+    (floating, lines) = (FloatingEndpoint(for: configuration), MemoryLines(configuration.link))
   }
 
   /// Starts all Regions.

@@ -10,9 +10,6 @@ final class RemoteConnection: SQLBatchConnection {
     var isInTransaction = false
     /// The last number that it has given to a source or a transaction.
     var lastNumber: UInt64 = 0
-    /// Whether a task has the turn, and those who wait for it.
-    var isBusy = false
-    var queue: [CheckedContinuation<Void, Never>] = []
     /// What the other host has said of the step under way, and whether it is being asked.
     var progress: String?
     var isAsking = false
@@ -20,6 +17,7 @@ final class RemoteConnection: SQLBatchConnection {
   private let remote: RemoteInstance
   private let session: UInt64
   private let state = Guarded(State())
+  private let turns = Turns()
 
   init(to remote: RemoteInstance, session: UInt64) { (self.remote, self.session) = (remote, session) }
   deinit { close() }
@@ -30,7 +28,7 @@ final class RemoteConnection: SQLBatchConnection {
   /// Gives the answer to the question before, and asks anew: whoever shows progress must not wait for another host.
   func takeProgress() -> String? {
     let (text, asks) = state.withLock { state in
-      let asks = state.isBusy && !state.isAsking
+      let asks = turns.isBusy && !state.isAsking
       if asks { state.isAsking = true }
       return (state.progress.take(), asks)
     }
@@ -39,7 +37,7 @@ final class RemoteConnection: SQLBatchConnection {
     Task { [self] in
       let answer = try? await remote.desk.call(remote.host, .sql, bytes: bytes)
       let said: String? = try? answer.flatMap { SQLReply($0, of: instance, to: nil) }?.rows.first?.get(0)
-      state.withLock { ($0.progress, $0.isAsking) = ($0.isBusy ? said : nil, false) }
+      state.withLock { ($0.progress, $0.isAsking) = (turns.isBusy ? said : nil, false) }
     }
     return text
   }
@@ -190,22 +188,10 @@ final class RemoteConnection: SQLBatchConnection {
     Task { [desk = remote.desk, host = remote.host] in _ = try? await desk.call(host, .sql, bytes: bytes) }
   }
   private func inTurn<T>(_ body: () async throws(SQLError) -> T) async throws(SQLError) -> T {
-    await withCheckedContinuation { continuation in
-      let isFree = state.withLock { state in
-        defer { state.isBusy = true }
-        if state.isBusy { state.queue.append(continuation) }
-        return !state.isBusy
-      }
-      if isFree { continuation.resume() }
+    try await turns.run { () async throws(SQLError) in
+      defer { state.withLock { $0.progress = nil } }
+      return try await body()
     }
-    defer {
-      let next = state.withLock { state in
-        (state.isBusy, state.progress) = (!state.queue.isEmpty, nil)
-        return state.isBusy ? state.queue.removeFirst() : nil
-      }
-      next?.resume()
-    }
-    return try await body()
   }
 
   /// The statements of a transaction's body, which runs on a thread of its own.

@@ -16,7 +16,8 @@ struct UpCommand: AsyncParsableCommand {
       The first run creates the cluster in the given directory, by default with one writer, one reader and six \
       storage nodes in three zones. Later runs start the cluster that cluster.json in that directory describes. \
       Options that define the cluster apply only when it is created. The backup options, the security options \
-      other than --key, --reader-scaling and --tier apply whenever you specify them, and are saved.
+      other than --key, the optional features, --reader-scaling and --tier apply whenever you specify them, and \
+      are saved.
 
       With --engine postgresql, mysql or mariadb, each instance is a process of the installed database server that \
       runs on a mount of the volume.
@@ -74,6 +75,7 @@ struct ServiceOptions: ParsableArguments {
   #endif
   @OptionGroup(title: "Cluster options") var names: ServerNamesOption
   @OptionGroup(title: "Security options") var protection: ProtectionOptions
+  @OptionGroup(title: "Optional features") var features: FeatureOptions
   @OptionGroup(title: "Backup options") var backup: BackupOptions
   @OptionGroup(title: "Backup options") var moved: MovedSourceOptions
   @OptionGroup(title: "Scaling and cost options") var capacity: CapacityOptions
@@ -129,6 +131,7 @@ struct ServiceOptions: ParsableArguments {
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)
         try protection.apply(to: &file, in: directory)
+        try features.apply(to: &file)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if !file.engineKind.isServer { tellUnused(forServers, file, in: directory) }
         return file

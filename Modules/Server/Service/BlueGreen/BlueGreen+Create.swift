@@ -57,6 +57,7 @@ extension BlueGreen {
     guard let definition = try source.definition() else { throw ControlError("\(blue.directory) has no definition") }
     var file = definition.replacement()
     (file.ports, file.proxy, file.key) = (nil, nil, try source.inheritedKey())
+    file.models = blue.file.models
     var parameters = file.parameters ?? [:]
     if parameters["archive_mode"] ?? "off" != "off" {
       onProgress("note: archive_mode is off in the new cluster; set it again after the switch")

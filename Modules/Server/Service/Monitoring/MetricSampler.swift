@@ -11,7 +11,7 @@ package struct MetricSampler: Sendable {
   private static let (writeInterval, pausedInterval) = (Duration.seconds(2.5), Duration.seconds(30))
 
   private enum Counter: Hashable {
-    case commits, commitNanoseconds, readIOs, writeIOs, recordBytes, quorums, quorumNanoseconds
+    case commits, commitNanoseconds, readIOs, writeIOs, recordBytes, quorums, quorumNanoseconds, pagesPruned, bytesSaved
   }
   private struct InstanceState {
     var rises = CounterRises<Counter>()
@@ -135,6 +135,9 @@ package struct MetricSampler: Sendable {
     }
     let reads = instance.usage.flatMap { state.rises.rise(of: .readIOs, to: $0.readIOs, life: $0.order) }
     addRate(reads, to: .readIOPS, of: source)
+    guard let counts = statistics.parallelQuery else { return }
+    addRate(state.rises.rise(of: .pagesPruned, to: counts.pagesPruned, life: run), to: .pagesPruned, of: source)
+    addRate(state.rises.rise(of: .bytesSaved, to: counts.bytesSaved, life: run), to: .bytesSaved, of: source)
   }
   private mutating func sampleWriter(_ reading: ClusterReading, _ source: MetricSource) {
     let lags = reading.instances.compactMap(\.lagMilliseconds)

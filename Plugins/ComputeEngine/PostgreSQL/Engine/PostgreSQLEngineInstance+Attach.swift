@@ -33,7 +33,7 @@ extension PostgreSQLEngineInstance {
       onLog: { [weak self, engine, cluster, identifier, onLog] line in
         Self.tell(line, engine, cluster, identifier, onLog)
         self?.noteLog(line)
-      }, onWait: onWait, resources: resources)
+      }, onWait: onWait, resources: resources, features: features)
     let started: Result<ServedDatabase, EngineError> = await onThread {
       // Nothing of the old one is kept, and the new one needs its port.
       old?.database.terminateAndWait()

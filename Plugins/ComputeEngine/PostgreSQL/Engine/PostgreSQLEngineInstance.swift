@@ -67,6 +67,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
   /// Reports that the server was killed during its shutdown.
   let onKill: @Sendable (String) -> Void
   let resources: InstanceResources?
+  let features: EngineFeatures
   let state: InstanceState<Attachment, ServerState>
 
   init(engine: PostgreSQLEngine, _ start: InstanceStart) {
@@ -74,7 +75,7 @@ public final class PostgreSQLEngineInstance: EngineInstance {
     identifier = start.instance
     cluster = start.cluster
     onLog = start.onLog
-    (onWait, resources) = (start.onWait, start.resources)
+    (onWait, resources, features) = (start.onWait, start.resources, start.features)
     onKill = { [onEvent = start.onEvent] in onEvent("instanceKilled", .warning, $0) }
     state = InstanceState(start, own: ServerState())
   }

@@ -15,6 +15,7 @@ struct ServerOrder: Sendable {
   let onLog: @Sendable (String) -> Void
   let onWait: @Sendable (String) -> Void
   var resources: InstanceResources?
+  var features = EngineFeatures()
 
   /// How long a reader waits for a checkpoint before it starts from the last one, in milliseconds.
   private static let checkpointMilliseconds: UInt64 = 8000
@@ -152,7 +153,7 @@ struct ServerOrder: Sendable {
     on mount: any MountedFileSystem, isNew: Bool
   ) throws {
     let options = engine.options
-    (configuration.bounds, configuration.resources) = (bounds, resources)
+    (configuration.bounds, configuration.resources, configuration.features) = (bounds, resources, features)
     configuration.superuser = options.superuser
     configuration.streamingLogin = (ClusterRole.name, try engine.directories.clusterPassword(of: cluster))
     configuration.encryptsLocally = options.encryptsLocally

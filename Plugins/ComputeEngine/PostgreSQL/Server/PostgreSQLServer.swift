@@ -21,6 +21,7 @@ package final class PostgreSQLServer: Sendable {
   let settings: ServerSettings
   private let files: ServerFiles
   private let process: ChildProcess
+  private let models: ModelSocket?
   private let log: LastLines
   /// What was found of its processes when they were measured last.
   let meter = Mutex(ServerMeter())
@@ -70,6 +71,9 @@ package final class PostgreSQLServer: Sendable {
     settings.mayHaveOwnTablespaces =
       configuration.hasOwnTablespaces || configuration.role != .primary && version >= 15
     settings.progressMilliseconds = configuration.progressMilliseconds
+    settings.hasParallelQuery = configuration.features.hasParallelQuery
+    let hasModels = !configuration.features.models.isEmpty
+    if hasModels { settings.extensionPath = ModelExtension.parameter(of: installation, in: files.directory) }
     if configuration.role != .primary {
       settings.minima = try ControlData(of: data, by: installation, owner).minima
     }
@@ -78,6 +82,8 @@ package final class PostgreSQLServer: Sendable {
     promised = parameters.filter { $0.place == .commandLine }
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
+    if hasModels { try ModelExtension.write(for: installation, in: files.directory) }
+    models = hasModels ? try ModelSocket(configuration.features.models, in: files.directory, owner: owner) : nil
     let log = LastLines(Self.linesKept)
     self.log = log
     let leftovers = LeftoversOnEnd()
@@ -89,7 +95,7 @@ package final class PostgreSQLServer: Sendable {
     // It ends its backends at once. Were it killed itself, those that wait for a lock of another one would wait for
     // ever.
     (program.signalAtDeath, program.group) = (SIGQUIT, configuration.resources?.group)
-    program.environment = MemoryScore.environmentOfServers
+    program.environment = MemoryScore.environmentOfServers + (hasModels ? ["\(ModelSocket.variable)=\(files.directory)"] : [])
     // Without an account, libpq has no default user name for dblink and for the programs that the server runs.
     if let account = configuration.account, account.isPrivate {
       program.environment += ["PGUSER=\(account.named.name)"]

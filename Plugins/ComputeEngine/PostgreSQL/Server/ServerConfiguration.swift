@@ -24,6 +24,7 @@ package struct ServerConfiguration: Sendable {
   package var bounds = InstanceClass.localSmall.capacity...InstanceClass.localSmall.capacity
   /// The control group and the memory budget, or nil for a server that belongs to no instance.
   var resources: InstanceResources?
+  var features = EngineFeatures()
   /// What it does.
   package var role = Role.primary
   /// Whether its data directory is thrown away when it ends.

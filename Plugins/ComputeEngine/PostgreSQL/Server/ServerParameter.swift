@@ -39,6 +39,10 @@ struct ServerSettings: Sendable {
   var least: InstanceCapacity?
   /// The bytes of `shared_buffers` that the memory budget allows, or nil if the server has no budget.
   var grantedBuffers: UInt64?
+  /// Whether the number of parallel workers follows the processors of the instance.
+  var hasParallelQuery = false
+  /// The parameter with which the server finds the extension `aws_ml`, if it has models.
+  var extensionPath: ServerParameter?
 
   var bounds: ClosedRange<InstanceCapacity> { (least ?? capacity)...capacity }
   var sharedMebibytes: Int { grantedBuffers.map { Int($0 >> 20) } ?? bounds.sharedMebibytes }
@@ -64,7 +68,21 @@ extension ServerParameter {
   /// The parameters that every server of a cluster gets, in the order of the file.
   static func table(_ settings: ServerSettings) -> [ServerParameter] {
     durability(settings) + damage + volume + log(settings) + tablespaces(settings) + replication + streaming(settings)
-      + memory(settings) + operation(settings) + access(settings) + language
+      + memory(settings) + features(settings) + operation(settings) + access(settings) + language
+  }
+
+  private static func features(_ settings: ServerSettings) -> [ServerParameter] {
+    let path = [settings.extensionPath].compactMap(\.self)
+    guard settings.hasParallelQuery else {
+      return [ServerParameter(name: "max_worker_processes", value: "8", reason: "the PostgreSQL default")] + path
+    }
+    // The backend of a query is one of the processes that scan.
+    let processors = Int(settings.capacity.processors.rounded(.up))
+    let values = [
+      ("max_worker_processes", processors + 8), ("max_parallel_workers", processors),
+      ("max_parallel_workers_per_gather", processors - 1), ("max_parallel_maintenance_workers", processors - 1),
+    ]
+    return values.map { ServerParameter(name: $0, value: "\($1)", reason: "follows the instance's processors") } + path
   }
 
   private static func durability(_ settings: ServerSettings) -> [ServerParameter] {
@@ -254,7 +272,6 @@ extension ServerParameter {
         name: "dynamic_shared_memory_type", value: "posix",
         reason: "keeps shared segments in memory; the other types would be stored on the volume or leak after a crash",
         place: .commandLine),
-      ServerParameter(name: "max_worker_processes", value: "8", reason: "the PostgreSQL default"),
       ServerParameter(
         name: "max_locks_per_transaction", value: "\(max(64, (stockLocks + connections - 1) / connections))",
         reason: "keeps the lock table large enough on every instance class, because pg_dump locks each table"),

@@ -21,6 +21,11 @@ static inline void borealis_sqlite_result_text(sqlite3_context *c, const char *t
   sqlite3_result_text(c, text, count, SQLITE_TRANSIENT);
 }
 
+static inline void borealis_sqlite_result_bytes(sqlite3_context *c, const void *bytes, int count, int is_text) {
+  if (is_text) sqlite3_result_text(c, count ? bytes : "", count, SQLITE_TRANSIENT);
+  else sqlite3_result_blob(c, count ? bytes : "", count, SQLITE_TRANSIENT);
+}
+
 // Has a function called with each connection that this process opens from now on, before its program gets it.
 typedef int (*borealis_sqlite_opened)(sqlite3 *, char **, const struct sqlite3_api_routines *);
 static inline int borealis_sqlite_on_open(borealis_sqlite_opened function) {

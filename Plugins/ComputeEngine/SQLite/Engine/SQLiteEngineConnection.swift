@@ -11,12 +11,13 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
   static let keepsClosedThread = true
 
   private let owner: SQLiteEngineInstance
+  private let isTentative: Bool
   private let progress = Mutex<String?>(nil)
   private let isConfined = Atomic(false)
   let state = ConnectionState<SQLiteConnection>()
   var instanceState: InstanceState<SQLiteEngineInstance.Attachment, Void> { owner.state }
 
-  init(_ owner: SQLiteEngineInstance) { self.owner = owner }
+  init(_ owner: SQLiteEngineInstance, isTentative: Bool) { (self.owner, self.isTentative) = (owner, isTentative) }
   deinit { close() }
 
   func settledAttachment() async -> SQLiteEngineInstance.Attachment? { owner.state.attachment }
@@ -25,8 +26,13 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     do throws(SQLiteError) {
       thread = try await SQLiteConnection(
         attachment.vfs, owner.engine.path, busyTimeoutMilliseconds: owner.engine.busyTimeoutMilliseconds,
-        account: owner.threads, log: owner.log
-      ) { [weak self] text in self?.progress.withLock { $0 = text } }
+        account: owner.threads, isTentative: isTentative
+      ) { [weak self, log = owner.log, features = owner.features, counts = owner.parallelQuery, isTentative] in
+        $0.onProgress { text in self?.progress.withLock { $0 = text } }
+        // The writer logs and audits the statements of a tentative transaction when it replays them.
+        if !isTentative { $0.log = log }
+        $0.enable(features, counts: counts, isInterrupted: $1)
+      }
     } catch { throw SQLError(error, instance, isEnded: owner.isTerminated) }
     // The session is opened again whenever the instance gets other storage.
     if isConfined.load(ordering: .acquiring) { try await confine(thread) }
@@ -93,7 +99,12 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
     } catch { return (0, error as? SQLError ?? SQLError(.engine, "\(error)", instance: name.name)) }
   }
   func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
-    try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
+    guard sql == TransactionRecord.statement, case .blob(let request)? = parameters.first else {
+      return try await runStatement(sql, isQuery: true) { try $0.query(sql, parameters: parameters) }
+    }
+    return try await runStatement(sql, isQuery: false) { [instance] session in
+      [SQLRow(columns: ["matches"], values: [.integer(try session.replay(request, on: instance) ? 1 : 0)])]
+    }
   }
   func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
     guard instanceState.begin(isInTransaction: isInTransaction) else { throw refusal(of: sql) }
@@ -131,7 +142,7 @@ final class SQLiteEngineConnection: InstanceConnection, SQLBatchConnection, Conf
 }
 
 /// A session as transactions of any engine see it.
-private struct EngineSession: SQLSession {
+struct EngineSession: SQLSession {
   let session: SQLiteSession
   let instance: InstanceIdentifier
 

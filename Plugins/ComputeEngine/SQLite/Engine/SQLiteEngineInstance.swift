@@ -23,11 +23,13 @@ public final class SQLiteEngineInstance: EngineInstance {
   /// The threads of its connections.
   let threads = ThreadAccount()
   let log = StatementLog()
+  let features: EngineFeatures
+  let parallelQuery = Guarded(ParallelQueryCounts())
   private let onEnd = Callback<@Sendable () -> Void>()
 
   init(engine: SQLiteEngine, _ start: InstanceStart) {
     self.engine = engine
-    identifier = start.instance
+    (identifier, features) = (start.instance, start.features)
     state = InstanceState(start, own: ())
   }
   deinit { terminate() }
@@ -49,6 +51,7 @@ public final class SQLiteEngineInstance: EngineInstance {
       all.commitNanoseconds += state.attachment?.vfs.commitNanoseconds ?? 0
       let space = state.attachment?.vfs.space
       (all.dataBytes, all.freeDataBytes) = (space?.bytes, space?.free)
+      if features.hasParallelQuery { all.parallelQuery = parallelQuery.withLock { $0 } }
       return all
     }
   }
@@ -181,9 +184,10 @@ public final class SQLiteEngineInstance: EngineInstance {
   // MARK: Connections
 
   /// A new connection.
-  public func connect() async throws(SQLError) -> any SQLConnection {
+  public func connect() async throws(SQLError) -> any SQLConnection { try await connect(isTentative: false) }
+  private func connect(isTentative: Bool) async throws(SQLError) -> any SQLConnection {
     try state.admitConnection()
-    let connection = SQLiteEngineConnection(self)
+    let connection = SQLiteEngineConnection(self, isTentative: isTentative)
     try await connection.open()
     return connection
   }
@@ -199,6 +203,10 @@ public final class SQLiteEngineInstance: EngineInstance {
     }
   }
   var isTerminated: Bool { state.isTerminated }
+}
+
+extension SQLiteEngineInstance: TentativeEngineInstance {
+  package func connectTentatively() async throws(SQLError) -> any SQLConnection { try await connect(isTentative: true) }
 }
 
 extension SQLiteEngineInstance: EndReportingEngineInstance {

@@ -1,0 +1,215 @@
+import BorealisClusterModel
+import BorealisComputeEngine
+import BorealisSystem
+
+/// A connection to a remote writer on which a plain `BEGIN` starts an optimistic transaction on a local reader.
+///
+/// Whatever the reader cannot do moves the transaction under the writer's lock. A conflict fails with `.busy`, because
+/// only the client can repeat its statements.
+final class OptimisticConnection: SQLBatchConnection {
+  private typealias Reply = (changes: Int, rows: [SQLRow])
+  private struct State: Sendable {
+    var writer: any SQLConnection
+    var open: (lent: ClusterEndpoint.Lent, record: TransactionRecord)?
+    /// Whether the writer's connection has settings, temporary tables or attached databases, which a reader lacks.
+    var hasState = false
+    var isClosed = false
+  }
+  private static let conflict = SQLError(
+    .busy, "the transaction was rolled back, because another one has changed what it has read; retry it",
+    engineCode: "SQLITE_BUSY (5)")
+
+  private let optimistic: OptimisticWriter
+  private let state: Guarded<State>
+  private let turns = Turns()
+
+  init(_ writer: any SQLConnection, _ optimistic: OptimisticWriter) {
+    (self.optimistic, state) = (optimistic, Guarded(State(writer: writer)))
+  }
+  deinit { close() }
+
+  private var writer: any SQLConnection { state.withLock { $0.writer } }
+  private var isOpen: Bool { state.withLock { $0.open != nil } }
+  var instance: InstanceIdentifier { writer.instance }
+  var isUsable: Bool {
+    let isUsable = isOpen || writer.isUsable || turns.isBusy
+    return state.withLock { state in
+      state.isClosed = state.isClosed || !isUsable
+      return !state.isClosed
+    }
+  }
+  var isInTransaction: Bool { isOpen || writer.isInTransaction }
+  func takeProgress() -> String? { (writer as? any SQLBatchConnection)?.takeProgress() }
+  func close() {
+    let open = state.withLock { state in
+      state.isClosed = true
+      return state.open.take()
+    }
+    open?.lent.connection.close()
+    writer.close()
+  }
+
+  func execute(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> Int {
+    try await turns.run { () async throws(SQLError) in
+      if let result = try await runLocally(sql, parameters, isQuery: false) { return result.changes }
+      return try await writer.execute(sql, parameters: parameters)
+    }
+  }
+  func rows(_ sql: String, parameters: [SQLValue]) async throws(SQLError) -> [SQLRow] {
+    try await turns.run { () async throws(SQLError) in
+      if let result = try await runLocally(sql, parameters, isQuery: true) { return result.rows }
+      return try await writer.rows(sql, parameters: parameters)
+    }
+  }
+  func source(of sql: String, parameters: [SQLValue]) async throws(SQLError) -> any SQLRowSource {
+    try await turns.run { () async throws(SQLError) -> any SQLRowSource in
+      if let result = try await runLocally(sql, parameters, isQuery: true) { return LoadedRows(result.rows) }
+      return try await writer.source(of: sql, parameters: parameters)
+    }
+  }
+  func execute(batch: [String]) async -> (done: Int, failure: SQLError?) {
+    for (done, sql) in batch.enumerated() {
+      let rest = batch[done...]
+      if !isOpen, !rest.contains(where: Self.beginsOptimistically), let batched = writer as? any SQLBatchConnection {
+        state.withLock { $0.hasState = $0.hasState || rest.contains(where: Self.setsState) }
+        let (count, failure) = await batched.execute(batch: Array(rest))
+        return (done + count, failure)
+      }
+      do { _ = try await execute(sql, parameters: []) } catch { return (done, error) }
+    }
+    return (batch.count, nil)
+  }
+  func transaction<T: Sendable>(_ kind: TransactionKind, _ body: @escaping @Sendable (any SQLSession) throws -> T)
+    async throws -> T
+  {
+    try await turns.run {
+      try await takeLock()
+      state.withLock { $0.hasState = true }
+      return try await writer.transaction(kind, body)
+    }
+  }
+
+  private static func beginsOptimistically(_ sql: String) -> Bool {
+    TransactionBoundary(sql) == .begin && StatementKind(sql).isWhole
+      && !["immediate", "exclusive"].contains { sql.lowercased().contains($0) }
+  }
+  /// Returns whether a statement may depend on earlier ones of the writer's connection, or is too large for a record.
+  private static func readsState(_ sql: String) -> Bool {
+    guard sql.utf8.count <= TransactionRecord.bytesMax else { return true }
+    let text = sql.lowercased()
+    return text.contains("last_insert_rowid") || text.contains("changes(")
+  }
+  private static func setsState(_ sql: String) -> Bool {
+    let word = StatementKind.firstWord(of: sql)
+    return word == "pragma" && sql != ParallelQueryCounts.statusStatement || word == "attach"
+      || word == "create" && sql.prefix(200).lowercased().contains("temp")
+  }
+
+  /// Runs a statement that belongs to an optimistic transaction, or returns nil if the writer has to run it.
+  private func runLocally(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
+    guard sql != ParallelQueryCounts.statusStatement || !isOpen else { return (0, []) }
+    guard let (lent, record) = state.withLock({ $0.open }) else {
+      if OptimisticWriter.changesRows(sql) { return try await runAlone(sql, parameters, isQuery: isQuery) }
+      return await begin(sql) ? (0, []) : nil
+    }
+    if let boundary = TransactionBoundary(sql), boundary != .begin {
+      await endLocally()
+      if boundary == .commit, !record.isEmpty, try await !commit(record) { throw Self.conflict }
+      return (0, [])
+    }
+    let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
+    if isPlain, !Self.readsState(sql), let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection),
+      state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
+    {
+      return try outcome.get()
+    }
+    try await takeLock()
+    state.withLock { $0.hasState = $0.hasState || !isPlain }
+    return nil
+  }
+  /// Runs a statement as an optimistic transaction of its own, or returns nil if the writer has to run it.
+  private func runAlone(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) async throws(SQLError) -> Reply? {
+    for _ in 0..<OptimisticWriter.attemptsMax where !Self.readsState(sql) {
+      guard await begin("BEGIN"), let lent = state.withLock({ $0.open?.lent }) else { return nil }
+      var record = TransactionRecord()
+      let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection)
+      await endLocally()
+      guard let outcome, record.add(sql, parameters, isQuery: isQuery, outcome) else { return nil }
+      if try await commit(record) { return try outcome.get() }
+    }
+    return nil
+  }
+  /// Returns the result of a statement, or nil if it has failed or is too large.
+  private static func outcome(of sql: String, _ parameters: [SQLValue], isQuery: Bool, on local: any SQLConnection) async
+    -> TransactionRecord.Outcome?
+  {
+    guard isQuery else { return (try? await local.execute(sql, parameters: parameters)).map { .changes($0) } }
+    var (rows, bytes) = ([SQLRow](), 0)
+    let source = try? await local.source(of: sql, parameters: parameters)
+    while bytes <= TransactionRecord.bytesMax, let more = try? await source?.next() {
+      guard !more.isEmpty else { return .rows(rows) }
+      rows += more
+      bytes = more.reduce(bytes) { $0 + $1.encodedBytes }
+    }
+    return nil
+  }
+
+  private func begin(_ sql: String) async -> Bool {
+    let isPossible = state.withLock { state in
+      state.hasState = state.hasState || Self.setsState(sql)
+      return !state.hasState && !state.isClosed
+    }
+    guard isPossible, Self.beginsOptimistically(sql), !writer.isInTransaction,
+      let lent = await optimistic.local.lendTentative()
+    else { return false }
+    do {
+      try await lent.connection.execute(sql)
+      try await lent.connection.transaction(.write) { try CommitTicket.tentative.claim(in: $0) }
+    } catch {
+      lent.connection.close()
+      return false
+    }
+    state.withLock { $0.open = (lent, TransactionRecord()) }
+    return true
+  }
+  private func endLocally() async {
+    guard let lent = state.withLock({ $0.open.take() })?.lent else { return }
+    _ = try? await lent.connection.execute("ROLLBACK")
+    optimistic.local.release(lent)
+  }
+  /// Returns the writer's connection, which is replaced if a failover has ended it during the transaction.
+  private func reconnected() async throws(SQLError) -> any SQLConnection {
+    guard !writer.isUsable, !state.withLock({ $0.isClosed }) else { return writer }
+    let new = try await optimistic.writer.connect()
+    state.withLock { exchange(&$0.writer, with: new) }.close()
+    return new
+  }
+  private func commit(_ record: TransactionRecord) async throws(SQLError) -> Bool {
+    try await optimistic.validate(record, commits: true) { request async throws(SQLError) in
+      try await reconnected().rows(TransactionRecord.statement, parameters: [request])
+    }
+  }
+  /// Replays the open transaction under the writer's lock, where it then continues.
+  private func takeLock() async throws(SQLError) {
+    guard let record = state.withLock({ $0.open?.record }) else { return }
+    await endLocally()
+    do throws(SQLError) {
+      try await reconnected().execute("BEGIN IMMEDIATE")
+      guard !record.isEmpty else { return }
+      let request = record.request(CommitTicket(), commits: true)
+      guard try await writer.rows(TransactionRecord.statement, parameters: [request]).first?[0] == 1 else {
+        throw Self.conflict
+      }
+    } catch {
+      // The client's remaining statements must not be committed by themselves.
+      close()
+      throw error
+    }
+  }
+}
+
+private final class LoadedRows: SQLRowSource {
+  private let rows: Guarded<[SQLRow]>
+  init(_ rows: [SQLRow]) { self.rows = Guarded(rows) }
+  func next() async throws(SQLError) -> [SQLRow] { rows.withLock { exchange(&$0, with: []) } }
+}

@@ -1,0 +1,183 @@
+import BorealisComputeEngine
+import BorealisEndpointResolver
+import BorealisSystem
+
+/// Runs the write transactions of one endpoint on a reader of this process, and commits each exactly once.
+final class OptimisticWriter: Sendable {
+  /// What the writer has made of an attempt.
+  enum Verdict {
+    case accepted, conflict
+    /// The attempt was lost with its connection, and has certainly not been committed.
+    case lost(SQLError)
+  }
+  /// The attempts without the lock, and those of any kind that may be lost with their connections.
+  static let (attemptsMax, lossesMax) = (3, 20)
+  /// How long an outcome is asked for while the cluster has no writer.
+  private static let outcomeTimeout = Duration.seconds(600)
+
+  /// The plain writer endpoint.
+  let writer: ClusterEndpoint
+  /// The pool of tentative connections.
+  let local: ClusterEndpoint
+  private let skipsValidation: Bool
+
+  init(writer: ClusterEndpoint, local: ClusterEndpoint, _ settings: MultipleWriters) {
+    (self.writer, self.local, skipsValidation) = (writer, local, settings.skipsValidation)
+  }
+
+  /// Returns whether a text is one statement that changes rows, and can therefore be a transaction.
+  static func changesRows(_ sql: String) -> Bool {
+    ["insert", "update", "delete", "replace"].contains(StatementKind.firstWord(of: sql)) && StatementKind(sql).isWhole
+  }
+  /// Repeats `body`, which must change nothing, when its connection is lost.
+  static func repeating<T, Failure>(_ body: () async throws(Failure) -> T) async throws(Failure) -> T {
+    for _ in 1..<lossesMax {
+      do { return try await body() } catch {
+        guard let failure = error as? SQLError, failure.code == .connectionLost, !Task.isCancelled else { throw error }
+      }
+    }
+    return try await body()
+  }
+
+  func transaction<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
+    for _ in 0..<Self.attemptsMax {
+      guard let (record, result) = await runTentatively(body) else { break }
+      // An error of the closure may follow from stale data too, so it is validated like a commit.
+      let commits = if case .success = result { true } else { false }
+      if !commits, record.isEmpty { return try result.get() }
+      let send = { [writer] (request: SQLValue) async throws(SQLError) in
+        try await writer.rows(TransactionRecord.statement, values: [request])
+      }
+      if try await validate(record, commits: commits, send) { return try result.get() }
+    }
+    return try await runLocked(body)
+  }
+
+  /// Returns the record and the result of the closure, or nil if the transaction has to run on the writer.
+  private func runTentatively<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async
+    -> (TransactionRecord, Result<T, any Error>)?
+  {
+    guard let lent = await local.lendTentative() else { return nil }
+    defer { local.release(lent) }
+    let ran = Guarded<(TransactionRecord, Result<T, any Error>)?>(nil)
+    _ = try? await lent.connection.transaction(.write) { [skipsValidation] session in
+      try CommitTicket.tentative.claim(in: session)
+      let recording = RecordingSession(session, skipsValidation: skipsValidation)
+      let result = Result { try body(recording) }
+      if let record = recording.record { ran.withLock { $0 = (record, result) } }
+      throw CancellationError()
+    }
+    return ran.withLock { $0 }
+  }
+
+  /// Has the writer replay a record through `send`, and returns whether the results were the same.
+  func validate(_ record: TransactionRecord, commits: Bool, _ send: (SQLValue) async throws(SQLError) -> [SQLRow])
+    async throws(SQLError) -> Bool
+  {
+    try await attempting { ticket async throws(SQLError) in
+      do throws(SQLError) {
+        return try await send(record.request(ticket, commits: commits)).first?[0] == 1 ? .accepted : .conflict
+      } catch {
+        // A writer of an earlier release does not know the statement.
+        if error.code == .statement, !error.isOutcomeUnknown { return .conflict }
+        return try await verdict(after: error, of: ticket)
+      }
+    }
+  }
+
+  private func runLocked<T: Sendable>(_ body: @escaping @Sendable (any SQLSession) throws -> T) async throws -> T {
+    let ran = Guarded<Result<T, any Error>?>(nil)
+    _ = try await attempting { ticket async throws(SQLError) in
+      ran.withLock { $0 = nil }
+      do {
+        try await writer.transaction(.write) { session in
+          try ticket.claim(in: session)
+          let result = Result { try body(RecordingSession(session, isRecording: false)) }
+          ran.withLock { $0 = result }
+          _ = try result.get()
+        }
+        return .accepted
+      } catch {
+        if let failure = error as? SQLError { return try await verdict(after: failure, of: ticket) }
+        ran.withLock { $0 = .failure(error) }
+        return .conflict
+      }
+    }
+    guard let result = ran.withLock({ $0 }) else { throw SQLError(.engine, "the transaction was committed without running") }
+    return try result.get()
+  }
+
+  /// Makes attempts, each with a new ticket, until one is not lost; returns whether that was accepted.
+  private func attempting(_ attempt: (CommitTicket) async throws(SQLError) -> Verdict) async throws(SQLError) -> Bool {
+    var losses = 0
+    while true {
+      let ticket = writer.directory.tickets.withLock { $0.popLast() } ?? CommitTicket()
+      var isResolved = true
+      defer { if isResolved { writer.directory.tickets.withLock { $0.append(ticket.next) } } }
+      let verdict: Verdict
+      do { verdict = try await attempt(ticket) } catch {
+        isResolved = !error.isOutcomeUnknown
+        throw error
+      }
+      guard case .lost(let error) = verdict else { return if case .accepted = verdict { true } else { false } }
+      losses += 1
+      if losses == Self.lossesMax || Task.isCancelled { throw error }
+    }
+  }
+  /// Finds out what has become of an attempt that has failed, or throws if it must not be repeated.
+  private func verdict(after error: SQLError, of ticket: CommitTicket) async throws(SQLError) -> Verdict {
+    guard error.isOutcomeUnknown else {
+      guard error.code == .connectionLost, !error.isFinal else { throw error }
+      return .lost(error)
+    }
+    let deadline = ContinuousClock.now + Self.outcomeTimeout
+    while true {
+      // A cancelled caller still gets one answer, so the question is a task of its own.
+      let question = Task { [writer] in try await writer.transaction(.write) { try ticket.resolve(in: $0) } }
+      switch await question.result {
+      case .success(true): return .accepted
+      case .success(false):
+        return .lost(SQLError(.connectionLost, "the writer was lost, and the transaction was not committed"))
+      case .failure(let failure):
+        guard let failure = failure as? SQLError, failure.isRetryable || failure.isOutcomeUnknown, .now < deadline,
+          (try? await Task.sleep(for: .milliseconds(10))) != nil
+        else { throw error }
+      }
+    }
+  }
+}
+
+/// The session of a closure, which records its statements and keeps it from ending the transaction itself.
+private final class RecordingSession: SQLSession {
+  private let session: any SQLSession
+  private let isRecording: Bool
+  private let skipsValidation: Bool
+  /// Nil once it has become too large, after which the closure's statements fail.
+  private(set) var record: TransactionRecord? = TransactionRecord()
+
+  init(_ session: any SQLSession, isRecording: Bool = true, skipsValidation: Bool = false) {
+    (self.session, self.isRecording, self.skipsValidation) = (session, isRecording, skipsValidation)
+  }
+
+  func execute(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> Int {
+    try run(sql, parameters, isQuery: false).changes
+  }
+  func query(_ sql: String, parameters: [SQLValue]) throws(SQLError) -> [SQLRow] {
+    try run(sql, parameters, isQuery: true).rows
+  }
+  private func run(_ sql: String, _ parameters: [SQLValue], isQuery: Bool) throws(SQLError)
+    -> (changes: Int, rows: [SQLRow])
+  {
+    guard ![.commit, .rollback].contains(TransactionBoundary(sql)) else {
+      throw SQLError(.invalidArgument, "a closure must not end its transaction; return or throw instead", sql: sql)
+    }
+    let restart = SQLError(.busy, "the transaction is too large to be validated, and runs again on the writer")
+    guard record != nil else { throw restart }
+    let outcome = TransactionRecord.Outcome(of: sql, parameters, isQuery: isQuery, in: session)
+    if isRecording, record?.add(sql, parameters, isQuery: isQuery, skipsValidation ? nil : outcome) != true {
+      record = nil
+      throw restart
+    }
+    return try outcome.get()
+  }
+}

@@ -1,0 +1,13 @@
+/// Has the storage nodes remove the rows and columns that a large scan of SQLite does not need, in parallel.
+///
+/// The results stay exactly the same. With PostgreSQL, the number of parallel workers follows the size of the instance
+/// instead. MySQL and MariaDB are refused.
+public struct ParallelQuery: ClusterPart {
+  /// Describes the feature.
+  public init() {}
+  /// Enables it for all instances.
+  public func add(to configuration: inout ClusterConfiguration) {
+    PageFilters.register(LeafFilter.self)
+    configuration.features.hasParallelQuery = true
+  }
+}

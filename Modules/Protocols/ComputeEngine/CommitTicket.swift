@@ -1,0 +1,50 @@
+/// Identifies one attempt to commit a transaction, so that its outcome can be determined after a failover.
+///
+/// A client has one row in the table `borealis_commits`, which the transaction itself advances to the attempt's number.
+/// Asking for the outcome advances it too, so an attempt that arrives later can no longer commit.
+package struct CommitTicket: Hashable, Sendable {
+  /// Without rowids, the table does not disturb `last_insert_rowid()`.
+  private static let createTable = """
+    CREATE TABLE IF NOT EXISTS main.borealis_commits \
+    (client INTEGER PRIMARY KEY, attempt INTEGER NOT NULL, committed INTEGER NOT NULL, used INTEGER NOT NULL) \
+    WITHOUT ROWID
+    """
+  private static let insert = "INSERT INTO main.borealis_commits VALUES ($1, $2, $3, strftime('%s')) ON CONFLICT (client)"
+  private static let claim =
+    insert + " DO UPDATE SET attempt = $2, committed = 1, used = excluded.used WHERE attempt < $2"
+  private static let fence =
+    insert + " DO UPDATE SET committed = committed AND attempt = $2, attempt = max(attempt, $2) RETURNING committed"
+  /// A row is kept for a day, which is much longer than any client asks for an outcome.
+  private static let expire = "DELETE FROM main.borealis_commits WHERE used < strftime('%s') - 86400"
+  /// The ticket of a tentative transaction, which only has to leave the connection in the state that the writer's has.
+  package static let tentative = CommitTicket(client: 0, attempt: 2)
+
+  let client: Int64
+  let attempt: Int64
+
+  package init(client: Int64 = .random(in: 1...Int64.max), attempt: Int64 = 1) {
+    (self.client, self.attempt) = (client, attempt)
+  }
+  /// The client's next attempt, which may begin once the outcome of this one is known.
+  package var next: CommitTicket { CommitTicket(client: client, attempt: attempt + 1) }
+
+  /// Makes a transaction that of this attempt; call it before any other statement.
+  package func claim(in session: any SQLSession) throws(SQLError) {
+    func claim() throws(SQLError) -> Int {
+      if attempt == 1 { try session.execute(Self.expire) }
+      return try session.execute(Self.claim, client, attempt, 1)
+    }
+    let claimed: Int
+    do { claimed = try claim() } catch {
+      guard error.code == .statement else { throw error }
+      try session.execute(Self.createTable)
+      claimed = try claim()
+    }
+    guard claimed == 1 else { throw SQLError(.busy, "the transaction has arrived after its client had given it up") }
+  }
+  /// Returns whether this attempt has committed, and keeps it from doing so otherwise; the transaction must commit.
+  package func resolve(in session: any SQLSession) throws(SQLError) -> Bool {
+    try session.execute(Self.createTable)
+    return try session.query(Self.fence, client, attempt, 0).first?[0] == 1
+  }
+}

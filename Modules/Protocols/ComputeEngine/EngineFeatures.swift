@@ -1,0 +1,29 @@
+import BorealisModelEndpoint
+
+/// The optional features that a cluster asks of its engine.
+package struct EngineFeatures: Sendable {
+  package var hasParallelQuery = false
+  /// The models that SQL can call.
+  package var models: [InferenceModel] = []
+
+  package init() {}
+}
+
+/// What Parallel Query has saved.
+public struct ParallelQueryCounts: Hashable, Sendable, Codable {
+  /// The statement that describes the counts of a connection's last statement.
+  package static let statusStatement = "PRAGMA parallel_query_status"
+
+  /// The pages from which the storage nodes have removed rows or columns.
+  public var pagesPruned: UInt64
+  /// The bytes of those pages that were not transferred.
+  public var bytesSaved: UInt64
+
+  package init(pagesPruned: UInt64 = 0, bytesSaved: UInt64 = 0) {
+    (self.pagesPruned, self.bytesSaved) = (pagesPruned, bytesSaved)
+  }
+  package mutating func add(_ other: ParallelQueryCounts) {
+    pagesPruned += other.pagesPruned
+    bytesSaved += other.bytesSaved
+  }
+}

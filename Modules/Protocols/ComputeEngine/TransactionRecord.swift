@@ -1,0 +1,109 @@
+import BorealisCore
+
+/// An instance that can run a write transaction on its own snapshot, without a lock and without ever committing it.
+package protocol TentativeEngineInstance: EngineInstance {
+  func connectTentatively() async throws(SQLError) -> any SQLConnection
+}
+
+/// The statements of a tentative transaction with their results, which the writer replays and compares.
+///
+/// If all results are the same, the caller has seen exactly what it would have seen under the writer's lock.
+package struct TransactionRecord: Sendable {
+  /// What a statement has returned.
+  package enum Outcome: Sendable {
+    case changes(Int)
+    case rows([SQLRow])
+    case failure(SQLError)
+
+    fileprivate var encoded: [UInt8] {
+      var bytes: [UInt8] = []
+      switch self {
+      case .changes(let count): bytes.append(values: [.integer(Int64(count))])
+      case .failure(let error): bytes.append(values: [.null, .text(error.engineCode), .text(error.message)])
+      case .rows(let rows):
+        bytes.append(texts: rows.first?.columns ?? [])
+        for row in rows { bytes.append(values: row.values) }
+      }
+      return bytes
+    }
+  }
+  /// The query with which the writer is asked to replay its parameter; its one value is 1 if the results were the same.
+  package static let statement = "REPLAY TRANSACTION ?"
+  /// The size beyond which a transaction runs under the writer's lock instead.
+  package static let bytesMax = 4 << 20
+  private static let version: UInt8 = 1
+
+  private var steps: [UInt8] = []
+
+  package init() {}
+  package var isEmpty: Bool { steps.isEmpty }
+
+  /// Adds a statement, or returns false if the record would become too large; a nil outcome is not compared.
+  package mutating func add(_ sql: String, _ parameters: [SQLValue], isQuery: Bool, _ outcome: Outcome?) -> Bool {
+    let before = steps.count
+    steps.append(isQuery ? 1 : 0)
+    steps.append(counted: sql.utf8)
+    steps.append(values: parameters)
+    steps.append(counted: outcome?.encoded ?? [])
+    guard steps.count > Self.bytesMax else { return true }
+    steps.removeLast(steps.count - before)
+    return false
+  }
+  /// Returns the parameter of `statement`; unless it `commits`, the writer only compares.
+  package func request(_ ticket: CommitTicket, commits: Bool) -> SQLValue {
+    var bytes = [Self.version, commits ? 1 : 0]
+    bytes.appendInteger(ticket.client)
+    bytes.appendInteger(ticket.attempt)
+    return .blob(bytes + steps)
+  }
+
+  /// A request as the writer has received it.
+  package struct Replay {
+    package let commits: Bool
+    private let ticket: CommitTicket
+    private var steps: [(isQuery: Bool, sql: String, parameters: [SQLValue], expected: [UInt8])] = []
+
+    package init(_ bytes: [UInt8]) throws(SQLError) {
+      let decoded = bytes.first == version ? bytes.withUnsafeBytes { try? Self(decoding: $0) } : nil
+      guard let decoded else { throw SQLError(.invalidArgument, "this release cannot read the transaction") }
+      self = decoded
+    }
+    private init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      var reader = ByteReader(bytes, offset: 1, structure: "transaction record")
+      commits = try reader.u8() == 1
+      ticket = CommitTicket(client: Int64(bitPattern: try reader.u64()), attempt: Int64(bitPattern: try reader.u64()))
+      while reader.remaining > 0 {
+        let (isQuery, sql) = (try reader.u8() == 1, String(decoding: try reader.counted(), as: UTF8.self))
+        steps.append((isQuery, sql, try reader.values(), Array(try reader.counted())))
+      }
+    }
+
+    /// Runs the statements in the writer's transaction until a result differs, and returns whether none did.
+    package func run(in session: any SQLSession) throws(SQLError) -> Bool {
+      try ticket.claim(in: session)
+      return steps.allSatisfy { step in
+        let outcome = Outcome(of: step.sql, step.parameters, isQuery: step.isQuery, in: session)
+        return step.expected.isEmpty || outcome.encoded == step.expected
+      }
+    }
+  }
+}
+
+extension TransactionRecord.Outcome {
+  /// Runs a statement.
+  package init(of sql: String, _ parameters: [SQLValue], isQuery: Bool, in session: any SQLSession) {
+    do {
+      self =
+        isQuery
+        ? .rows(try session.query(sql, parameters: parameters)) : .changes(try session.execute(sql, parameters: parameters))
+    } catch { self = .failure(error) }
+  }
+  /// Returns the number of changes and the rows, of which a statement has one, or throws its error.
+  package func get() throws(SQLError) -> (changes: Int, rows: [SQLRow]) {
+    switch self {
+    case .changes(let count): (count, [])
+    case .rows(let rows): (0, rows)
+    case .failure(let error): throw error
+    }
+  }
+}

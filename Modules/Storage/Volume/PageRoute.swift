@@ -1,0 +1,51 @@
+import BorealisCore
+import BorealisWire
+
+/// How to ask the storage nodes for a run of pages at a read point, without the cache.
+package struct PageRoute: Sendable {
+  /// The envelope of the request, whose sender the caller replaces.
+  package var header: MessageHeader
+  package let requiredSCL: LSN
+  /// The nodes that may have the pages.
+  package let nodes: [NodeID]
+  /// The number of pages that one request can cover, which end with their extent.
+  package let count: Int
+}
+
+extension PageReads {
+  /// Returns the route of a run and counts its pages as read, or returns nil if most of them are in the cache.
+  fileprivate mutating func route<Group: ReadableGroup>(
+    from first: PageID, count wanted: Int, at readPoint: LSN, _ catalog: VolumeCatalog, _ groups: [Group]
+  ) -> PageRoute? {
+    guard let number = catalog.group(of: first), Int(number.value) < groups.count else { return nil }
+    let extent = catalog.layout.extent(of: first.index)
+    let count = min(UInt64(wanted), catalog.layout.start(of: extent) + catalog.layout.size(of: extent) - first.index)
+    let cached = (0..<count).count { cache.contains(PageID(object: first.object, index: first.index + $0)) }
+    guard 2 * cached <= count else { return nil }
+    let group = groups[Int(number.value)]
+    let (members, required) = (group.configuration.members, group.tail.required(at: readPoint))
+    var header = segments.envelope
+    (header.group, header.membershipEpoch) = (number, group.configuration.epoch)
+    pagesAhead += count
+    let serving = members.indices.filter { members[$0].kind == .full && group.mayServe(member: $0, upTo: required) }
+    return PageRoute(header: header, requiredSCL: required, nodes: serving.map { members[$0].node }, count: Int(count))
+  }
+}
+
+extension VolumeWriter {
+  /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
+  package mutating func route(from first: PageID, count: Int, at readPoint: LSN) -> PageRoute? {
+    guard isOpen, !isFenced, readPoint >= minReadPoint, readPoint <= vdl else { return nil }
+    return pages.route(from: first, count: count, at: readPoint, catalog, groups)
+  }
+}
+
+extension VolumeReader {
+  /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
+  package mutating func route(from first: PageID, count: Int, at readPoint: LSN) -> PageRoute? {
+    guard isAttached, readPoint >= lowestReadPoint, readPoint <= appliedVDL,
+      formerCatalogs.catalog(at: readPoint) == nil
+    else { return nil }
+    return pages.route(from: first, count: count, at: readPoint, catalog, groups)
+  }
+}

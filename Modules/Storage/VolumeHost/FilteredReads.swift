@@ -1,0 +1,136 @@
+import BorealisCore
+import BorealisSystem
+import BorealisTransport
+import BorealisVolume
+import BorealisWire
+
+/// The requests of one scan for filtered pages, which go to all copies at once and bypass the cache.
+///
+/// They are a best effort: a run that no node returns is left to the ordinary reads, which also report the errors. One
+/// thread uses this object, and it keeps the read point open.
+package final class FilteredReads {
+  /// A run that has been requested.
+  package final class Request {
+    /// The number of pages that it covers, which can be less than was asked for.
+    package var count: Int { route.count }
+    fileprivate let first: PageID
+    fileprivate let wanted: UInt64
+    fileprivate var route: PageRoute
+    fileprivate var attempt: (number: UInt64, node: NodeID, at: Instant)?
+    fileprivate var tried: [NodeID] = []
+
+    fileprivate init(_ first: PageID, wanted: UInt64, _ route: PageRoute) {
+      (self.first, self.wanted, self.route) = (first, wanted, route)
+    }
+  }
+  private final class Replies: MessageReceiver {
+    struct State: Sendable {
+      /// The nodes of the requests that have no reply yet, and the replies; a refusal is an empty run.
+      var awaited: [UInt64: NodeID] = [:]
+      var runs: [UInt64: PageRun] = [:]
+      var heardAt: [NodeID: Instant] = [:]
+    }
+    let state = Guarded(State())
+    let signal = ThreadSignal()
+
+    func receive(_ bytes: [UInt8]) {
+      let (number, run): (UInt64, PageRun)
+      switch try? Message.decode(bytes).message {
+      case .pageRun(let request, let pages)?: (number, run) = (request, pages)
+      case .reject(let request, _, _)?: (number, run) = (request, PageRun([]))
+      default: return
+      }
+      state.withLock { state in
+        guard let node = state.awaited.removeValue(forKey: number) else { return }
+        (state.runs[number], state.heardAt[node]) = (run, SystemClock.now)
+      }
+      signal.raise()
+    }
+  }
+  /// The silence after which a node gets no more requests from this scan.
+  private static let silenceMilliseconds: UInt64 = 1000
+
+  private let access: VolumeAccess
+  private let peer: PeerID
+  private let readPoint: LSN
+  private let filter: FilteredRead
+  private let route: (_ first: PageID, _ count: Int) -> PageRoute?
+  private let replies = Replies()
+  private var silent: Set<NodeID> = []
+  private var lastNumber: UInt64 = 0
+
+  init?(
+    _ access: VolumeAccess, at readPoint: LSN, _ filter: some PageFilter, route: @escaping (PageID, Int) -> PageRoute?
+  ) {
+    let level = (access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.supported
+    self.filter = FilteredRead(filter, wanted: 0)
+    guard Format.messageKind.allows(FilteredRead.messageKind, at: level),
+      self.filter.filter.count <= FilteredRead.filterBytesMax
+    else { return nil }
+    (self.access, peer, self.readPoint, self.route) = (access, access.peers.next(), readPoint, route)
+    access.transport.register(peer, replies)
+  }
+  deinit { access.transport.unregister(peer) }
+
+  /// Asks for up to 64 pages from `first` on, one for each bit of `wanted`; nil if they are to be read as usual.
+  package func request(from first: PageID, wanted: UInt64) -> Request? {
+    guard let route = route(first, 64 - wanted.leadingZeroBitCount) else { return nil }
+    let request = Request(first, wanted: wanted, route)
+    request.route.header.sender = peer
+    send(request)
+    return request
+  }
+  /// Sends a request to the node with the fewest requests among those that it has not tried, if there is one.
+  private func send(_ request: Request) {
+    lastNumber += 1
+    let nodes = request.route.nodes.filter {
+      !request.tried.contains($0) && !silent.contains($0) && access.transport.isListening(.node($0))
+    }
+    let shift = nodes.isEmpty ? 0 : Int(lastNumber) % nodes.count
+    let chosen = replies.state.withLock { state in
+      if let old = request.attempt { (state.awaited[old.number], state.runs[old.number]) = (nil, nil) }
+      let loads = (nodes[shift...] + nodes[..<shift]).map { node in (node, state.awaited.values.count { $0 == node }) }
+      state.awaited[lastNumber] = loads.min { $0.1 < $1.1 }?.0
+      return state.awaited[lastNumber]
+    }
+    request.attempt = chosen.map { (lastNumber, $0, SystemClock.now) }
+    guard let chosen else { return }
+    request.tried.append(chosen)
+    let read = Message.readPages(
+      request: lastNumber, page: request.first, count: UInt32(request.count), readPoint: readPoint,
+      requiredSCL: request.route.requiredSCL)
+    var filtered = filter
+    filtered.wanted = request.wanted
+    access.transport.send([Outgoing(to: .node(chosen), bytes: filtered.encoded(read, request.route.header))])
+  }
+
+  /// Waits for the first pages of a request, and returns nil if no node has sent any.
+  package func wait(for request: Request) -> PageRun? {
+    while let (number, node, sentAt) = request.attempt {
+      let (run, heardAt) = replies.state.withLock { ($0.runs.removeValue(forKey: number), $0.heardAt[node]) }
+      if let run {
+        var isValid = (1...request.count).contains(run.count)
+        run.forEach { _, lsn, image in isValid = isValid && lsn <= readPoint && image.count <= access.limits.pageSize }
+        if isValid { return run }
+      } else if !silent.contains(node), access.transport.isListening(.node(node)) {
+        guard SystemClock.now >= max(sentAt, heardAt ?? sentAt).advanced(byMilliseconds: Self.silenceMilliseconds) else {
+          replies.signal.wait(milliseconds: 20)
+          continue
+        }
+        silent.insert(node)
+      }
+      send(request)
+    }
+    return nil
+  }
+}
+
+extension VolumeWriterHost {
+  /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
+  package func filteredReads(at readPoint: LSN, _ filter: some PageFilter) -> FilteredReads? {
+    guard heirs.active(at: readPoint) == nil else { return nil }
+    return FilteredReads(access, at: readPoint, filter) { [self] first, count in
+      writer.withLock { $0.route(from: first, count: count, at: readPoint) }
+    }
+  }
+}

@@ -1,0 +1,119 @@
+import BorealisComputeEngine
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import CBorealisSQLite
+
+/// Runs the large scans of one connection on pages that the storage nodes have filtered.
+///
+/// A filtered page never reaches the volume's cache. It stays in SQLite's own cache only while its statement runs, during
+/// which a connection of the engine runs no other statement.
+final class ParallelScans {
+  /// The values of `PRAGMA parallel_query`; `force` also filters small tables.
+  enum Mode: String { case on, off, force }
+  typealias Run = (SQLiteStatement, _ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
+
+  /// The size from which a table is filtered.
+  private static let bytesMin: UInt64 = 32 << 20
+  /// The number of instructions within which a statement finishes without being examined.
+  private static let instructionsMax: Int32 = 2000
+  /// The versions of SQLite whose listings `ScanPlan` is written for.
+  private static let versions: Range<Int32> = 3_037_000..<4_000_000
+
+  var mode = Mode.on
+  /// What the last statement has saved, for `PRAGMA parallel_query_status`.
+  private(set) var last = ParallelQueryCounts()
+  private let connection: OpaquePointer
+  private unowned let handle: DatabaseHandle
+  private let total: Guarded<ParallelQueryCounts>
+
+  init?(_ connection: OpaquePointer, _ handle: DatabaseHandle, addingTo total: Guarded<ParallelQueryCounts>) {
+    guard Self.versions.contains(sqlite3_libversion_number()) else { return nil }
+    (self.connection, self.handle, self.total) = (connection, handle, total)
+  }
+
+  func run(_ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool, with run: @escaping Run)
+    throws(SQLiteError)
+  {
+    guard !statement.isPragma else { return try run(statement, body) }
+    last = ParallelQueryCounts()
+    guard !statement.mayCommit, mode == .force || mode == .on && handle.view.size >= Self.bytesMin, statement.mayScan,
+      sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
+    else { return try run(statement, body) }
+    if mode == .on, let rows = rowsIfShort(statement, with: run) {
+      for row in rows { _ = body { row } }
+      return
+    }
+    // This open statement keeps one snapshot and one schema for the listing and the scan.
+    guard let holder = prepare("SELECT count(*) FROM sqlite_schema"), holder.step() == SQLITE_ROW,
+      let plan = plan(of: statement, parameters), let fresh = prepare(statement.sql)
+    else { return try run(statement, body) }
+    defer { holder.reset() }
+    if plan.isEmpty { statement.noteHasNoScan() }
+    let scans = plan.compactMap { TableScan(root: $0, $1, of: handle, bytesMin: mode == .force ? 0 : Self.bytesMin) }
+    guard !scans.isEmpty else { return try run(statement, body) }
+    let cached = dropCache()
+    handle.scans = scans
+    defer {
+      handle.scans = []
+      // If a filtered page remained, a later statement could return it or write it.
+      if dropCache() > cached { handle.isBroken = true }
+      for scan in scans { last.add(scan.counts) }
+      total.withLock { $0.add(last) }
+    }
+    // A statement that was prepared earlier could have another plan than the listing.
+    try run(fresh, body)
+  }
+
+  /// Returns the result of a statement that has at most one row and finishes quickly, so that it needs no listing.
+  private func rowsIfShort(_ statement: SQLiteStatement, with run: Run) -> [SQLRow]? {
+    var rows: [SQLRow] = []
+    statement.resetInstructionCount()
+    sqlite3_progress_handler(connection, Self.instructionsMax, { _ in 1 }, nil)
+    defer { sqlite3_progress_handler(connection, 0, nil, nil) }
+    do throws(SQLiteError) {
+      try run(statement) { row in
+        rows.append(row())
+        return rows.count < 2
+      }
+    } catch { return nil }
+    return rows.count < 2 ? rows : nil
+  }
+  private func prepare(_ sql: String) -> SQLiteStatement? { SQLiteStatement.prepare(connection, sql[...]).statement }
+
+  private func plan(of statement: SQLiteStatement, _ parameters: [SQLValue]) -> [(root: Int, filter: LeafFilter)]? {
+    // The filter needs pages of the volume's size without reserved bytes, and texts in UTF-8.
+    guard let header = handle.wholePage(1), Int(header[16]) << 8 == handle.pageSize, header[20] == 0, header[59] == 1,
+      let explain = prepare("EXPLAIN " + statement.sql), explain.parameterCount == parameters.count,
+      explain.bind(parameters) == SQLITE_OK
+    else { return nil }
+    var (listing, code) = ([SQLRow](), explain.step())
+    while code == SQLITE_ROW {
+      listing.append(explain.row())
+      code = explain.step()
+    }
+    return code == SQLITE_DONE ? ScanPlan(listing) { explain.value(ofParameter: $0, in: parameters) }.scans : nil
+  }
+  /// Drops all pages from SQLite's cache that no statement uses, and returns the size of the others.
+  private func dropCache() -> Int32 {
+    var (bytes, highest): (Int32, Int32) = (0, 0)
+    sqlite3_db_release_memory(connection)
+    sqlite3_db_status(connection, SQLITE_DBSTATUS_CACHE_USED, &bytes, &highest, 0)
+    return bytes
+  }
+
+  /// Answers `PRAGMA parallel_query` or `PRAGMA parallel_query_status`; a nil text is an empty result.
+  static func pragma(_ name: String, _ value: String?, of scans: ParallelScans?) -> (code: Int32, text: String?) {
+    guard name == "parallel_query" else {
+      guard let last = scans?.last, last.pagesPruned > 0 else { return (SQLITE_OK, nil) }
+      return (SQLITE_OK, "Parallel Query: \(last.pagesPruned) pages pruned, \(ByteCount(last.bytesSaved)) saved")
+    }
+    guard let value else { return (SQLITE_OK, (scans?.mode ?? .off).rawValue) }
+    guard let mode = Mode(rawValue: value.lowercased()) else { return (SQLITE_ERROR, "parallel_query is on, off or force") }
+    guard scans != nil || mode == .off else {
+      return (SQLITE_ERROR, "Parallel Query is not enabled; start the cluster with --parallel-query or ParallelQuery()")
+    }
+    scans?.mode = mode
+    return (SQLITE_OK, nil)
+  }
+}
