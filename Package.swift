@@ -491,6 +491,7 @@ let package = Package(
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
     .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
     .executableTarget(name: "OnlineShop", dependencies: ["Borealis"], path: "Examples/OnlineShop"),
+    .executableTarget(name: "ParallelScan", dependencies: ["Borealis"], path: "Examples/ParallelScan"),
     .executableTarget(
       name: "PostgresFirstHour", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
       path: "Examples/PostgresFirstHour"),
@@ -498,8 +499,12 @@ let package = Package(
     .executableTarget(name: "ReadHeavyWebApp", dependencies: ["Borealis"], path: "Examples/ReadHeavyWebApp"),
     .executableTarget(name: "ReadScaling", dependencies: ["Borealis"], path: "Examples/ReadScaling"),
     .executableTarget(
+      name: "SemanticSearch", dependencies: ["Borealis", "BorealisModelServices"], path: "Examples/SemanticSearch",
+      exclude: ["run.sh", "server.py"]),
+    .executableTarget(
       name: "ServerlessApp", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
       path: "Examples/ServerlessApp"),
+    .executableTarget(name: "SeveralWriters", dependencies: ["BorealisMachines"], path: "Examples/SeveralWriters"),
     .executableTarget(
       name: "StoragePlugin", dependencies: ["Borealis", "BorealisConformance"], path: "Examples/StoragePlugin"),
     .executableTarget(name: "SwapThePolicy", dependencies: ["Borealis"], path: "Examples/SwapThePolicy"),
@@ -552,7 +557,8 @@ let package = Package(
     .testTarget(
       name: "ControlTests",
       dependencies: [
-        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisSystem", "BorealisTestSupport",
+        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisService", "BorealisSystem",
+        "BorealisTestSupport",
       ],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
@@ -564,6 +570,12 @@ let package = Package(
       dependencies: [
         "BorealisConformance", "BorealisCore", "BorealisEtcd", "BorealisMetadataStore", "BorealisSystem",
       ], path: "Tests/EtcdTests"),
+    .testTarget(
+      name: "FeatureTests",
+      dependencies: [
+        "Borealis", "BorealisConformance", "BorealisMachines", "BorealisModelServices", "BorealisSystem",
+        "BorealisTestSupport", "BorealisWire",
+      ], path: "Tests/FeatureTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "FileSystemTests",
       dependencies: [

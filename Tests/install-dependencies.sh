@@ -18,6 +18,7 @@
 #   mariadb-audit  the audit plugin of MariaDB, which is part of its full server package
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #   pgbouncer  PgBouncer 1.21 or later    pgjdbc     the JDBC driver of PostgreSQL
+#   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
 #   postgresql17  two minor versions of PostgreSQL 17, for patches and upgrades
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
@@ -243,10 +244,12 @@ for group in "$@"; do
     ;;
   mariadb) program mariadbd mariadb-server-core; program mariadb-dump mariadb-client ;;
   key-services) install_key_services ;;
-  pgaudit)
+  pgaudit | plpython)
     for server in /usr/lib/postgresql/*/bin/postgres; do
       version=$(basename "${server%/bin/postgres}")
-      [ ! -x "$server" ] || [ -e "/usr/lib/postgresql/$version/lib/pgaudit.so" ] || packages+=("postgresql-$version-pgaudit")
+      library=plpython3 package=postgresql-plpython3-$version
+      if [ "$group" = pgaudit ]; then library=pgaudit package=postgresql-$version-pgaudit; fi
+      [ ! -x "$server" ] || [ -e "/usr/lib/postgresql/$version/lib/$library.so" ] || packages+=("$package")
     done
     ;;
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;

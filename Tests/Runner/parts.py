@@ -4,6 +4,7 @@ The numbers of each part are its usual wall time beside other parts on two cores
 """
 
 import os
+from functools import partial
 
 from part import Part, Tier
 
@@ -88,14 +89,12 @@ def aws(script: str, scenarios: str = "", folder: str = "API") -> str:
     return f'env PATH="{path}" Tests/{folder}/{script} "$BOREALIS" {scenarios}'
 
 
-def security(**scenarios: str) -> str:
-    """The command that runs scenarios of the scripts in Tests/Security."""
-    return "; ".join(aws(f"{script}.py", names, "Security") for script, names in scenarios.items())
+def scripts(folder: str, /, **scenarios: str) -> str:
+    """The command that runs scenarios of the scripts in a folder of Tests."""
+    return "; ".join(aws(f"{script}.py", names, folder) for script, names in scenarios.items())
 
 
-def operations(**scenarios: str) -> str:
-    """The command that runs scenarios of the scripts in Tests/Operations."""
-    return "; ".join(aws(f"{script}.py", names, "Operations") for script, names in scenarios.items())
+security, operations, features = (partial(scripts, folder) for folder in ("Security", "Operations", "Features"))
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -227,8 +226,9 @@ PARTS = [
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
-    Part("examples", QUICK, 110, 900,
-         'for one in $(dirname Examples/*/*.swift | uniq); do echo "== $one"; "$BUILD/$(basename "$one")"; done',
+    Part("examples", QUICK, 130, 900,
+         'for one in $(dirname Examples/*/*.swift | uniq | grep -v SemanticSearch); do echo "== $one"; '
+         '"$BUILD/$(basename "$one")"; done',
          needs=("pgbouncer",)),
 
     # `borealis serve`, with the real AWS clients.
@@ -259,6 +259,21 @@ PARTS = [
     Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True,
          sources=("Modules/Base/System/ControlGroup.swift", "Modules/Base/System/ResourceGroup.swift",
                   "Modules/Protocols/ComputeEngine/CacheBudget.swift", "Tests/Operations/sizes.py")),
+
+    # Several writers, Parallel Query and models.
+    Part("features", QUICK, 30, 900, tests=targets("Feature"), width=2),
+    Part("models", CI, 25, 900, features(models="", parallel_query="postgresql"), needs=("aws", "plpython")),
+    Part("killed-writers", CI, 30, 900, features(writers=""), alone=True, needs=("aws", "etcd")),
+    Part("parallel-query", LONG, 40, 900, features(parallel_query="machines"), needs=("aws",), needs_root=True,
+         sources=("Plugins/ComputeEngine/SQLite/ParallelQuery/", "Modules/Storage/VolumeHost/FilteredReads.swift",
+                  "Modules/Storage/StorageNodeHost/FilterJobs.swift", "Tests/Features/parallel_query.py")),
+    Part("semantic-search", LONG, 30, 900, 'Examples/SemanticSearch/run.sh "$BUILD/SemanticSearch"', needs=("aws",),
+         sources=("Examples/SemanticSearch/", "Plugins/ModelEndpoint/")),
+    Part("features-long", LONG, 400, 3600, "env BOREALIS_STATEMENTS=100000 BOREALIS_ROUNDS=600",
+         tests=targets("Feature"), width=2),
+    Part("feature-targets", LONG, 900, 3600,
+         f'export BOREALIS_FULL_SIZE=1; {features(writers="", parallel_query="machines")}; '
+         '"$BUILD/SeveralWriters" 5; "$BUILD/ParallelScan" 1024', alone=True, needs=("aws", "etcd"), needs_root=True),
 
     # Encryption, logins and the audit trail.
     Part("security-units", QUICK, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),

@@ -15,13 +15,13 @@ package struct PageRoute: Sendable {
 extension PageReads {
   /// Returns the route of a run and counts its pages as read, or returns nil if most of them are in the cache.
   fileprivate mutating func route<Group: ReadableGroup>(
-    from first: PageID, count wanted: Int, at readPoint: LSN, _ catalog: VolumeCatalog, _ groups: [Group]
+    from first: PageID, count wanted: Int, at readPoint: LSN, evenIfCached: Bool, _ catalog: VolumeCatalog, _ groups: [Group]
   ) -> PageRoute? {
     guard let number = catalog.group(of: first), Int(number.value) < groups.count else { return nil }
     let extent = catalog.layout.extent(of: first.index)
     let count = min(UInt64(wanted), catalog.layout.start(of: extent) + catalog.layout.size(of: extent) - first.index)
     let cached = (0..<count).count { cache.contains(PageID(object: first.object, index: first.index + $0)) }
-    guard 2 * cached <= count else { return nil }
+    guard evenIfCached || 2 * cached <= count else { return nil }
     let group = groups[Int(number.value)]
     let (members, required) = (group.configuration.members, group.tail.required(at: readPoint))
     var header = segments.envelope
@@ -34,18 +34,18 @@ extension PageReads {
 
 extension VolumeWriter {
   /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
-  package mutating func route(from first: PageID, count: Int, at readPoint: LSN) -> PageRoute? {
+  package mutating func route(from first: PageID, count: Int, at readPoint: LSN, evenIfCached: Bool) -> PageRoute? {
     guard isOpen, !isFenced, readPoint >= minReadPoint, readPoint <= vdl else { return nil }
-    return pages.route(from: first, count: count, at: readPoint, catalog, groups)
+    return pages.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached, catalog, groups)
   }
 }
 
 extension VolumeReader {
   /// Returns the route of a run at an open read point, or nil if its pages are to be read as usual.
-  package mutating func route(from first: PageID, count: Int, at readPoint: LSN) -> PageRoute? {
+  package mutating func route(from first: PageID, count: Int, at readPoint: LSN, evenIfCached: Bool) -> PageRoute? {
     guard isAttached, readPoint >= lowestReadPoint, readPoint <= appliedVDL,
       formerCatalogs.catalog(at: readPoint) == nil
     else { return nil }
-    return pages.route(from: first, count: count, at: readPoint, catalog, groups)
+    return pages.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached, catalog, groups)
   }
 }

@@ -238,10 +238,10 @@ public final class VolumeReaderHost: MessageReceiver {
   public func closeReadPoint(_ point: LSN) { step { reader, _ in reader.closeReadPoint(point) } }
 
   /// Returns the requests of a scan at an open read point, or nil if the nodes cannot filter its pages.
-  package func filteredReads(at readPoint: LSN, _ filter: some PageFilter) -> FilteredReads? {
+  package func filteredReads(at readPoint: LSN, _ filter: some PageFilter, evenIfCached: Bool) -> FilteredReads? {
     guard heirs.active(at: readPoint) == nil else { return nil }
     return FilteredReads(access, at: readPoint, filter) { [self] first, count in
-      reader.withLock { $0.route(from: first, count: count, at: readPoint) }
+      reader.withLock { $0.route(from: first, count: count, at: readPoint, evenIfCached: evenIfCached) }
     }
   }
 

@@ -9,12 +9,10 @@ import CBorealisSQLite
 /// A filtered page never reaches the volume's cache. It stays in SQLite's own cache only while its statement runs, during
 /// which a connection of the engine runs no other statement.
 final class ParallelScans {
-  /// The values of `PRAGMA parallel_query`; `force` also filters small tables.
+  /// The values of `PRAGMA parallel_query`; `force` also filters small tables and cached pages.
   enum Mode: String { case on, off, force }
   typealias Run = (SQLiteStatement, _ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
 
-  /// The size from which a table is filtered.
-  private static let bytesMin: UInt64 = 32 << 20
   /// The number of instructions within which a statement finishes without being examined.
   private static let instructionsMax: Int32 = 2000
   /// The versions of SQLite whose listings `ScanPlan` is written for.
@@ -37,7 +35,7 @@ final class ParallelScans {
   {
     guard !statement.isPragma else { return try run(statement, body) }
     last = ParallelQueryCounts()
-    guard !statement.mayCommit, mode == .force || mode == .on && handle.view.size >= Self.bytesMin, statement.mayScan,
+    guard !statement.mayCommit, mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin, statement.mayScan,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
     if mode == .on, let rows = rowsIfShort(statement, with: run) {
@@ -50,7 +48,7 @@ final class ParallelScans {
     else { return try run(statement, body) }
     defer { holder.reset() }
     if plan.isEmpty { statement.noteHasNoScan() }
-    let scans = plan.compactMap { TableScan(root: $0, $1, of: handle, bytesMin: mode == .force ? 0 : Self.bytesMin) }
+    let scans = plan.compactMap { TableScan(root: $0, $1, of: handle, isForced: mode == .force) }
     guard !scans.isEmpty else { return try run(statement, body) }
     let cached = dropCache()
     handle.scans = scans

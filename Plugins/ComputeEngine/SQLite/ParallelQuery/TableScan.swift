@@ -15,6 +15,8 @@ final class TableScan {
     /// The reply and the bytes of each page in it, once the first leaf has been read.
     var reply: (bytes: [UInt8], images: [Range<Int>])?
   }
+  /// The size from which a table is filtered.
+  static let bytesMin: UInt64 = 32 << 20
   /// The most requests in flight, and the most pages of other tables that a request spans between two leaves.
   private static let (windowMax, gapMax): (Int, UInt64) = (32, 8)
 
@@ -29,17 +31,17 @@ final class TableScan {
   private var window = 2
   private(set) var counts = ParallelQueryCounts()
 
-  /// Returns nil if the table seems to have fewer than `bytesMin` bytes, or if the nodes cannot filter it.
-  init?(root: Int, _ filter: LeafFilter, of handle: DatabaseHandle, bytesMin: UInt64) {
+  /// Returns nil if the nodes cannot filter the table, or if it seems to be small and the scan is not forced.
+  init?(root: Int, _ filter: LeafFilter, of handle: DatabaseHandle, isForced: Bool) {
     var (levels, page, bytes) = ([ArraySlice<UInt64>](), UInt64(root), Double(handle.pageSize))
     while levels.count < 20, let children = Self.children(of: page, handle) {
       if !levels.isEmpty { levels[levels.count - 1].removeFirst() }
       levels.append(children[...])
       (page, bytes) = (children[0], bytes * Double(children.count))
     }
-    guard (1..<20).contains(levels.count), bytes >= Double(bytesMin), let reads = handle.filteredReads(filter) else {
-      return nil
-    }
+    guard (1..<20).contains(levels.count), isForced || bytes >= Double(Self.bytesMin),
+      let reads = handle.filteredReads(filter, evenIfCached: isForced)
+    else { return nil }
     (self.handle, self.reads, self.levels) = (handle, reads, levels)
     placeholder = filter.tests.isEmpty ? nil : filter.placeholder
     refill()
@@ -123,11 +125,11 @@ extension DatabaseHandle {
     var bytes = [UInt8](repeating: 0, count: pageSize)
     return bytes.withUnsafeMutableBytes { try? readPart(number - 1, 0, $0) } == nil ? nil : bytes
   }
-  fileprivate func filteredReads(_ filter: LeafFilter) -> FilteredReads? {
+  fileprivate func filteredReads(_ filter: LeafFilter, evenIfCached: Bool) -> FilteredReads? {
     guard let snapshot, moment == snapshot.lsn, staging.isEmpty else { return nil }
     switch vfs.origin {
-    case .writer(let volume): return volume.filteredReads(at: snapshot.lsn, filter)
-    case .reader(let reader): return reader.filteredReads(at: snapshot.lsn, filter)
+    case .writer(let volume): return volume.filteredReads(at: snapshot.lsn, filter, evenIfCached: evenIfCached)
+    case .reader(let reader): return reader.filteredReads(at: snapshot.lsn, filter, evenIfCached: evenIfCached)
     case .still: return nil
     }
   }
