@@ -49,7 +49,7 @@ struct ParallelScan {
     defer { try? FileManager.default.removeItem(atPath: directory) }
     let cluster = try await Cluster.start(
       ClusterConfiguration("warehouse") {
-        Storage(.files(at: directory), replication: .single)
+        Storage(.files(at: directory))
         Writer(.provisioned(.localSmall))
         ParallelQuery()
       })

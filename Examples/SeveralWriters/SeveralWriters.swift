@@ -62,11 +62,14 @@ struct SeveralWriters {
     // Without the feature, further clients would only wait for the lock.
     let clients = hasMultipleWriters ? 32 : 2
     print("  \(clients) clients in America: \(try await load(far.writer, clients: clients, for: time).rate) commits/s")
-    let alone = try await load(near.writer, clients: 1, for: time)
-    async let distant = load(far.writer, clients: 1, for: time)
-    let beside = try await load(near.writer, clients: 1, for: time)
-    _ = try await distant
-    print("  1 client in Europe:    \(alone.rate) commits/s alone, and \(beside.rate) beside a client in America")
+    var (alone, beside) = (0, 0)
+    for _ in 0..<4 {
+      alone += try await load(near.writer, clients: 1, for: time / 2).rate / 4
+      async let distant = load(far.writer, clients: 1, for: time / 2)
+      beside += try await load(near.writer, clients: 1, for: time / 2).rate / 4
+      _ = try await distant
+    }
+    print("  1 client in Europe:    \(alone) commits/s alone, and \(beside) beside a client in America")
 
     let total: Int = try await near.writer.rows("SELECT sum(balance) FROM accounts")[0].get(0)
     precondition(total == 100 * accounts, "the transfers have changed the total")

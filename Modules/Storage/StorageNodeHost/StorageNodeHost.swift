@@ -126,7 +126,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   /// Takes one message; answers on this thread, unless that would have to wait for the disk.
   public func receive(_ bytes: [UInt8]) {
     guard isRunning.load(ordering: .acquiring) else { return }
-    if FilteredRead.isOne(bytes), let plain = filters.begin(bytes) { return receive(plain) }
+    let plain = FilteredRead.isOne(bytes) ? filters.begin(bytes) : nil
+    let bytes = plain ?? bytes
     let question = ReadQuestion(bytes)
     if let question, answering.load(ordering: .relaxed) == question.number { return sayBusy(to: bytes) }
     var out: [Outgoing] = []
@@ -134,7 +135,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
     // A message to a node that does not answer is lost, as on any network: who needs an answer asks again.
     guard let job = answer else { return }
     send(out)
-    if let job { tryAtOnce(job) }
+    // Filtered reads go to the disk threads even if their pages are in memory, so that they use all processors.
+    if let job { plain == nil ? tryAtOnce(job) : handOver(job) }
   }
 
   /// Tells who repeats a question that it need not: the answer comes.

@@ -35,10 +35,11 @@ final class ParallelScans {
   {
     guard !statement.isPragma else { return try run(statement, body) }
     last = ParallelQueryCounts()
-    guard !statement.mayCommit, mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin, statement.mayScan,
+    guard !statement.mayCommit, statement.mayScan, mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
-    if mode == .on, let rows = rowsIfShort(statement, with: run) {
+    // A short statement that is used often is examined too, because it then skips all this if it has no scan.
+    if mode == .on, statement.runCount % 256 != 8, let rows = rowsIfShort(statement, with: run) {
       for row in rows { _ = body { row } }
       return
     }

@@ -101,8 +101,8 @@ final class TableScan {
     guard let (bytes, images) = runs[0].reply, position < images.count, let type = bytes[images[position]].first,
       type == 0x0D, let image = images[position].count > 1 ? bytes[images[position]] : placeholder?[...]
     else { return false }
-    buffer.initializeMemory(as: UInt8.self, repeating: 0)
     image.withUnsafeBytes { buffer.copyMemory(from: $0) }
+    UnsafeMutableRawBufferPointer(rebasing: buffer[image.count...]).initializeMemory(as: UInt8.self, repeating: 0)
     let saved = buffer.count - images[position].count - PageRun.overhead
     if saved > 0 { counts.add(ParallelQueryCounts(pagesPruned: 1, bytesSaved: UInt64(saved))) }
     return true
