@@ -189,7 +189,9 @@ let package = Package(
 
     .target(
       name: "BorealisComputeEngine",
-      dependencies: ["BorealisClusterModel", "BorealisCore", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolumeHost"],
+      dependencies: [
+        "BorealisClusterModel", "BorealisCore", "BorealisModelEndpoint", "BorealisSystem", "BorealisVolumeHost",
+      ],
       path: "Modules/Protocols/ComputeEngine"),
     .target(
       name: "BorealisConnectionProxy", dependencies: ["BorealisComputeEngine"],
@@ -212,7 +214,8 @@ let package = Package(
         "BorealisArchive", "BorealisBackup", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine",
         "BorealisCore", "BorealisCost", "BorealisEndpointResolver", "BorealisInstanceHost", "BorealisKeyProvider",
         "BorealisMetadataStore", "BorealisModelEndpoint", "BorealisReplicationPolicy", "BorealisStorageBackend",
-        "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
+        "BorealisStorageFleet", "BorealisStorageNode", "BorealisSystem", "BorealisTransport", "BorealisVolume",
+        "BorealisVolumeHost",
         "BorealisWire", "CBorealisRelease",
       ], path: "Modules/ControlPlane/Cluster"),
     .target(
@@ -238,7 +241,8 @@ let package = Package(
       name: "BorealisConformance",
       dependencies: [
         "BorealisBackupSink", "BorealisCapacityScaler", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
-        "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisModelEndpoint", "BorealisReplicationPolicy",
+        "BorealisEndpointResolver", "BorealisKeyProvider", "BorealisMetadataStore", "BorealisModelEndpoint",
+        "BorealisReplicationPolicy",
         "BorealisStorageBackend", "BorealisStorageFleet", "BorealisSystem", "BorealisTransport", "BorealisVolume",
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
@@ -394,7 +398,8 @@ let package = Package(
         "BorealisDirectoryBackupSink",
         "BorealisEndpointResolver", "BorealisFileMetadataStore", "BorealisFileStorageBackend", "BorealisFileSystem",
         "BorealisKeyProvider", "BorealisManagement", "BorealisMetadataStore", "BorealisModelEndpoint",
-        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend", "BorealisStorageFleet", "BorealisStorageNode",
+        "BorealisReplicationPolicy", "BorealisRuntime", "BorealisSQLite", "BorealisStorageBackend",
+        "BorealisStorageFleet", "BorealisStorageNode",
         "BorealisStorageNodeHost", "BorealisSystem", "BorealisTransport", "BorealisVolume", "BorealisVolumeHost",
         "BorealisWire",
       ], path: "Modules/Library/Borealis"),
@@ -418,7 +423,8 @@ let package = Package(
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
-        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines", "BorealisModelServices",
+        "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines",
+        "BorealisModelServices",
         "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
       ],
       path: "Modules/Server/ClusterDirectory"),

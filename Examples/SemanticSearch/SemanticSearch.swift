@@ -20,7 +20,9 @@ struct SemanticSearch {
 
   static func main() async throws {
     #if S3
-      guard CommandLine.arguments.count == 2 else { fail("Usage: SemanticSearch URL, such as http://127.0.0.1:8080/v1") }
+      guard CommandLine.arguments.count == 2 else {
+        fail("Usage: SemanticSearch URL, such as http://127.0.0.1:8080/v1")
+      }
       let cluster = try await Cluster.start(
         ClusterConfiguration("help") {
           Writer()
@@ -38,7 +40,8 @@ struct SemanticSearch {
         print(question)
         for row in best {
           let score: Double = try row.get("score")
-          let bar = String(repeating: "#", count: max(0, Int(score * 20))).padding(toLength: 14, withPad: " ", startingAt: 0)
+          let bar = String(repeating: "#", count: max(0, Int(score * 20))).padding(
+            toLength: 14, withPad: " ", startingAt: 0)
           print(String(format: "  %.2f", score), bar, try row.get("title", as: String.self))
         }
         guard try best[0].get("title") == articles[expected] else { fail("The model has found another article.") }

@@ -47,9 +47,12 @@
       try await cluster.writer.execute("CREATE USER app PASSWORD '\(password)'")
       try await cluster.writer.execute("CREATE TABLE visit (at timestamptz DEFAULT now())")
       try await cluster.writer.execute("GRANT INSERT ON visit TO app")
-      try "INSERT INTO visit DEFAULT VALUES".write(toFile: directory + "/function.sql", atomically: true, encoding: .utf8)
+      try "INSERT INTO visit DEFAULT VALUES".write(
+        toFile: directory + "/function.sql", atomically: true, encoding: .utf8)
       for burst in 1...2 {
-        while await cluster.status().instances.first?.state != "paused" { try await Task.sleep(for: .milliseconds(100)) }
+        while await cluster.status().instances.first?.state != "paused" {
+          try await Task.sleep(for: .milliseconds(100))
+        }
         print("The writer is paused at 0 ACU. Burst \(burst): \(Self.clients) functions start at once.")
         try await invokeFunctions(password: password)
       }

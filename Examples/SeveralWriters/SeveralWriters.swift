@@ -7,7 +7,7 @@ import BorealisMachines
 struct SeveralWriters {
   static let accounts = 100_000
 
-  /// A transaction of five statements. It may run several times, so it has no effect outside the database.
+  /// Runs five statements in a closure that may be repeated, and therefore has no effect outside the database.
   static func transfer(on endpoint: ClusterEndpoint) async throws {
     let (from, to) = (Int.random(in: 1...accounts), Int.random(in: 1...accounts))
     try await endpoint.transaction { db in
@@ -19,7 +19,8 @@ struct SeveralWriters {
     }
   }
   /// Returns the commits per second and the median latency in milliseconds; a lock timeout is no commit.
-  static func load(_ endpoint: ClusterEndpoint, clients: Int, for time: Duration) async throws -> (rate: Int, p50: Int) {
+  static func load(_ endpoint: ClusterEndpoint, clients: Int, for time: Duration) async throws -> (rate: Int, p50: Int)
+  {
     let begin = ContinuousClock.now
     let latencies = try await withThrowingTaskGroup { group in
       for _ in 0..<clients {
@@ -58,7 +59,8 @@ struct SeveralWriters {
     _ = try await far.reader.with(consistency: .global).rows("SELECT sum(balance) FROM accounts")
 
     print(hasMultipleWriters ? "With MultipleWriters:" : "With one writer, to which America forwards each statement:")
-    print("  1 client in America:   \(try await load(far.writer, clients: 1, for: time).p50) ms for a transfer (median)")
+    print(
+      "  1 client in America:   \(try await load(far.writer, clients: 1, for: time).p50) ms for a transfer (median)")
     // Without the feature, further clients would only wait for the lock.
     let clients = hasMultipleWriters ? 32 : 2
     print("  \(clients) clients in America: \(try await load(far.writer, clients: clients, for: time).rate) commits/s")

@@ -25,11 +25,13 @@ struct ListAppendHistory: Sendable {
       }
     }
     found += final.values.joined().filter { writers[$0] == nil }.map { "\($0) is stored, but was not committed" }
-    for case .read(let key, let list) in transactions.flatMap(\.steps) where !final[key, default: []].starts(with: list) {
+    for case .read(let key, let list) in transactions.flatMap(\.steps) where !final[key, default: []].starts(with: list)
+    {
       found.append("\(list) was read, but is no version of list \(key)")
     }
     guard found.isEmpty else { return found }
-    return hasCycle(dependencies(final.mapValues { $0.compactMap { writers[$0] } })) ? ["the dependencies have a cycle"] : []
+    return hasCycle(dependencies(final.mapValues { $0.compactMap { writers[$0] } }))
+      ? ["the dependencies have a cycle"] : []
   }
   /// Returns the edges between transactions; the nodes after those of the transactions stand for moments.
   private func dependencies(_ writers: [Int: [Int]]) -> [(Int, Int)] {

@@ -29,7 +29,9 @@ import Testing
     let writer = Guarded<ClusterEndpoint?>(nil)
     // This commit would wait for ever if the statement held the write lock.
     let model = lengths { try await writer.withLock { $0 }?.execute("INSERT INTO other VALUES (1)") }
-    try await withCluster { InferenceModel("m", model, timeout: .seconds(300)) } body: { cluster in
+    try await withCluster {
+      InferenceModel("m", model, timeout: .seconds(300))
+    } body: { cluster in
       try await fill(cluster, rows: 10_000)
       writer.withLock { $0 = cluster.writer }
       #expect(try await cluster.writer.execute("UPDATE t SET vector = ml_embed('m', body)") == 10_000)
@@ -43,7 +45,9 @@ import Testing
   @Test func rowsThatChangeMeanwhileGetTheirOwnAnswers() async throws {
     let writer = Guarded<ClusterEndpoint?>(nil)
     let model = lengths { try await writer.withLock { $0.take() }?.execute("UPDATE t SET body = 'x' WHERE id = 2") }
-    try await withCluster { InferenceModel("m", model, timeout: .seconds(300)) } body: { cluster in
+    try await withCluster {
+      InferenceModel("m", model, timeout: .seconds(300))
+    } body: { cluster in
       try await fill(cluster, rows: 3)
       writer.withLock { $0 = cluster.writer }
       try await cluster.writer.execute("UPDATE t SET vector = ml_embed('m', body)")
@@ -53,15 +57,20 @@ import Testing
   @Test func callsNestAndATransactionKeepsItsOtherChanges() async throws {
     try await withCluster {
       InferenceModel("join", .prediction { $0.map { $0.joined(separator: "+") } })
-      InferenceModel("mood", .sentiment { texts, language in texts.map { ModelSentiment($0 + language, confidence: 1) } })
+      InferenceModel(
+        "mood", .sentiment { texts, language in texts.map { ModelSentiment($0 + language, confidence: 1) } })
     } body: { cluster in
       try await fill(cluster, rows: 3)
       try await cluster.writer.transaction { db in
         try db.execute("INSERT INTO other VALUES ('first')")
-        try db.execute("INSERT INTO other SELECT ml_sentiment('mood', ml_predict('join', id, body), 'de') FROM t LIMIT 2")
+        try db.execute(
+          "INSERT INTO other SELECT ml_sentiment('mood', ml_predict('join', id, body), 'de') FROM t LIMIT 2")
         try db.execute("INSERT INTO other VALUES (ml_predict('join', NULL))")
       }
-      #expect(try await cluster.writer.rows("SELECT v FROM other").map { $0[0] } == ["first", "1+text 1de", "2+text 2de", nil])
+      #expect(
+        try await cluster.writer.rows("SELECT v FROM other").map { $0[0] } == [
+          "first", "1+text 1de", "2+text 2de", nil,
+        ])
     }
   }
   @Test func aHungModelEndsAtItsTimeoutOrWhenCancelled() async throws {
@@ -115,7 +124,9 @@ import Testing
       defer { try? input.fileHandleForWriting.close() }
       let url = await onThread { String(decoding: output.fileHandleForReading.availableData.dropLast(), as: UTF8.self) }
       try #require(url.hasPrefix("http://127.0.0.1:"))
-      let keys = ["AWS_ACCESS_KEY_ID": "TESTKEY", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true"]
+      let keys = [
+        "AWS_ACCESS_KEY_ID": "TESTKEY", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_EC2_METADATA_DISABLED": "true",
+      ]
       let models: [any ModelEndpoint] = [
         OpenAIModel(url + "/v1", model: "mock", key: "mock-key"),
         SageMakerModel(url, endpoint: "mock", region: "eu-west-1", environment: keys),

@@ -7,7 +7,9 @@ import Testing
   private typealias Step = ListAppendHistory.Step
 
   /// Runs `body` with a writer and a reader in `eu`, two readers in `us`, and the table `t`.
-  private func withRegions(_ writers: MultipleWriters = MultipleWriters(), _ body: (Cluster, Cluster) async throws -> Void)
+  private func withRegions(
+    _ writers: MultipleWriters = MultipleWriters(), _ body: (Cluster, Cluster) async throws -> Void
+  )
     async throws
   {
     let database = try await GlobalDatabase.start(
@@ -26,7 +28,8 @@ import Testing
     var failure: (any Error)?
     do {
       let (eu, us) = (try database.region("eu"), try database.region("us"))
-      try await eu.writer.patient.execute("CREATE TABLE t (id INTEGER PRIMARY KEY, v NOT NULL); INSERT INTO t VALUES (-1, 0)")
+      try await eu.writer.patient.execute(
+        "CREATE TABLE t (id INTEGER PRIMARY KEY, v NOT NULL); INSERT INTO t VALUES (-1, 0)")
       for reader in [us.instance("us-1"), us.instance("us-2")] {
         try await eventually("the reader has the table") { try await reader.integer("SELECT count(*) FROM t") == 1 }
       }
@@ -38,7 +41,9 @@ import Testing
 
   /// Runs a transaction of random steps, whose appends write back the list that the client has read.
   private static func listAppend(on endpoint: ClusterEndpoint, keys: Range<Int>, number: Int) async throws -> [Step] {
-    let plan = (0..<Int.random(in: 1...4)).map { (key: Int.random(in: keys), number: Bool.random() ? number + $0 : nil) }
+    let plan = (0..<Int.random(in: 1...4)).map {
+      (key: Int.random(in: keys), number: Bool.random() ? number + $0 : nil)
+    }
     return try await endpoint.transaction { db in
       try plan.flatMap { key, number -> [Step] in
         let text: String = try db.query("SELECT v FROM t WHERE id = $1", key).first?.get(0) ?? ""
@@ -52,7 +57,8 @@ import Testing
   private func anomalies(_ writers: MultipleWriters, rounds: Int, failovers: Int) async throws -> [String] {
     var found: [String] = []
     try await withRegions(writers) { eu, us in
-      let endpoints = [eu.instance("eu-1"), eu.instance("eu-2"), us.instance("us-1"), us.instance("us-2")].map(\.patient)
+      let endpoints = [eu.instance("eu-1"), eu.instance("eu-2"), us.instance("us-1"), us.instance("us-2")].map(
+        \.patient)
       let (history, clock) = (Guarded(ListAppendHistory()), Guarded(0))
       try await withThrowingDiscardingTaskGroup { group in
         for (client, endpoint) in (endpoints + endpoints).enumerated() {
@@ -68,7 +74,9 @@ import Testing
           }
         }
         for done in 0..<failovers {
-          try await waitUntil { history.withLock { $0.transactions.count } >= 8 * rounds * (done + 1) / (failovers + 1) }
+          try await waitUntil {
+            history.withLock { $0.transactions.count } >= 8 * rounds * (done + 1) / (failovers + 1)
+          }
           _ = try await eu.failover()
         }
       }
@@ -107,6 +115,7 @@ import Testing
         try await connection.execute("BEGIN")
         let before: Int = try await connection.rows("SELECT v FROM t WHERE id = -1")[0].get(0)
         try await connection.execute("UPDATE t SET v = $1 WHERE id = -1", before + 1)
+        #expect(try await connection.rows("SELECT changes()")[0][0] == 1)
         try await eu.writer.execute("INSERT OR REPLACE INTO t VALUES ($1, 50)", changesSameRow ? -1 : 7)
         var code: SQLError.Code?
         do throws(SQLError) { try await connection.execute("COMMIT") } catch { code = error.code }
@@ -141,7 +150,9 @@ import Testing
     try await withRegions { eu, us in
       try await us.writer.patient.transaction { db in
         try db.execute("CREATE TABLE large (v)")
-        for _ in 0..<6 { try db.execute("INSERT INTO large VALUES ($1)", SQLValue.blob([UInt8](repeating: 7, count: 1 << 20))) }
+        for _ in 0..<6 {
+          try db.execute("INSERT INTO large VALUES ($1)", SQLValue.blob([UInt8](repeating: 7, count: 1 << 20)))
+        }
       }
       try await us.writer.execute("INSERT INTO large \(numbers(6000)) SELECT zeroblob(4000) FROM n")
       #expect(try await eu.writer.integer("SELECT count(*) FROM large") == 6006)
@@ -149,7 +160,9 @@ import Testing
   }
 
   @Test func anAttemptThatWasGivenUpCannotCommit() async throws {
-    try await withCluster { Writer() } body: { cluster in
+    try await withCluster {
+      Writer()
+    } body: { cluster in
       try await cluster.writer.execute("CREATE TABLE t (v)")
       func send(_ request: SQLValue) async throws -> Bool {
         try await cluster.writer.rows(TransactionRecord.statement, request).first?[0] == 1

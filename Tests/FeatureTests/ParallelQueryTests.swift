@@ -29,7 +29,9 @@ import Testing
       ParallelQuery()
     } body: { cluster in
       var source = RandomStatements(seed: seed)
-      let load = (1...Self.rows).map { source.write(id: $0) + ($0 == Self.rows / 2 ? ";" + RandomStatements.laterColumn : "") }
+      let load = (1...Self.rows).map {
+        source.write(id: $0) + ($0 == Self.rows / 2 ? ";" + RandomStatements.laterColumn : "")
+      }
       try await cluster.writer.execute((["BEGIN", RandomStatements.schema] + load + ["COMMIT"]).joined(separator: ";"))
       let writing = Task { [source] in
         var source = source
@@ -82,8 +84,12 @@ import Testing
     }
   }
   @Test func itCannotBeSwitchedOnWithoutTheSetting() async throws {
-    try await withCluster { Writer() } body: { cluster in
-      let error = await #expect(throws: SQLError.self) { try await cluster.writer.execute("PRAGMA parallel_query = on") }
+    try await withCluster {
+      Writer()
+    } body: { cluster in
+      let error = await #expect(throws: SQLError.self) {
+        try await cluster.writer.execute("PRAGMA parallel_query = on")
+      }
       #expect(error?.message.contains("--parallel-query") == true)
     }
   }
@@ -101,7 +107,8 @@ import Testing
     (page[0], page[4]) = (0x0D, 50)
     for row in 0..<50 {
       let (start, number) = (1024 - 16 * (row + 1), UInt8(row))
-      page.replaceSubrange(start..<start + 14, with: [12, number, 5, 1, 19, 1, 16, number, 97, 98, 99 + number % 2, 7, 8, 9])
+      page.replaceSubrange(
+        start..<start + 14, with: [12, number, 5, 1, 19, 1, 16, number, 97, 98, 99 + number % 2, 7, 8, 9])
       (page[8 + 2 * row], page[9 + 2 * row]) = (UInt8(start >> 8), UInt8(start & 0xFF))
     }
     return page

@@ -18,7 +18,9 @@ struct RandomStatements {
     "9007199254740993.0", "''", "'3'", "' 3'", "'3.0'", "'1e2'", "'-1'", "'abc'", "'ABC'", "'abc '", "'abd'", "'ü'",
     "'2024-01-01'", "'2024-06-30'", "'1e-2'", "x''", "x'616263'", "0.1 + 0.2", "2 * 1.5", "5 - 2",
   ]
-  private static let values: [SQLValue] = [nil, 0, 3, -1, 0.3, 3.0, "3", "abc", "2024-01-01", "a\0b", 9_007_199_254_740_993]
+  private static let values: [SQLValue] = [
+    nil, 0, 3, -1, 0.3, 3.0, "3", "abc", "2024-01-01", "a\0b", 9_007_199_254_740_993,
+  ]
   private var random: DeterministicGenerator
   private var parameters: [SQLValue] = []
 

@@ -12,7 +12,9 @@ func withCluster(@ClusterBuilder _ parts: () -> [any ClusterPart], body: (Cluste
 }
 
 /// A common table expression `n(i)` with the numbers from 1 to `count`.
-func numbers(_ count: Int) -> String { "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < \(count))" }
+func numbers(_ count: Int) -> String {
+  "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < \(count))"
+}
 
 /// Returns the bytes of a hexadecimal fixture; the files are never edited.
 func fixture(_ name: String) throws -> [UInt8] {

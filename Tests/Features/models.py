@@ -11,7 +11,22 @@ import psycopg
 from model_server import KEY, ModelServer, vector
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Operations"))
-from workload import PASSWORD, SINGLE, USER, Fleet, Place, connect, equal, expect, settle, shop, sites, sql, start, value
+from workload import (
+    PASSWORD,
+    SINGLE,
+    USER,
+    Fleet,
+    Place,
+    connect,
+    equal,
+    expect,
+    settle,
+    shop,
+    sites,
+    sql,
+    start,
+    value,
+)
 
 
 def options(fleet: Fleet, mock: ModelServer) -> list[str]:

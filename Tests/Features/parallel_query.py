@@ -52,7 +52,9 @@ def machines(binary: str) -> None:
             machine.start("node")
         place = fleet.place("shop", fleet.network.inside("d"))
         nodes = ",".join(f"{address}:7400" for address in addresses.values())
-        start(place, "--name", "orders", "--bundle", f"{fleet.work}/keys/shop.pem", "--nodes", nodes, "--parallel-query")
+        start(
+            place, "--name", "orders", "--bundle", f"{fleet.work}/keys/shop.pem", "--nodes", nodes, "--parallel-query"
+        )
         mebibytes = 1024 if IS_FULL_SIZE else 192
         fill(place, mebibytes)
         size = int(sql(place, "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size"))

@@ -2,8 +2,10 @@
 """Kills the writer's host while clients on the other hosts commit. Usage: writers.py BINARY [SCENARIO...]"""
 
 import itertools
+import random
 import sys
 import threading
+import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "Operations"))
@@ -22,9 +24,11 @@ class Client(threading.Thread):
 
     def run(self) -> None:
         while not self.is_over:
-            numbers = [next(self.numbers) for _ in range(40)]
+            numbers = [next(self.numbers) for _ in range(100)]
             inserts = [f"INSERT INTO ledger VALUES ({number})" for number in numbers]
-            statements = [*inserts[:20], *(one for insert in inserts[20:] for one in ("BEGIN", insert, "COMMIT"))]
+            statements = [
+                one for i, insert in enumerate(inserts) for one in (["BEGIN", insert, "COMMIT"] if i % 2 else [insert])
+            ]
             try:
                 sql(self.place, *statements)
                 self.acknowledged += numbers
@@ -44,6 +48,7 @@ def killed_writers(binary: str) -> None:
             writer = fleet.writer()
             clients = [Client(machine) for machine in fleet.others(writer) for _ in range(2)]
             fleet.until("all clients commit", lambda all_=clients: all(one.acknowledged or one.errors for one in all_))
+            time.sleep(random.random() / 2)
             writer.kill("host")
             fleet.writer(fleet.others(writer))
             for client in clients:

@@ -52,7 +52,7 @@ def total(text: str, name: str) -> float:
 
 def alerts(binary: str) -> None:
     port, own = free_port(), free_port()
-    with Cluster(binary, "--metrics", port, "--class", "serverless 0.5-2") as cluster:
+    with Cluster(binary, "--metrics", port, "--class", "serverless 0.5-2", "--parallel-query") as cluster:
         wait_until("there are samples", lambda: "borealis_commits_total" in scrape(port))
         before = total(scrape(port), "borealis_commits_total")
         cluster.sql("CREATE TABLE t (n)", *["INSERT INTO t VALUES (1)"] * 99)

@@ -54,7 +54,9 @@ def engine_versions(binary: str) -> None:
     package.symlink_to(installation("17.9"))
     with environment(PATH=f"{os.environ['PATH']}:{package}/bin"), Service(binary) as service:
         rds = service.rds
-        oldest = min(one["EngineVersion"] for one in rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"])
+        oldest = min(
+            one["EngineVersion"] for one in rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"]
+        )
         login = service.create("shop", instances=2, EngineVersion=oldest)
         login.sql("CREATE TABLE t AS SELECT 7 AS n, 'now'::regproc AS p")
         equal(login.sql("SHOW server_version").split()[0], oldest)

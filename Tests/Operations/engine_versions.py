@@ -89,7 +89,10 @@ def refused_patch(binary: str) -> None:
 def mysql_patch(binary: str) -> None:
     with Fleet(binary, "mariadb") as fleet:
         place = start(fleet.place("shop"), "--engine", "mariadb", *SINGLE)
-        expect("no connection proxy" in place.ask("proxy add", fails=True), "the refusal does not say that there is no proxy")
+        expect(
+            "no connection proxy" in place.ask("proxy add", fails=True),
+            "the refusal does not say that there is no proxy",
+        )
         expect(None not in versions(place), "the status has no versions")
         place.ask("parameters", "set", "back_log=77")
         said = place.ask("patch")

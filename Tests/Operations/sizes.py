@@ -14,7 +14,23 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import psycopg
-from workload import PASSWORD, SINGLE, USER, Fleet, Place, checksum, connect, create_ledger, environment, equal, expect, fill, settle, sites, start
+from workload import (
+    PASSWORD,
+    SINGLE,
+    USER,
+    Fleet,
+    Place,
+    checksum,
+    connect,
+    create_ledger,
+    environment,
+    equal,
+    expect,
+    fill,
+    settle,
+    sites,
+    start,
+)
 
 SPIN = "SELECT count(*) FROM generate_series(1, 100) a, generate_series(1, 1000) b"
 
@@ -116,7 +132,9 @@ def enforced(binary: str) -> None:
             expect("server-shop.shop-1" in Path(f"/proc/{backend}/cgroup").read_text(), "the server has no group")
             fleet.until("the CPU is limited", lambda: box.processors() == 1)
             with contextlib.suppress(psycopg.OperationalError):
-                client.execute("SELECT cardinality(array_agg(repeat('x', 1000) || i)) FROM generate_series(1, 900000) i")
+                client.execute(
+                    "SELECT cardinality(array_agg(repeat('x', 1000) || i)) FROM generate_series(1, 900000) i"
+                )
                 expect(False, "a query has used more memory than its instance has")
         fleet.until("an event names the limit", lambda: "memory limit" in place.ask("events"))
         fleet.until("the reader has taken over", lambda: place.status()["failovers"])

@@ -127,7 +127,9 @@ public final class ClusterEndpoint: Sendable {
   ///   `.tooManyConnections` if the instance has reached its limit.
   public func connect() async throws(SQLError) -> any SQLConnection {
     let connection = try await acquire(reuse: false).connection
-    guard let optimistic, endpoint == .cluster, directory.tentativeReader(for: endpoint) != nil else { return connection }
+    guard let optimistic, endpoint == .cluster, directory.tentativeReader(for: endpoint) != nil else {
+      return connection
+    }
     return OptimisticConnection(connection, optimistic)
   }
 
@@ -282,7 +284,8 @@ public final class ClusterEndpoint: Sendable {
   }
   /// Returns a tentative connection to a reader of this process, or nil if there is none.
   func lendTentative() async -> Lent? {
-    guard let entry = directory.tentativeReader(for: endpoint), let engine = entry.engine as? any TentativeEngineInstance,
+    guard let entry = directory.tentativeReader(for: endpoint),
+      let engine = entry.engine as? any TentativeEngineInstance,
       await isFresh(entry, true)
     else { return nil }
     if let lent = takeIdle(to: engine) { return lent }

@@ -46,7 +46,8 @@ struct InstanceStorage: Sendable {
   ) async throws(InstanceError) -> VolumeReaderHost {
     try await opening { () throws(VolumeError) in
       let reader = try VolumeReaderHost(
-        on: access, following: epoch, cacheBytes: InstanceResources.cacheBytes(of: capacity), timeoutMilliseconds: Self.patience,
+        on: access, following: epoch, cacheBytes: InstanceResources.cacheBytes(of: capacity),
+        timeoutMilliseconds: Self.patience,
         isWanted: isWanted)
       var (applied, deadline) = (LSN.zero, SystemClock.now.advanced(byMilliseconds: Self.patience))
       while !reader.waitUntilApplied(lsn, timeoutMilliseconds: 20) {

@@ -16,7 +16,9 @@ struct ApplicationAccess: Sendable {
 
   /// Decodes a volume message unless it is too large; a filtered read counts as the read that it contains.
   static func volumeMessage(_ bytes: [UInt8]) -> (header: MessageHeader, message: Message)? {
-    guard FilteredRead.isOne(bytes) else { return bytes.count <= volumeMessageBytesMax ? try? Message.decode(bytes) : nil }
+    guard FilteredRead.isOne(bytes) else {
+      return bytes.count <= volumeMessageBytesMax ? try? Message.decode(bytes) : nil
+    }
     guard bytes.count <= volumeMessageBytesMax + FilteredRead.filterBytesMax else { return nil }
     return (try? FilteredRead.decode(bytes)).map { ($0.0, $0.read) }
   }

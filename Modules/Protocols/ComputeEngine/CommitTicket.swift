@@ -9,7 +9,8 @@ package struct CommitTicket: Hashable, Sendable {
     (client INTEGER PRIMARY KEY, attempt INTEGER NOT NULL, committed INTEGER NOT NULL, used INTEGER NOT NULL) \
     WITHOUT ROWID
     """
-  private static let insert = "INSERT INTO main.borealis_commits VALUES ($1, $2, $3, strftime('%s')) ON CONFLICT (client)"
+  private static let insert =
+    "INSERT INTO main.borealis_commits VALUES ($1, $2, $3, strftime('%s')) ON CONFLICT (client)"
   private static let claim =
     insert + " DO UPDATE SET attempt = $2, committed = 1, used = excluded.used WHERE attempt < $2"
   private static let fence =

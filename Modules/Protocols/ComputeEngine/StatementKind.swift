@@ -61,7 +61,8 @@ package enum TransactionBoundary: Sendable {
   /// Returns nil for a statement that does nothing of this, or more than that (`ROLLBACK TO`, `AND CHAIN`).
   package init?(_ sql: String) {
     // None of them is longer, and others may have hundreds of megabytes.
-    guard sql.utf8.count <= 4096, ["commit", "end", "rollback", "abort", "begin", "start"].contains(StatementKind.firstWord(of: sql))
+    guard sql.utf8.count <= 4096,
+      ["commit", "end", "rollback", "abort", "begin", "start"].contains(StatementKind.firstWord(of: sql))
     else { return nil }
     let words = sql.withoutLeadingComments.split(whereSeparator: { !$0.isLetter }).map { $0.lowercased() }
       .filter { $0 != "transaction" && $0 != "work" }

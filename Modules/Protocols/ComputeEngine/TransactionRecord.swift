@@ -95,7 +95,8 @@ extension TransactionRecord.Outcome {
     do {
       self =
         isQuery
-        ? .rows(try session.query(sql, parameters: parameters)) : .changes(try session.execute(sql, parameters: parameters))
+        ? .rows(try session.query(sql, parameters: parameters))
+        : .changes(try session.execute(sql, parameters: parameters))
     } catch { self = .failure(error) }
   }
   /// Returns the number of changes and the rows, of which a statement has one, or throws its error.

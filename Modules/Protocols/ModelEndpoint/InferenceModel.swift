@@ -38,7 +38,8 @@ public struct InferenceModel: Sendable {
     guard (.milliseconds(1) ... .seconds(3600)).contains(timeout) else {
       return ("has a timeout of \(timeout)", "specify 1 ms to 1 hour")
     }
-    return ModelTask.allCases.contains { batchSize(for: $0) > 0 } ? nil : ("has no task", "use a batch size of 1 or more")
+    return ModelTask.allCases.contains { batchSize(for: $0) > 0 }
+      ? nil : ("has no task", "use a batch size of 1 or more")
   }
   package func batchSize(for task: ModelTask) -> Int { endpoint.batchSize(for: task) }
 

@@ -62,7 +62,8 @@ private struct ModelDescription {
       switch kind {
       case "openai": return OpenAIModel(url, model: options["model"] ?? name, key: try key(), batchSize: size)
       case "comprehend": return ComprehendModel(url, region: options["region"])
-      default: return SageMakerModel(url, endpoint: options["endpoint"] ?? name, region: options["region"], batchSize: size)
+      default:
+        return SageMakerModel(url, endpoint: options["endpoint"] ?? name, region: options["region"], batchSize: size)
       }
     #else
       throw ControlError("this build of borealis cannot call models; rebuild it with the trait ModelServices")

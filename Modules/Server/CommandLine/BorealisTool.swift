@@ -55,7 +55,8 @@ struct BorealisTool: AsyncParsableCommand {
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
     RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
-    ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, ChaosCommand.self, CapacityCommand.self, CostCommand.self, HealthCheckCommand.self,
+    ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, ChaosCommand.self, CapacityCommand.self,
+    CostCommand.self, HealthCheckCommand.self,
     ServeCommand.self,
   ]
   private static let machines: [any ParsableCommand.Type] = [

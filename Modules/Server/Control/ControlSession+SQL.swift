@@ -107,7 +107,8 @@ extension ControlSession {
     note(text, on: connection)
     try socket.write(ControlReply.statement(changes: changes, isInTransaction: transaction != .none))
     // A statement that was quick has not scanned much, and asking would double its time.
-    guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false, .now > begin + .milliseconds(2),
+    guard cluster.configuration.features.hasParallelQuery, engineKind?.isServer == false,
+      .now > begin + .milliseconds(2),
       ["select", "with"].contains(StatementKind.firstWord(of: text))
     else { return "" }
     let status = try? wait { try await connection.rows(ParallelQueryCounts.statusStatement, parameters: []) }

@@ -114,7 +114,8 @@ import Foundation
     }
     /// Closes all ports, and opens the given ones instead; connections that are open stay.
     private func move(to ports: [String: UInt16]?) async throws {
-      let endpoints = [cluster.writer, cluster.reader] + cluster.customEndpoints.compactMap { try? cluster.endpoint($0.name) }
+      let endpoints =
+        [cluster.writer, cluster.reader] + cluster.customEndpoints.compactMap { try? cluster.endpoint($0.name) }
       await names.withLock { $0.take() }?.stop()
       for endpoint in endpoints {
         await router.close("\(endpoint.endpoint)")
@@ -135,7 +136,9 @@ import Foundation
       names.withLock { $0 = server }
     }
     /// The status, with the connections of each endpoint.
-    private func counted(_ status: ClusterStatus) async -> ClusterStatus { await router.counted(status, adding: loopback) }
+    private func counted(_ status: ClusterStatus) async -> ClusterStatus {
+      await router.counted(status, adding: loopback)
+    }
     private static func open(_ route: Route, _ router: EndpointRouter, _ directory: String) async throws -> Route {
       try await explained("endpoint '\(route.endpoint.endpoint)'", advice(directory)) {
         () async throws(RouterError) in try await router.open(route)

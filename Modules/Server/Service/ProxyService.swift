@@ -49,7 +49,9 @@ package enum ProxyOperation {
           }
         }
       }
-      (self.settings, self.access, supervisor) = (settings, access, try? ProxySupervisor(settings.cluster, peers: peers))
+      (self.settings, self.access, supervisor) = (
+        settings, access, try? ProxySupervisor(settings.cluster, peers: peers)
+      )
     }
 
     /// Starts the proxy, whose failure does not keep the cluster from running, and adds its operations to `hooks`.
@@ -74,7 +76,8 @@ package enum ProxyOperation {
         try DefinitionService.check(arguments, has: ["role"], mayHave: ["token"])
         return ["connecting": "\(await isConnectingHere(as: arguments["role"] ?? "", arguments["token"]))"]
       }
-      access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) } }
+      access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
+      }
       await follow()
       let task = settings.repeating { [self] in await follow() }
       state.withLock { $0.task = task }

@@ -74,7 +74,8 @@ extension ClusterStatus {
   private var pendingLines: [String] {
     let lines = instances.compactMap { instance -> String? in
       let changes = (instance.pendingEngineVersion.map { ["version \($0)"] } ?? []) + (instance.pendingRestart ?? [])
-      return changes.isEmpty ? nil : "  \(instance.identifier) waits for a restart to apply \(changes.joined(separator: ", "))"
+      return changes.isEmpty
+        ? nil : "  \(instance.identifier) waits for a restart to apply \(changes.joined(separator: ", "))"
     }
     return lines + (lines.isEmpty ? [] : ["  `borealis patch` applies these changes"])
   }

@@ -30,7 +30,8 @@ package struct TemporaryClone {
     defer { source.release(hold: origin.hold) }
     var program = Program(
       path: path, arguments: ["up", directory],
-      environment: ProcessInfo.processInfo.environment.filter { $0.key != ResourceGroup.variable }.map { "\($0)=\($1)" })
+      environment: ProcessInfo.processInfo.environment.filter { $0.key != ResourceGroup.variable }.map { "\($0)=\($1)" }
+    )
     program.signalAtDeath = SIGTERM
     let said = Guarded<[String]>([])
     let up = try ChildProcess(program, failing: SystemError.self) { line in

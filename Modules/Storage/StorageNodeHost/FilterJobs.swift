@@ -31,7 +31,8 @@ final class FilterJobs: Sendable {
 
   /// Remembers the filter of a request and returns the plain request, or nil if the message is malformed.
   func begin(_ bytes: [UInt8]) -> [UInt8]? {
-    guard let (header, read, filtered) = try? FilteredRead.decode(bytes), case .readPages(let request, _, _, _, _) = read
+    guard let (header, read, filtered) = try? FilteredRead.decode(bytes),
+      case .readPages(let request, _, _, _, _) = read
     else { return nil }
     if let filter = PageFilters.known.withLock({ $0[filtered.filterKind] })?.init(filtered.filter) {
       jobs.withLock { jobs in
@@ -74,7 +75,9 @@ final class FilterJobs: Sendable {
       if job.wanted >> number & 1 == 1 {
         // The node has omitted the zeros at the end of the page.
         if image.count < pageSize { padded = Array(image) + repeatElement(0, count: pageSize - image.count) }
-        let isReduced = padded.withUnsafeBytes { job.filter.reduce(image.count < pageSize ? $0 : image, into: &reduced) }
+        let isReduced = padded.withUnsafeBytes {
+          job.filter.reduce(image.count < pageSize ? $0 : image, into: &reduced)
+        }
         guard isReduced else { return PageRun.append(lsn, image, to: &bytes) }
       }
       reduced.withUnsafeBytes { PageRun.append(lsn, $0, to: &bytes) }

@@ -15,7 +15,8 @@ package struct PageRoute: Sendable {
 extension PageReads {
   /// Returns the route of a run and counts its pages as read, or returns nil if most of them are in the cache.
   fileprivate mutating func route<Group: ReadableGroup>(
-    from first: PageID, count wanted: Int, at readPoint: LSN, evenIfCached: Bool, _ catalog: VolumeCatalog, _ groups: [Group]
+    from first: PageID, count wanted: Int, at readPoint: LSN, evenIfCached: Bool, _ catalog: VolumeCatalog,
+    _ groups: [Group]
   ) -> PageRoute? {
     guard let number = catalog.group(of: first), Int(number.value) < groups.count else { return nil }
     let extent = catalog.layout.extent(of: first.index)

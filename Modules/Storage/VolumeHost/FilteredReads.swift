@@ -113,7 +113,8 @@ package final class FilteredReads {
         run.forEach { _, lsn, image in isValid = isValid && lsn <= readPoint && image.count <= access.limits.pageSize }
         if isValid { return run }
       } else if !silent.contains(node), access.transport.isListening(.node(node)) {
-        guard SystemClock.now >= max(sentAt, heardAt ?? sentAt).advanced(byMilliseconds: Self.silenceMilliseconds) else {
+        guard SystemClock.now >= max(sentAt, heardAt ?? sentAt).advanced(byMilliseconds: Self.silenceMilliseconds)
+        else {
           replies.signal.wait(milliseconds: 20)
           continue
         }

@@ -19,7 +19,9 @@ public enum ModelEndpointConformance {
     /// - Throws: A description of the violation.
     public func run(_ endpoint: any ModelEndpoint) async throws(ConformanceFailure) {
       for task in ModelTask.allCases where (endpoint.batchSize(for: task) > 0) != name.hasPrefix("6") {
-        do { try await body(endpoint, task) } catch { throw ConformanceFailure(check: name, reason: "\(task): \(error)") }
+        do { try await body(endpoint, task) } catch {
+          throw ConformanceFailure(check: name, reason: "\(task): \(error)")
+        }
       }
     }
     /// The name.
@@ -37,7 +39,8 @@ public enum ModelEndpointConformance {
   private static let plain = ["I love it", "This is terrible", "1", "The train leaves at noon"]
   private static let unusual = ["a,b", "say \"yes\"", "two\nlines", "back\\slash\t'", "größer 猫 🙂", "{\"input\": []}"]
 
-  private static func ask(_ endpoint: any ModelEndpoint, _ task: ModelTask, _ texts: [String]) async throws -> [Answer] {
+  private static func ask(_ endpoint: any ModelEndpoint, _ task: ModelTask, _ texts: [String]) async throws -> [Answer]
+  {
     let answers =
       switch task {
       case .embedding: try await endpoint.embed(texts).map { Answer(numbers: $0.map(Double.init)) }
@@ -49,7 +52,9 @@ public enum ModelEndpointConformance {
     return answers
   }
   /// Expects that a batch has the results that its inputs have alone.
-  private static func compare(_ endpoint: any ModelEndpoint, _ task: ModelTask, _ texts: [String], count: Int) async throws {
+  private static func compare(_ endpoint: any ModelEndpoint, _ task: ModelTask, _ texts: [String], count: Int)
+    async throws
+  {
     var alone: [Answer] = []
     for text in texts { alone += try await ask(endpoint, task, [text]) }
     let order = (0..<min(count, endpoint.batchSize(for: task))).map { ($0 + $0 / 7) % texts.count }
@@ -67,12 +72,16 @@ public enum ModelEndpointConformance {
     Check(name: "3 numbers are valid") { endpoint, task in
       var all: [[Double]] = []
       for text in plain { all += try await ask(endpoint, task, [text]).map(\.numbers) }
-      try expect(Set(all.map(\.count)).count == 1 && (task == .prediction || all[0] != []), "the dimensions differ or are 0")
-      try expect(all.joined().allSatisfy { task == .sentiment ? (0...1).contains($0) : $0.isFinite }, "a number is invalid")
+      try expect(
+        Set(all.map(\.count)).count == 1 && (task == .prediction || all[0] != []), "the dimensions differ or are 0")
+      try expect(
+        all.joined().allSatisfy { task == .sentiment ? (0...1).contains($0) : $0.isFinite }, "a number is invalid")
     },
     Check(name: "4 calls may come from several tasks") { endpoint, task in
       try await withThrowingDiscardingTaskGroup { group in
-        for shift in 0..<8 { group.addTask { try await compare(endpoint, task, plain.map { "\($0) \(shift)" }, count: 4) } }
+        for shift in 0..<8 {
+          group.addTask { try await compare(endpoint, task, plain.map { "\($0) \(shift)" }, count: 4) }
+        }
       }
     },
     Check(name: "5 a cancelled call ends, and leaves the model usable") { endpoint, task in
@@ -82,7 +91,9 @@ public enum ModelEndpointConformance {
       _ = try await ask(endpoint, task, [plain[0]])
     },
     Check(name: "6 another task is unsupported") { endpoint, task in
-      do { _ = try await ask(endpoint, task, [plain[0]]) } catch let error as ModelError where error.code == .unsupported {
+      do { _ = try await ask(endpoint, task, [plain[0]]) } catch let error as ModelError
+        where error.code == .unsupported
+      {
         return
       }
       try expect(false, "a task whose batch size is 0 has succeeded")

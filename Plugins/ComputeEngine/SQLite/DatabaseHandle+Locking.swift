@@ -12,7 +12,8 @@ extension DatabaseHandle {
       return fail(
         VolumeError(
           .closed, operation: "lock", outcome: .unknown,
-          detail: "the connection's cache is invalid after a commit or a scan has failed partway; reopen the connection"), .lock)
+          detail: "the connection's cache is invalid after a commit or a scan has failed partway; reopen the connection"
+        ), .lock)
     }
     if level >= wanted { return SQLITE_OK }
     do {

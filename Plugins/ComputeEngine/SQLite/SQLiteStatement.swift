@@ -87,7 +87,8 @@ final class SQLiteStatement {
   private(set) lazy var isPragma = StatementKind.firstWord(of: sql) == "pragma"
   /// Whether its text names a function that calls a model.
   private(set) lazy var callsModels = sql.withCString { text in
-    sqlite3_strlike("%ml!_%", text, 33) == 0 && ModelFunctions.names.contains { sqlite3_strlike("%\($0.name)%", text, 0) == 0 }
+    sqlite3_strlike("%ml!_%", text, 33) == 0
+      && ModelFunctions.names.contains { sqlite3_strlike("%\($0.name)%", text, 0) == 0 }
   }
   /// False if `noteHasNoScan` was called since SQLite last prepared it.
   var mayScan: Bool { preparationWithoutScan != sqlite3_stmt_status(handle, SQLITE_STMTSTATUS_REPREPARE, 0) }

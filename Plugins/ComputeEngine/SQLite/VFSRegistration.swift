@@ -95,7 +95,9 @@ final class VFSRegistration: @unchecked Sendable {
       // "In memory" makes SQLite commit several databases without a journal that names them all.
       var given = flags | SQLITE_OPEN_MEMORY
       handle.isTentative = sqlite3_uri_boolean(name, "tentative", 0) != 0
-      if owner.isReadOnly, !handle.isTentative { given = given & ~(SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) | SQLITE_OPEN_READONLY }
+      if owner.isReadOnly, !handle.isTentative {
+        given = given & ~(SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE) | SQLITE_OPEN_READONLY
+      }
       out?.pointee = given
       file.withMemoryRebound(to: borealis_sqlite_file.self, capacity: 1) { file in
         file.pointee.object = Unmanaged.passRetained(handle).toOpaque()

@@ -28,7 +28,9 @@
     private let client: ModelClient
 
     /// Uses the service at a URL such as `https://comprehend.eu-west-1.amazonaws.com`.
-    public init(_ url: String, region: String? = nil, environment: [String: String] = ProcessInfo.processInfo.environment) {
+    public init(
+      _ url: String, region: String? = nil, environment: [String: String] = ProcessInfo.processInfo.environment
+    ) {
       client = ModelClient(url, service: ("comprehend", region), environment: environment)
     }
 

@@ -13,7 +13,9 @@
 
     init(_ url: String, service: (name: String, region: String?)? = nil, environment: [String: String] = [:]) {
       // The cluster cancels a call at the model's own timeout.
-      (self.url, self.service, client) = (url, service, ServiceClient(environment: environment, timeout: .seconds(3600)))
+      (self.url, self.service, client) = (
+        url, service, ServiceClient(environment: environment, timeout: .seconds(3600))
+      )
     }
 
     /// Returns the body of a successful response; `secret` is removed from the message of an error.
@@ -30,7 +32,8 @@
       if let secret, !secret.isEmpty { text = text.replacing(secret, with: "…") }
       let isTransient = response.status == 429 || response.status >= 500 || text.contains("ThrottlingException")
       let shown = String(text.prefix(300).map { $0.isASCII && $0 < " " || $0.isNewline ? " " : $0 })
-      throw ModelError(isTransient ? .unavailable : .refused, "its server has answered HTTP \(response.status): \(shown)")
+      throw ModelError(
+        isTransient ? .unavailable : .refused, "its server has answered HTTP \(response.status): \(shown)")
     }
     /// Sends JSON, and decodes the JSON of a successful response.
     func post<Reply: Decodable>(

@@ -118,7 +118,9 @@ final class OptimisticConnection: SQLBatchConnection {
       return (0, [])
     }
     let isPlain = StatementKind(sql).isWhole && !Self.setsState(sql)
-    if isPlain, !Self.readsState(sql), let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection),
+    // The shell asks this after each change.
+    let isLocal = !Self.readsState(sql) || sql == "SELECT changes()" && !record.isEmpty
+    if isPlain, isLocal, let outcome = await Self.outcome(of: sql, parameters, isQuery: isQuery, on: lent.connection),
       state.withLock({ $0.open?.record.add(sql, parameters, isQuery: isQuery, outcome) }) == true
     {
       return try outcome.get()
@@ -140,7 +142,8 @@ final class OptimisticConnection: SQLBatchConnection {
     return nil
   }
   /// Returns the result of a statement, or nil if it has failed or is too large.
-  private static func outcome(of sql: String, _ parameters: [SQLValue], isQuery: Bool, on local: any SQLConnection) async
+  private static func outcome(of sql: String, _ parameters: [SQLValue], isQuery: Bool, on local: any SQLConnection)
+    async
     -> TransactionRecord.Outcome?
   {
     guard isQuery else { return (try? await local.execute(sql, parameters: parameters)).map { .changes($0) } }

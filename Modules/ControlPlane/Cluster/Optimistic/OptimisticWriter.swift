@@ -26,8 +26,12 @@ final class OptimisticWriter: Sendable {
   }
 
   /// Returns whether a text is one statement that changes rows, and can therefore be a transaction.
+  ///
+  /// One that calls a model is not, because the writer would wait for the model while it holds its lock.
   static func changesRows(_ sql: String) -> Bool {
-    ["insert", "update", "delete", "replace"].contains(StatementKind.firstWord(of: sql)) && StatementKind(sql).isWhole
+    guard ["insert", "update", "delete", "replace"].contains(StatementKind.firstWord(of: sql)) else { return false }
+    let text = sql.lowercased()
+    return StatementKind(sql).isWhole && !["ml_embed", "ml_predict", "ml_sentiment"].contains { text.contains($0) }
   }
   /// Repeats `body`, which must change nothing, when its connection is lost.
   static func repeating<T, Failure>(_ body: () async throws(Failure) -> T) async throws(Failure) -> T {
@@ -103,7 +107,9 @@ final class OptimisticWriter: Sendable {
         return .conflict
       }
     }
-    guard let result = ran.withLock({ $0 }) else { throw SQLError(.engine, "the transaction was committed without running") }
+    guard let result = ran.withLock({ $0 }) else {
+      throw SQLError(.engine, "the transaction was committed without running")
+    }
     return try result.get()
   }
 

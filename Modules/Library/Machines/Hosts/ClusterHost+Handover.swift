@@ -66,7 +66,9 @@ extension ClusterHost {
     return report
   }
   /// Stores a new assignment, waits until its host runs the writer, and returns the time at which it was stored.
-  private func assign(_ new: WriterAssignment, after current: WriterAssignment, to next: HostWatch.Heard, _ keys: ClusterKeys)
+  private func assign(
+    _ new: WriterAssignment, after current: WriterAssignment, to next: HostWatch.Heard, _ keys: ClusterKeys
+  )
     async throws(ManagementError) -> UInt64
   {
     try await onThread(throwing: { () throws(ManagementError) in

@@ -17,7 +17,8 @@
       let (paging, endpoint) = (["Filters", "MaxRecords", "Marker"], "DBProxyEndpointName")
       let endpointSettings = ["TargetRole", "VpcSubnetIds", "VpcSecurityGroupIds", "EndpointNetworkType", "Tags"]
       return [
-        AWSOperation(.rds, "CreateDBProxy", members: settings + Self.networkMembers + ["EngineFamily", "Tags"]) { request in
+        AWSOperation(.rds, "CreateDBProxy", members: settings + Self.networkMembers + ["EngineFamily", "Tags"]) {
+          request in
           ["DBProxy": Self.describe(try await createProxy(request))]
         },
         AWSOperation(.rds, "ModifyDBProxy", members: settings + ["NewDBProxyName", "SecurityGroups"]) { request in
@@ -86,7 +87,8 @@
     private static func checkedName(_ name: String) throws -> String {
       guard name.utf8.count <= 63, name.wholeMatch(of: /[A-Za-z](-?[A-Za-z0-9])*/) != nil else {
         throw AWSError.rdsValue(
-          "A name must have 1 to 63 letters, digits and single hyphens, begin with a letter, and not end with a hyphen.")
+          "A name must have 1 to 63 letters, digits and single hyphens, begin with a letter, and not end with a hyphen."
+        )
       }
       return name.lowercased()
     }
@@ -110,19 +112,25 @@
           throw AWSError("DBProxyQuotaExceededFault", "A service can have 250 proxies. Delete one first.")
         }
         let name = try Self.unusedProxyName(request.requiredText("DBProxyName"), in: request.region, catalog)
-        return try service.addProxy(name, in: request.region, settings: settings, annotations: annotations, to: &catalog)
+        return try service.addProxy(
+          name, in: request.region, settings: settings, annotations: annotations, to: &catalog)
       }
     }
-    private static func read(_ request: AWSRequest, into settings: inout ProxySettings, _ annotations: inout Annotations)
+    private static func read(
+      _ request: AWSRequest, into settings: inout ProxySettings, _ annotations: inout Annotations
+    )
       throws
     {
       for member in storedMembers + networkMembers + ["Auth"] where request[member] != .null {
         annotations[attribute: member] = request[member]
       }
-      if request["SecurityGroups"] != .null { annotations[attribute: "VpcSecurityGroupIds"] = request["SecurityGroups"] }
+      if request["SecurityGroups"] != .null {
+        annotations[attribute: "VpcSecurityGroupIds"] = request["SecurityGroups"]
+      }
       let schemes = Set((annotations[attribute: "Auth"].list ?? []).map { $0["IAMAuth"].string ?? "DISABLED" })
       guard schemes.count <= 1, schemes.isSubset(of: ["DISABLED", "REQUIRED"]) else {
-        throw AWSError.rdsValue("A proxy takes either tokens or passwords; make all IAMAuth values REQUIRED or DISABLED.")
+        throw AWSError.rdsValue(
+          "A proxy takes either tokens or passwords; make all IAMAuth values REQUIRED or DISABLED.")
       }
       settings.requiresIAM = schemes == ["REQUIRED"] || annotations[attribute: "DefaultAuthScheme"] == "IAM_AUTH"
       settings.requiresTLS = request["RequireTLS"].bool ?? settings.requiresTLS
@@ -130,17 +138,24 @@
     }
     private func createProxyEndpoint(_ request: AWSRequest) async throws -> ProxyRecord {
       guard request["TargetRole"] == "READ_ONLY" else {
-        throw AWSError.rdsValue("An additional endpoint must have the TargetRole READ_ONLY; use the default one to write.")
+        throw AWSError.rdsValue(
+          "An additional endpoint must have the TargetRole READ_ONLY; use the default one to write.")
       }
       let name = try Self.checkedName(request.requiredText("DBProxyEndpointName"))
       var annotations = Annotations(tags: try request.tags())
-      for member in Self.networkMembers where request[member] != .null { annotations[attribute: member] = request[member] }
+      for member in Self.networkMembers where request[member] != .null {
+        annotations[attribute: member] = request[member]
+      }
       return try await changeProxy(request) { [annotations] proxy, catalog in
-        guard name != "default", !catalog.proxies.contains(where: { $0.region == request.region && $0.readerEndpoint?.name == name }) else {
-          throw AWSError("DBProxyEndpointAlreadyExistsFault", "The endpoint \(name) already exists. Choose another name.")
+        guard name != "default",
+          !catalog.proxies.contains(where: { $0.region == request.region && $0.readerEndpoint?.name == name })
+        else {
+          throw AWSError(
+            "DBProxyEndpointAlreadyExistsFault", "The endpoint \(name) already exists. Choose another name.")
         }
         guard proxy.readerEndpoint == nil else {
-          throw AWSError("DBProxyEndpointQuotaExceededFault", "A proxy can have one additional endpoint. Delete it first.")
+          throw AWSError(
+            "DBProxyEndpointQuotaExceededFault", "A proxy can have one additional endpoint. Delete it first.")
         }
         proxy.readerEndpoint = ProxyRecord.ReaderEndpoint(name: name, annotations: annotations)
       }
@@ -150,8 +165,10 @@
       var value: AWSValue = [
         "DBProxyName": .string(proxy.name), "DBProxyArn": .string(arn("db-proxy", proxy.id, region: proxy.region)),
         "Status": .string(status), "EngineFamily": "POSTGRESQL", "Endpoint": .string(proxy.address),
-        "RequireTLS": .bool(proxy.settings.requiresTLS), "IdleClientTimeout": AWSValue(proxy.settings.idleClientSeconds),
-        "DebugLogging": false, "CreatedDate": AWSValue(nanoseconds: proxy.created), "Auth": proxy.annotations[attribute: "Auth"],
+        "RequireTLS": .bool(proxy.settings.requiresTLS),
+        "IdleClientTimeout": AWSValue(proxy.settings.idleClientSeconds),
+        "DebugLogging": false, "CreatedDate": AWSValue(nanoseconds: proxy.created),
+        "Auth": proxy.annotations[attribute: "Auth"],
       ]
       for member in storedMembers + networkMembers where proxy.annotations[attribute: member] != .null {
         value[member] = proxy.annotations[attribute: member]
@@ -165,7 +182,8 @@
       return ([own] + [reader].compactMap(\.self)).enumerated().map { index, endpoint in
         [
           "DBProxyEndpointName": .string(endpoint.name), "DBProxyName": .string(proxy.name), "Status": .string(status),
-          "DBProxyEndpointArn": .string(arn(index == 0 ? "db-proxy" : "db-proxy-endpoint", proxy.id, region: proxy.region)),
+          "DBProxyEndpointArn": .string(
+            arn(index == 0 ? "db-proxy" : "db-proxy-endpoint", proxy.id, region: proxy.region)),
           "Endpoint": .string(index == 0 ? proxy.address : proxy.readerAddress), "IsDefault": .bool(index == 0),
           "TargetRole": index == 0 ? "READ_WRITE" : "READ_ONLY", "CreatedDate": AWSValue(nanoseconds: endpoint.created),
           "VpcSubnetIds": endpoint.annotations[attribute: "VpcSubnetIds"],

@@ -12,7 +12,8 @@
           let cluster = try targetCluster(request)
           let proxy = try await changeProxy(request) { proxy, catalog in
             guard proxy.cluster.flatMap(catalog.cluster(id:)) == nil else {
-              throw AWSError("DBProxyTargetAlreadyRegisteredFault", "The proxy already has a target. Deregister it first.")
+              throw AWSError(
+                "DBProxyTargetAlreadyRegisteredFault", "The proxy already has a target. Deregister it first.")
             }
             proxy.cluster = cluster.id
           }
@@ -39,10 +40,12 @@
           try Self.checkGroup(request)
           let pool = request["ConnectionPoolConfig"]
           guard pool["InitQuery"].string ?? "" == "" else {
-            throw AWSError.rdsValue("InitQuery is not supported, because settings are reset; use ALTER ROLE … SET instead.")
+            throw AWSError.rdsValue(
+              "InitQuery is not supported, because settings are reset; use ALTER ROLE … SET instead.")
           }
           let proxy = try await changeProxy(request) { proxy, _ in
-            proxy.settings.maxConnectionsPercent = pool["MaxConnectionsPercent"].int ?? proxy.settings.maxConnectionsPercent
+            proxy.settings.maxConnectionsPercent =
+              pool["MaxConnectionsPercent"].int ?? proxy.settings.maxConnectionsPercent
             var stored = proxy.annotations[attribute: "ConnectionPoolConfig"].object ?? [:]
             stored.merge(pool.object ?? [:]) { $1 }
             proxy.annotations[attribute: "ConnectionPoolConfig"] = .object(stored)

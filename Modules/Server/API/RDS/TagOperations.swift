@@ -57,7 +57,9 @@
       guard type == "subgrp" else {
         try catalog.update(proxy: name) { proxy in
           guard type == "db-proxy-endpoint" else { return try change(&proxy.annotations) }
-          guard var endpoint = proxy.readerEndpoint else { throw LifecycleError(.notFound, nil, "The endpoint was deleted.") }
+          guard var endpoint = proxy.readerEndpoint else {
+            throw LifecycleError(.notFound, nil, "The endpoint was deleted.")
+          }
           try change(&endpoint.annotations)
           proxy.readerEndpoint = endpoint
         }

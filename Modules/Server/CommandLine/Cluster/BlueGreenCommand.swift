@@ -77,7 +77,9 @@ struct BlueGreenCommand: ParsableCommand {
       // A lost terminal must not leave the ports closed.
       signal(SIGHUP, SIG_IGN)
       let (record, downtime) = try deployment.switchOver(directory, timeout: duration)
-      print(downtime.map { "Clients could not connect for \($0.wholeMilliseconds) ms." } ?? "An interrupted switch was put in order.")
+      print(
+        downtime.map { "Clients could not connect for \($0.wholeMilliseconds) ms." }
+          ?? "An interrupted switch was put in order.")
       print("\(record.production) is production, and \(record.standby) follows it.")
     }
   }

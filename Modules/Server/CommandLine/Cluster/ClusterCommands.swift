@@ -114,7 +114,9 @@ struct ModifyCommand: ParsableCommand {
     let client = try ControlClient(changing: directory, insteadUse: "modify-db-instance")
     print("\(try client.change(.modifyInstance(instance, size: size, tier: tier))) was changed")
     guard size != nil, (try? ClusterFile.load(from: directory))?.engineKind.isServer == true else { return }
-    print("Its server's own memory settings and connection limit change with `borealis patch \(ShellWord.quoted(directory))`.")
+    print(
+      "Its server's own memory settings and connection limit change with `borealis patch \(ShellWord.quoted(directory))`."
+    )
   }
 }
 

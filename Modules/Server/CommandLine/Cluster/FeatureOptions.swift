@@ -10,7 +10,8 @@ struct FeatureOptions: ParsableArguments {
   var multipleWriters: Bool?
   @Flag(
     inversion: .prefixedNo,
-    help: "Filter SQLite's large scans on the storage nodes, or size PostgreSQL's parallel workers by the instance class.")
+    help:
+      "Filter SQLite's large scans on the storage nodes, or size PostgreSQL's parallel workers by the instance class.")
   var parallelQuery: Bool?
   @Option(
     help: ArgumentHelp(

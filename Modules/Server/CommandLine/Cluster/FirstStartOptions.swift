@@ -11,7 +11,8 @@ struct FirstStartOptions: ParsableArguments {
   @Option(help: "The name of the cluster. Default: demo.") var name: String?
   @Option(help: "The database engine: \(EngineKind.names). Default: sqlite.") var engine: String?
   @Option(
-    help: ArgumentHelp("The major version of PostgreSQL. Default: the newest one that is installed.", valueName: "version"))
+    help: ArgumentHelp(
+      "The major version of PostgreSQL. Default: the newest one that is installed.", valueName: "version"))
   var engineVersion: Int?
   @Option(help: "The number of readers, from 0 to 15. Default: 1.") var readers: Int?
   @Option(

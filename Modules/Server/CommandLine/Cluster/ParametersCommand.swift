@@ -114,7 +114,9 @@ struct ParametersCommand: ParsableCommand {
 
   private func show(_ report: ParameterReport, _ status: ClusterStatus?, _ changes: [String: String?]) throws {
     var pending: [String: [String]] = [:]
-    for instance in status?.instances ?? [] { pending[instance.identifier] = instance.pendingRestart?.filter { !$0.contains(" ") } }
+    for instance in status?.instances ?? [] {
+      pending[instance.identifier] = instance.pendingRestart?.filter { !$0.contains(" ") }
+    }
     pending = pending.filter { !$0.value.isEmpty }
     let problems = status?.definitionProblems ?? []
     guard !json else {

@@ -26,7 +26,8 @@ struct PatchCommand: ParsableCommand {
 
   func run() throws {
     guard let duration = DurationParser.duration(patience, defaultUnit: .seconds(1)), duration <= .days(1) else {
-      throw ValidationError("invalid value '\(patience)' for --patience: specify a duration of up to a day, such as 5min")
+      throw ValidationError(
+        "invalid value '\(patience)' for --patience: specify a duration of up to a day, such as 5min")
     }
     let operation = EngineOperation.patch(isForced: force, patienceSeconds: Int((duration / .seconds(1)).rounded(.up)))
     try ClusterFile.existing(in: directory).requireServer(for: "patches")

@@ -45,7 +45,8 @@ struct ProxyCommand: ParsableCommand {
         "The part of an instance's connections that the proxy uses. Default: 75.", valueName: "percent"))
     var maxConnectionsPercent: Int?
     @Option(
-      help: ArgumentHelp("Disconnect a client after it has been idle for this long. Default: never.", valueName: "duration"))
+      help: ArgumentHelp(
+        "Disconnect a client after it has been idle for this long. Default: never.", valueName: "duration"))
     var idleClientTimeout: String?
 
     func applied(to old: ProxySettings) throws -> ProxySettings {
@@ -57,7 +58,8 @@ struct ProxyCommand: ParsableCommand {
       new.maxConnectionsPercent = maxConnectionsPercent ?? old.maxConnectionsPercent
       if let idleClientTimeout {
         guard let timeout = DurationParser.duration(idleClientTimeout, defaultUnit: .seconds(1)) else {
-          throw ValidationError("invalid value '\(idleClientTimeout)' for --idle-client-timeout: specify a duration such as 30min")
+          throw ValidationError(
+            "invalid value '\(idleClientTimeout)' for --idle-client-timeout: specify a duration such as 30min")
         }
         new.idleClientSeconds = Int(clamping: timeout.components.seconds)
       }
@@ -128,8 +130,11 @@ struct ProxyCommand: ParsableCommand {
     }
     if let settings = file.proxy { try PostgreSQLEngine.checkPooler(for: settings) }
     _ = try file.save(in: directory, since: known)
-    CommandAudit(in: directory)?.add("request", "borealis proxy \(file.proxy.map { StoredJSON.encode($0) } ?? "remove")")
-    print(file.proxy.map { "The proxy will listen on port \($0.port) when the cluster starts." } ?? "The cluster has no proxy.")
+    CommandAudit(in: directory)?.add(
+      "request", "borealis proxy \(file.proxy.map { StoredJSON.encode($0) } ?? "remove")")
+    print(
+      file.proxy.map { "The proxy will listen on port \($0.port) when the cluster starts." }
+        ?? "The cluster has no proxy.")
   }
   private static func show(_ directory: String) throws {
     try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in

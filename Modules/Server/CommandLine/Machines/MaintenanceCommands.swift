@@ -169,7 +169,8 @@ struct UpgradeCommand: ParsableCommand {
       try file.requireServer(for: "major upgrades")
       let upgrade = EngineUpgrade(directory, to: version) { tell(printable($0)) }
       guard !rehearse else {
-        return print("The rehearsal has succeeded. The clone was unavailable for \(try upgrade.rehearse().milliseconds) ms.")
+        return print(
+          "The rehearsal has succeeded. The clone was unavailable for \(try upgrade.rehearse().milliseconds) ms.")
       }
       try ControlClient.checkIsNotManaged(directory, insteadUse: "modify-db-cluster")
       let (report, word) = (try upgrade.run(), ShellWord.quoted(directory))

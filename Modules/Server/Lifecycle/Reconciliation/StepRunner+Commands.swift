@@ -87,7 +87,8 @@ extension StepRunner {
         let report = try upgrade.run(snapshot: snapshot.id)
         (snapshot.status, snapshot.history) = (.available, plan.seen.status?.backup?.history)
         try supervisor.change { [snapshot] in $0.snapshots.append(snapshot) }
-        post("Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
+        post(
+          "Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
       } catch { return "\(error)" }
     }
     // pg_upgrade does not keep the changes to the predefined roles.

@@ -73,7 +73,8 @@ extension Catalog {
       throw cluster.stateError("is the target of the proxy \(other.name), and can have only one. Deregister it first.")
     }
     guard !proxy.settings.requiresIAM || cluster.acceptsIAMTokens == true else {
-      throw cluster.stateError("does not take IAM tokens, which the proxy requires. Enable IAM database authentication.")
+      throw cluster.stateError(
+        "does not take IAM tokens, which the proxy requires. Enable IAM database authentication.")
     }
   }
 }

@@ -16,7 +16,9 @@ extension BlueGreen {
   ///   - green: An empty directory, or a path that does not exist.
   ///   - version: The major version of green, or nil for that of blue.
   ///   - start: Starts the cluster in a directory in the background, and returns when it takes requests.
-  package func create(from blue: String, in green: String, version: Int?, start: (String) throws -> Void) throws -> Record {
+  package func create(from blue: String, in green: String, version: Int?, start: (String) throws -> Void) throws
+    -> Record
+  {
     var record = Record(production: RestoreTarget.resolved(blue), standby: RestoreTarget.resolved(green))
     let production = try Side(record.production)
     guard try Record.load(from: blue) == nil else {
@@ -24,7 +26,9 @@ extension BlueGreen {
     }
     try RestoreTarget.checkIsEmpty(record.standby)
     let obstacles = try production.server.obstacles(isSetUp: false)
-    guard obstacles.isEmpty else { throw ControlError("nothing was created:\n  " + obstacles.joined(separator: "\n  ")) }
+    guard obstacles.isEmpty else {
+      throw ControlError("nothing was created:\n  " + obstacles.joined(separator: "\n  "))
+    }
     let target = try version == production.server.client.majorVersion() ? nil : version
     if let target { try production.perform(EngineOperation.checkUpgrade(to: target)) }
     try record.save()
@@ -66,7 +70,9 @@ extension BlueGreen {
     parameters[Self.readOnlyParameter] = "on"
     file.parameters = parameters
     let point = try source.resolve(.latest)
-    return (source, try source.makeCluster(file, in: directory, at: point, isCopied: true, replacing: definition).origin.hold)
+    return (
+      source, try source.makeCluster(file, in: directory, at: point, isCopied: true, replacing: definition).origin.hold
+    )
   }
 
   private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws {

@@ -13,7 +13,9 @@ extension BlueGreen {
     var ports: [String: UInt16]
     var proxy: ProxySettings?
     /// Opens these ports instead of the current ones, and saves them.
-    var opening: ManagementOperation { ManagementOperation(Self.operationName, arguments: ["to": StoredJSON.encode(self)]) }
+    var opening: ManagementOperation {
+      ManagementOperation(Self.operationName, arguments: ["to": StoredJSON.encode(self)])
+    }
 
     init(_ file: ClusterFile) { (ports, proxy) = (file.ports ?? [:], file.proxy) }
     /// Reads the arguments of the operation, or returns nil for `closing`.
@@ -53,10 +55,14 @@ extension BlueGreen {
       guard let own = try read(directory) else { return nil }
       let pair = [own.production, own.standby]
       guard pair.contains(RestoreTarget.resolved(directory)) else {
-        throw ControlError("\(path(in: directory)) belongs to \(pair.joined(separator: " and ")); move the directory back, or delete that file")
+        throw ControlError(
+          "\(path(in: directory)) belongs to \(pair.joined(separator: " and ")); move the directory back, or delete that file"
+        )
       }
-      return try [read(own.production), read(own.standby)].compactMap { $0 }.filter { Set([$0.production, $0.standby]) == Set(pair) }
-        .max { $0.revision < $1.revision }
+      return try [read(own.production), read(own.standby)].compactMap { $0 }.filter {
+        Set([$0.production, $0.standby]) == Set(pair)
+      }
+      .max { $0.revision < $1.revision }
     }
     /// Stores the next revision; durable on return.
     mutating func save() throws(SystemError) {

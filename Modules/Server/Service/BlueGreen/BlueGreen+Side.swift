@@ -23,7 +23,8 @@ extension BlueGreen {
           "a blue/green deployment needs a cluster that `borealis up` runs in one process and one Region; upgrade "
             + "others in place, with `borealis upgrade --engine-version` or `aws rds modify-db-cluster`")
       }
-      guard let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine else {
+      guard let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine
+      else {
         throw ControlError("only PostgreSQL clusters have blue/green deployments")
       }
       let address = try Self.writerAddress(in: directory)

@@ -38,7 +38,8 @@ package struct BlueGreen {
   private func open(_ directory: String) throws -> (Record, production: Side, standby: Side) {
     let first = try record(in: directory)
     guard first.isReady else {
-      throw ControlError("the creation of this deployment has not finished; if it was interrupted, run `borealis blue-green finish`")
+      throw ControlError(
+        "the creation of this deployment has not finished; if it was interrupted, run `borealis blue-green finish`")
     }
     let sides = (try Side(first.production), try Side(first.standby))
     let record = try record(in: directory)

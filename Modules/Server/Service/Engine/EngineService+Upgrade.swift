@@ -12,7 +12,8 @@ extension EngineService {
     }
     guard let version = Int(arguments["version"] ?? ""), PostgreSQLInstallation.versions.contains(version) else {
       let range = PostgreSQLInstallation.versions
-      throw ManagementError(.invalidArgument, "the major version must be from \(range.lowerBound) to \(range.upperBound)")
+      throw ManagementError(
+        .invalidArgument, "the major version must be from \(range.lowerBound) to \(range.upperBound)")
     }
     let from = try await checkUpgrade(to: version, postgreSQL)
     guard arguments["check"] == nil else { return ["from": "\(from)"] }
@@ -66,7 +67,9 @@ extension EngineService {
     try await performInAllRegions(Step(kind: .findVersion, number: version))
     return from
   }
-  private func withAdmin<T: Sendable>(_ postgreSQL: PostgreSQLEngine, _ body: @escaping @Sendable (AdminClient) throws -> T)
+  private func withAdmin<T: Sendable>(
+    _ postgreSQL: PostgreSQLEngine, _ body: @escaping @Sendable (AdminClient) throws -> T
+  )
     async throws -> T
   {
     guard await localInstances().contains(where: { $0.role == "writer" }),

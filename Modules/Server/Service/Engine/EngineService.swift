@@ -37,7 +37,8 @@ final class EngineService: Sendable {
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     hooks.operations[EngineOperation.patchName] = { [self] arguments, _ in
       try DefinitionService.check(arguments, has: ["force", "patience"])
-      let step = Step(kind: .trial, isForced: arguments["force"] == "true", number: Int(arguments["patience"] ?? "") ?? 0)
+      let step = Step(
+        kind: .trial, isForced: arguments["force"] == "true", number: Int(arguments["patience"] ?? "") ?? 0)
       return ["done": try await exclusively("a patch") { try await patch(step) }.joined(separator: "\n")]
     }
     hooks.operations[EngineOperation.upgradeName] = { [self] arguments, _ in
@@ -54,7 +55,10 @@ final class EngineService: Sendable {
       guard let kind = Step.Kind(rawValue: arguments["kind"] ?? ""), let number = Int(arguments["number"] ?? "") else {
         throw ManagementError(.invalidArgument, "this release does not know that step")
       }
-      return ["done": try await body(Step(kind: kind, isForced: arguments["force"] == "true", number: number)).joined(separator: "\n")]
+      return [
+        "done": try await body(Step(kind: kind, isForced: arguments["force"] == "true", number: number)).joined(
+          separator: "\n")
+      ]
     }
   }
   private func exclusively<T>(_ what: String, _ body: () async throws -> T) async throws -> T {

@@ -96,7 +96,9 @@ final class AccessService: Sendable {
     let user = String(Substring(rest.dropFirst(instance.count + 1)))
     do {
       let verifiers = try engine.adapter.verifiers(of: user, on: String(Substring(instance)), engine)
-      if let own = ScramVerifier(request.password), own == verifiers.first, isProxyConnecting.current?(user, nil) == true {
+      if let own = ScramVerifier(request.password), own == verifiers.first,
+        isProxyConnecting.current?(user, nil) == true
+      {
         return nil
       }
       guard verifiers.contains(where: { $0.matches(request.password) }) else { return "the password is not valid" }
@@ -125,7 +127,8 @@ final class AccessService: Sendable {
     let known = state.withLock { $0 }
     guard let keys = known.keys else { throw .init(reason: "IAM database authentication is not enabled") }
     let token = try LoginToken(text)
-    try token.verify(for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
+    try token.verify(
+      for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
     let endpoints = TokenEndpoints(
       known.file, known.definition, engine, machines: known.machines,
       servers: engine.engine.parameters.servers.map(\.address))

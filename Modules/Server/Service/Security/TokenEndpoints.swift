@@ -51,7 +51,8 @@ extension TokenEndpoints {
       (file.ports ?? [:]).filter { $0.key != ClusterFile.nameServer }.values.sorted() + (file.proxy.map(ports) ?? [])
     let otherPorts = (definition?.ports(besides: file) ?? []) + (definition?.proxies.flatMap(ports) ?? [])
     let isOnLoopback = options.host == "127.0.0.1"
-    let own = [options.host] + [file.listeningHost, file.proxy?.host].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
+    let own =
+      [options.host] + [file.listeningHost, file.proxy?.host].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
     let served = [file.identifier, file.identifier + "-ro", "*." + file.identifier]
     let names = (file.serverNames ?? []) + (definition?.serverNames ?? [])
     let dnsNames = (served + file.instances.map(\.identifier)).map { "\($0).\(options.domain)" }

@@ -39,7 +39,8 @@
       let chain = AWSCredentialChain(settings, defaultRegion: region)
       let endpoint = settings.endpoint(of: service, host: service, region: region)
       let headers = try signed(
-        ["content-type": "application/x-amz-json-1.1", "x-amz-target": target], chain.url("/", at: endpoint, of: service),
+        ["content-type": "application/x-amz-json-1.1", "x-amz-target": target],
+        chain.url("/", at: endpoint, of: service),
         body, for: (service, region))
       return try send(
         "/", to: endpoint, headers: headers, body: body, certificateAuthorities: settings.certificateAuthorities)
@@ -57,7 +58,8 @@
         return new
       }
       return Signature(credentials: current.credentials, service: scope.service, region: scope.region, time: time(nil))
-        .headers(method: "POST", path: url.path, query: "", headers: headers.merging(["host": url.host]) { $1 }, body: body)
+        .headers(
+          method: "POST", path: url.path, query: "", headers: headers.merging(["host": url.host]) { $1 }, body: body)
     }
 
     /// Throws unless `endpoint` is an HTTP or HTTPS URL without credentials or a query.
@@ -90,7 +92,8 @@
       switch try outcome.get() {
       case .success(let response): return (response.status, response.body)
       case .failure(let failure):
-        throw BackupSinkError(failure.kind == .broken ? .unavailable : .denied, "", "could not reach \(url.host): \(failure.detail)")
+        throw BackupSinkError(
+          failure.kind == .broken ? .unavailable : .denied, "", "could not reach \(url.host): \(failure.detail)")
       }
     }
   }

@@ -192,7 +192,9 @@
           engine.access.current, folder.isEncrypted ? folder : nil
         )
         configuration.slowLogDirectory = try folder.prepared(engine.directories.home(cluster, instance) + "/slow-log")
-        (configuration.onLog, configuration.resources, configuration.places) = (start.log, start.resources, options.places)
+        (configuration.onLog, configuration.resources, configuration.places) = (
+          start.log, start.resources, options.places
+        )
         return try MySQLServer(
           configuration, timeoutMilliseconds: options.progressMilliseconds,
           onDelay: { start.onWait("\(options.flavor.title) to recover and start") },

@@ -39,7 +39,10 @@ extension PostgreSQLEngine {
   /// Creates an empty database below `path`, and returns the configuration of a server for it.
   private func trialConfiguration(in path: String, of cluster: String) throws(PostgreSQLError) -> ServerConfiguration {
     let version = notes.version(of: cluster)
-    let places = [try PostgreSQLInstallation.find(version: version == 0 ? options.majorVersion : version, in: options.places).directory]
+    let places = [
+      try PostgreSQLInstallation.find(version: version == 0 ? options.majorVersion : version, in: options.places)
+        .directory
+    ]
     let password = (0..<3).map { _ in String(UInt64.random(in: 0...UInt64.max), radix: 36) }.joined()
     // The server runs as the cluster's own do, so it can load the same files and is as isolated as they are.
     let account = try directories.account(of: cluster, options, mounter)

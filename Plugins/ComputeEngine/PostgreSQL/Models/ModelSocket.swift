@@ -27,9 +27,12 @@ final class ModelSocket: Sendable {
     #else
       let listener = socket(AF_UNIX, SOCK_STREAM, 0)
     #endif
-    let isBound = withUnsafePointer(to: address) {
-      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) { bind(listener, $0, socklen_t(MemoryLayout<sockaddr_un>.size)) }
-    } == 0
+    let isBound =
+      withUnsafePointer(to: address) {
+        $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
+          bind(listener, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
+        }
+      } == 0
     withExtendedLifetime(short) {}
     guard isBound, chmod(path, 0o600) == 0, (try? SystemFiles.give(path, to: owner)) != nil, listen(listener, 1024) == 0
     else {
@@ -57,7 +60,9 @@ final class ModelSocket: Sendable {
         guard let request = read(from: client) else { return }
         var (reply, sent) = (encode(answer(request, models, client)), 0)
         while sent < reply.count {
-          let count = reply[sent...].withUnsafeMutableBytes { send(client, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL)) }
+          let count = reply[sent...].withUnsafeMutableBytes {
+            send(client, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+          }
           guard count > 0 else { return }
           sent += count
         }
@@ -92,7 +97,9 @@ final class ModelSocket: Sendable {
       }
       return bytes
     }
-    guard let length = take(4)?.reversed().reduce(0, { $0 << 8 | Int($1) }), length <= requestBytesMax else { return nil }
+    guard let length = take(4)?.reversed().reduce(0, { $0 << 8 | Int($1) }), length <= requestBytesMax else {
+      return nil
+    }
     return try? take(length)?.withUnsafeBytes { bytes in
       var (reader, texts) = (ByteReader(bytes, structure: "model request"), [String]())
       while reader.remaining > 0 { texts.append(String(decoding: try reader.counted(), as: UTF8.self)) }

@@ -53,7 +53,8 @@ final class PgBouncer: ConnectionPool {
 
   private static func program(_ files: PgBouncerFiles) -> Program {
     var program = Program(
-      path: files.installation.path, arguments: ["pgbouncer.ini"], user: files.account?.user, directory: files.directory)
+      path: files.installation.path, arguments: ["pgbouncer.ini"], user: files.account?.user, directory: files.directory
+    )
     guard files.start.settings.requiresIAM else { return program }
     program.environment = [
       "LD_PRELOAD=./\(AccessLibrary.name)", "BOREALIS_REPLACES_PAM=1",

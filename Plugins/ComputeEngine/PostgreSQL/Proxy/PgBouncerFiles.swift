@@ -32,7 +32,9 @@ struct PgBouncerFiles: Sendable {
 
   /// Everything that the files depend on besides the settings and the limits, without reading them.
   var inputs: [String] {
-    let secrets = ["ca.crt", "ca.key", "cluster-password"].map { "\(engine.directories.secrets(of: start.cluster))/\($0)" }
+    let secrets = ["ca.crt", "ca.key", "cluster-password"].map {
+      "\(engine.directories.secrets(of: start.cluster))/\($0)"
+    }
     return secrets.map { "\(SystemFiles.version(of: $0).hashValue)" } + engine.serverNames(of: start.cluster)
       + (engine.access.current.networks?.map(\.description) ?? ["all"])
       + ["\(SystemClock.wallClock / 86_400_000_000_000)"]
@@ -110,7 +112,9 @@ struct PgBouncerFiles: Sendable {
     let lines =
       ["local pgbouncer \(ClusterRole.name) trust"] + everywhere.map { "host all \(ClusterRole.name) \($0) reject" }
       + NetworkRange.loopback.map { "host all all \($0) scram-sha-256" }
-      + (engine.access.current.networks?.map(\.description) ?? everywhere).map { "\(remote) all all \($0) scram-sha-256" }
+      + (engine.access.current.networks?.map(\.description) ?? everywhere).map {
+        "\(remote) all all \($0) scram-sha-256"
+      }
     return lines.joined(separator: "\n") + "\n"
   }
 }

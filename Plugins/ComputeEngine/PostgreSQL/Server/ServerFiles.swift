@@ -70,7 +70,8 @@ struct ServerFiles: Sendable {
   static func makeTemporaryDirectory(_ path: String, notedIn directory: String) throws(PostgreSQLError) {
     // The link comes first, because this process may be killed at any moment.
     guard symlink(path, directory + socketNote) == 0 else {
-      throw PostgreSQLError(.file, directory + socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
+      throw PostgreSQLError(
+        .file, directory + socketNote, "could not create the symbolic link: \(SystemFiles.reason())")
     }
     // The link shows the name to all users, so the directory must be new.
     guard mkdir(path, 0o700) == 0 else {

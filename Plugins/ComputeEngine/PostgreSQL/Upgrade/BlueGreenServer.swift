@@ -220,7 +220,8 @@ package struct BlueGreenServer {
   /// Sets the default of all transactions, and returns when new sessions have it.
   package func setReadOnly(_ isReadOnly: Bool) throws(SQLError) {
     let loaded = "SELECT pg_conf_load_time()::text"
-    try client.run("ALTER SYSTEM \(isReadOnly ? "SET" : "RESET") default_transaction_read_only\(isReadOnly ? " = on" : "")")
+    try client.run(
+      "ALTER SYSTEM \(isReadOnly ? "SET" : "RESET") default_transaction_read_only\(isReadOnly ? " = on" : "")")
     let before = try client.texts(loaded)
     try client.run("SELECT pg_reload_conf()")
     // The postmaster reloads before it signals the sessions.

@@ -10,7 +10,9 @@ extension SQLiteSession {
   func enable(_ features: EngineFeatures, counts: Guarded<ParallelQueryCounts>, isInterrupted: Guarded<Bool>) {
     guard let scope, let main = scope.handles.first else { return }
     if features.hasParallelQuery { scope.parallel = ParallelScans(handle, main, addingTo: counts) }
-    if !features.models.isEmpty { models = ModelFunctions(handle, scope, features.models, isInterrupted: isInterrupted) }
+    if !features.models.isEmpty {
+      models = ModelFunctions(handle, scope, features.models, isInterrupted: isInterrupted)
+    }
   }
 
   /// Runs the statements of a tentative transaction, and commits them only if all their results are the same.

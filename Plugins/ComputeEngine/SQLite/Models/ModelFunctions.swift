@@ -49,7 +49,8 @@ final class ModelFunctions {
   private var missing: [Question] = []
   private var hasStopped = false
 
-  init(_ connection: OpaquePointer, _ scope: ConnectionScope, _ models: [InferenceModel], isInterrupted: Guarded<Bool>) {
+  init(_ connection: OpaquePointer, _ scope: ConnectionScope, _ models: [InferenceModel], isInterrupted: Guarded<Bool>)
+  {
     (self.connection, self.scope, self.models, self.isInterrupted) = (connection, scope, models, isInterrupted)
     typealias Function = @convention(c) (OpaquePointer?, Int32, UnsafeMutablePointer<OpaquePointer?>?) -> Void
     let functions: [Function] = [
@@ -87,7 +88,8 @@ final class ModelFunctions {
     try run(body)
   }
   private func gather(
-    _ statement: SQLiteStatement, passes: Int? = nil, _ run: (_ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
+    _ statement: SQLiteStatement, passes: Int? = nil,
+    _ run: (_ body: (() -> SQLRow) -> Bool) throws(SQLiteError) -> Void
   ) throws(SQLiteError) {
     // The argument of one call may be the result of another, which needs one more pass.
     var remaining = passes ?? min(4, statement.sql.lowercased().ranges(of: "ml_").count)
@@ -104,7 +106,8 @@ final class ModelFunctions {
       }
       guard !missing.isEmpty else { return }
       do { try fetch(missing) } catch {
-        throw SQLiteError(code: error.code == .cancelled ? SQLITE_INTERRUPT : SQLITE_ERROR, message: "\(error)", sql: statement.sql)
+        throw SQLiteError(
+          code: error.code == .cancelled ? SQLITE_INTERRUPT : SQLITE_ERROR, message: "\(error)", sql: statement.sql)
       }
       if hasStopped { batches = min(batches * 4, 1 << 20) } else { remaining -= 1 }
     }
@@ -114,7 +117,8 @@ final class ModelFunctions {
     -> SQLiteError?
   {
     let (wasAutocommit, rowid) = (sqlite3_get_autocommit(connection) != 0, sqlite3_last_insert_rowid(connection))
-    guard statement.isReadOnly || sqlite3_exec(connection, "SAVEPOINT borealis_gather", nil, nil, nil) == SQLITE_OK else {
+    guard statement.isReadOnly || sqlite3_exec(connection, "SAVEPOINT borealis_gather", nil, nil, nil) == SQLITE_OK
+    else {
       throw SQLiteError(code: sqlite3_errcode(connection), message: String(cString: sqlite3_errmsg(connection)))
     }
     var failure: SQLiteError?
@@ -122,7 +126,9 @@ final class ModelFunctions {
     guard !statement.isReadOnly else { return failure }
     sqlite3_set_last_insert_rowid(connection, rowid)
     let undo = wasAutocommit ? "ROLLBACK" : "ROLLBACK TO borealis_gather; RELEASE borealis_gather"
-    if sqlite3_get_autocommit(connection) == 0, sqlite3_exec(connection, undo, nil, nil, nil) == SQLITE_OK { return failure }
+    if sqlite3_get_autocommit(connection) == 0, sqlite3_exec(connection, undo, nil, nil, nil) == SQLITE_OK {
+      return failure
+    }
     // The placeholders must never be committed, and an interruption can also hit the rollback.
     while sqlite3_get_autocommit(connection) == 0 { sqlite3_exec(connection, "ROLLBACK", nil, nil, nil) }
     guard wasAutocommit else {

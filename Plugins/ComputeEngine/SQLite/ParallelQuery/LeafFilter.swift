@@ -67,7 +67,9 @@ package struct LeafFilter: PageFilter, Hashable {
     for index in 0..<count {
       let pointer = Self.headerBytes + 2 * index
       let before = cells.count
-      guard reduce(cellAt: Int(page[pointer]) << 8 | Int(page[pointer + 1]), of: page, into: &cells) else { return false }
+      guard reduce(cellAt: Int(page[pointer]) << 8 | Int(page[pointer + 1]), of: page, into: &cells) else {
+        return false
+      }
       if cells.count > before { starts.append(before) }
       // The cells of a damaged page can overlap.
       guard Self.headerBytes + 2 * starts.count + cells.count <= page.count else { return false }

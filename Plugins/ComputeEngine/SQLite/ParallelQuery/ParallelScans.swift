@@ -30,12 +30,15 @@ final class ParallelScans {
     (self.connection, self.handle, self.total) = (connection, handle, total)
   }
 
-  func run(_ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool, with run: @escaping Run)
+  func run(
+    _ statement: SQLiteStatement, _ parameters: [SQLValue], _ body: (() -> SQLRow) -> Bool, with run: @escaping Run
+  )
     throws(SQLiteError)
   {
     guard !statement.isPragma else { return try run(statement, body) }
     last = ParallelQueryCounts()
-    guard !statement.mayCommit, statement.mayScan, mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
+    guard !statement.mayCommit, statement.mayScan,
+      mode == .force || mode == .on && handle.view.size >= TableScan.bytesMin,
       sqlite3_txn_state(connection, nil) != SQLITE_TXN_WRITE
     else { return try run(statement, body) }
     // A short statement that is used often is examined too, because it then skips all this if it has no scan.
@@ -108,7 +111,9 @@ final class ParallelScans {
       return (SQLITE_OK, "Parallel Query: \(last.pagesPruned) pages pruned, \(ByteCount(last.bytesSaved)) saved")
     }
     guard let value else { return (SQLITE_OK, (scans?.mode ?? .off).rawValue) }
-    guard let mode = Mode(rawValue: value.lowercased()) else { return (SQLITE_ERROR, "parallel_query is on, off or force") }
+    guard let mode = Mode(rawValue: value.lowercased()) else {
+      return (SQLITE_ERROR, "parallel_query is on, off or force")
+    }
     guard scans != nil || mode == .off else {
       return (SQLITE_ERROR, "Parallel Query is not enabled; start the cluster with --parallel-query or ParallelQuery()")
     }

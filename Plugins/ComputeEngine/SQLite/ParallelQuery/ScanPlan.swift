@@ -23,10 +23,11 @@ struct ScanPlan {
     Function PureFunc ClrSubtype AggStep AggStep1 AggInverse AggValue AggFinal MakeRecord Transaction TableLock Noop \
     Explain
     """.split(separator: " ").map(String.init))
-  private static let relations: [String: (rightIsConstant: ColumnTest.Relation, leftIsConstant: ColumnTest.Relation)] = [
-    "Lt": (.less, .greater), "Le": (.lessOrEqual, .greaterOrEqual), "Gt": (.greater, .less),
-    "Ge": (.greaterOrEqual, .lessOrEqual), "Eq": (.equal, .equal), "Ne": (.notEqual, .notEqual),
-  ]
+  private static let relations: [String: (rightIsConstant: ColumnTest.Relation, leftIsConstant: ColumnTest.Relation)] =
+    [
+      "Lt": (.less, .greater), "Le": (.lessOrEqual, .greaterOrEqual), "Gt": (.greater, .less),
+      "Ge": (.greaterOrEqual, .lessOrEqual), "Eq": (.equal, .equal), "Ne": (.notEqual, .notEqual),
+    ]
   /// The flags in the fifth operand of a comparison, and its affinities.
   private static let (jumpIfNull, nullsAreEqual, affinityMask) = (0x10, 0x80, 0x47)
   private static let (textAffinity, numericAffinity) = (0x42, 0x43)
@@ -43,7 +44,9 @@ struct ScanPlan {
         name: (try? row.get(1)) ?? "", p1: number(2), p2: number(3), p3: number(4), p5: number(6), p4: try? row.get(5))
     }
     // SQLite computes the constants once, at the end of the program, and then jumps to its beginning.
-    guard let first = program.first, first.name == "Init", program.indices.dropFirst().contains(first.p2) else { return }
+    guard let first = program.first, first.name == "Init", program.indices.dropFirst().contains(first.p2) else {
+      return
+    }
     for instruction in program[first.p2...].dropLast() where !load(instruction, parameter) {
       constants = [:]
       return
@@ -132,7 +135,9 @@ struct ScanPlan {
         // The instruction jumps to the next row if the third operand has the relation to the first.
         if let column = columns[step.p3], let constant = constants[step.p1].flatMap({ Self.compared($0, by: step) }) {
           tests.append(ColumnTest(column: column, rejecting: relation.rightIsConstant, constant))
-        } else if let column = columns[step.p1], let constant = constants[step.p3].flatMap({ Self.compared($0, by: step) }) {
+        } else if let column = columns[step.p1],
+          let constant = constants[step.p3].flatMap({ Self.compared($0, by: step) })
+        {
           tests.append(ColumnTest(column: column, rejecting: relation.leftIsConstant, constant))
         }
       }

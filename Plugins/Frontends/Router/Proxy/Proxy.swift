@@ -27,7 +27,9 @@
       port: UInt16 = 0, readerPort: UInt16? = nil, mode: ProxySettings.Mode = .transaction, sessionRoles: [String] = []
     ) {
       var settings = ProxySettings()
-      (settings.port, settings.readerPort, settings.mode, settings.sessionRoles) = (port, readerPort, mode, sessionRoles)
+      (settings.port, settings.readerPort, settings.mode, settings.sessionRoles) = (
+        port, readerPort, mode, sessionRoles
+      )
       self.init(settings)
     }
     /// Describes a proxy with any settings, and optionally with another pooler than the engine's own.
