@@ -16,10 +16,10 @@ SEEDS ?= 3000
 comma := ,
 
 # With CEPH=1, the tool and its package can also keep volumes in Ceph, and need librados.
-TRAITS := API,Etcd,KeyServices,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
+TRAITS := API,Etcd,KeyServices,ModelServices,MySQL,Router,S3$(if $(filter 1,$(CEPH)),$(comma)RADOS)
 BUILD := -c release --traits $(TRAITS) --scratch-path .build
 # The tests are built with all traits, in directories of their own.
-TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
+TEST_BUILD := --traits API,CommandLine,Etcd,GRDB,KeyServices,ModelServices,MySQL,Observability,RADOS,Router,S3,ServiceLifecycle -debug-info-format none
 # $(call test_build,DIRECTORY) is a debug build that indexes only the test targets; see the end of Package.swift.
 test_build = BOREALIS_INDEX_STORE=$(CURDIR)/$(1)/$(shell $(SWIFT) -print-target-info | sed -n 's/.*"unversionedTriple": "\(.*\)".*/\1/p')/debug/index/store \
   $(SWIFT_BUILD) $(TEST_BUILD) --scratch-path $(1) --disable-index-store

@@ -9,7 +9,7 @@ import Foundation
 @main
 struct SemanticSearch {
   static let articles = [
-    "Reset a forgotten password", "Return an item and get a refund", "Track the delivery of a parcel",
+    "Reset a forgotten password", "Return an item and get a refund", "Track the delivery of an order",
     "Change the credit card for your subscription", "Delete your account and all personal data",
     "The battery drains too quickly", "Connect the speaker to a wireless network", "Opening hours of our stores",
   ]

@@ -1,4 +1,4 @@
-import BorealisComputeEngine
+import Borealis
 import BorealisSystem
 import Foundation
 import Testing

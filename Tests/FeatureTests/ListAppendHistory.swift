@@ -1,7 +1,8 @@
 /// Checks transactions that read and append to lists for strict serializability.
 ///
-/// Each appended number is unique, so the final lists reveal the order of all writes, and each read reveals its place in
-/// that order. Source: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations" (2020).
+/// Each appended number is unique, so the final lists reveal the order of all writes, and the place of each read.
+///
+/// Source: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations" (2020).
 struct ListAppendHistory: Sendable {
   enum Step: Sendable {
     case read(key: Int, [Int])

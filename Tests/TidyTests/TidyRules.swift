@@ -185,6 +185,7 @@ enum TidyRules {
     ("Modules/", coreFolders),
     ("Plugins/Integrations/", coreFolders + ["Plugins/ComputeEngine/"]),
     ("Plugins/KeyProvider/", coreFolders + ["Plugins/BackupSink/S3"]),
+    ("Plugins/ModelEndpoint/", coreFolders + ["Plugins/BackupSink/S3"]),
     ("Plugins/", coreFolders),
   ]
   /// The modules that need only the toolchain, and on which plugins are built.

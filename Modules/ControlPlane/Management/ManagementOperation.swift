@@ -4,8 +4,8 @@ import BorealisCluster
 ///
 /// `ManagementRequest` is closed. Every later request is an operation, which `ManagementService.perform(_:)` passes to
 /// the handler that is registered under its name. An operation travels over the control socket and between the hosts
-/// of a cluster; between Regions, only the steps of patches and upgrades do. It is sent once and therefore runs at most once. A process that does not
-/// know it changes nothing and fails with the reason `unsupportedOperation`.
+/// of a cluster; between Regions, only the steps of patches and upgrades do. It is sent once and therefore runs at most
+/// once. A process that does not know it changes nothing and fails with the reason `unsupportedOperation`.
 ///
 /// A handler must reject arguments that it does not know, because a newer client may rely on them.
 public struct ManagementOperation: Hashable, Sendable, Codable {

@@ -33,7 +33,7 @@ package struct CacheBudget: Sendable {
     guard isDue, let pinned = ControlGroup.own.pinnedMemoryBytes() else { return }
     if own.withLock({ $0.observe(pinnedBytes: pinned) }) { _ = WorkerThread("heap trimmer") { HeapMemory.giveBack() } }
   }
-  /// Shrinks the page caches above four fifths of the memory, lets them grow below 70 %, and returns whether it is short.
+  /// Shrinks the page caches above 80 % of the memory, lets them grow below 70 %, and returns whether it is short.
   package mutating func observe(pinnedBytes pinned: UInt64) -> Bool {
     let (low, high) = (memoryBytes / 10 * 7, memoryBytes / 5 * 4)
     if pinned > high { withheld = min(bytes, withheld + pinned - high) }

@@ -25,10 +25,11 @@ public final class SQLiteConnection: Sendable {
   ) async throws(SQLiteError) {
     try await self.init(vfs, path, busyTimeoutMilliseconds: busyTimeoutMilliseconds, account: nil)
   }
+  typealias InterruptFlag = Guarded<Bool>
   /// The same, with an account for its CPU time; `setUp` receives the session and the flag that `interrupt` sets.
   init(
     _ vfs: SQLiteVFS, _ path: String, busyTimeoutMilliseconds: UInt64, account: ThreadAccount?,
-    isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, Guarded<Bool>) -> Void = { _, _ in }
+    isTentative: Bool = false, setUp: @escaping @Sendable (SQLiteSession, InterruptFlag) -> Void = { _, _ in }
   ) async throws(SQLiteError) {
     try await queue.start { [running] () throws(SQLiteError) in
       let session =

@@ -4,7 +4,7 @@
 
   /// The sentiment analysis of Comprehend, or of a service with its protocol.
   ///
-  /// Credentials and the Region are found as the AWS CLI finds them. The caller needs `comprehend:BatchDetectSentiment`.
+  /// Credentials and the Region are found as the AWS CLI finds them. It needs `comprehend:BatchDetectSentiment`.
   public struct ComprehendModel: ModelEndpoint {
     private struct Request: Encodable {
       private enum CodingKeys: String, CodingKey { case texts = "TextList", language = "LanguageCode" }

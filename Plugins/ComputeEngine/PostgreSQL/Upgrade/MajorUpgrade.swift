@@ -116,7 +116,7 @@ struct MajorUpgrade {
     return work
   }
 
-  /// Runs `pg_upgrade`, and adds the reports to which its output refers to an error, since they are about to be removed.
+  /// Runs `pg_upgrade`, and adds the reports to which its output refers to an error, since they are then removed.
   private func runToEnd(_ program: Program, reportsBelow folders: [String]) throws(PostgreSQLError) {
     let output = Guarded<[String]>([])
     let child = try ChildProcess(program) { [onProgress] line in

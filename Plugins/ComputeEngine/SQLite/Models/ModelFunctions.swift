@@ -5,7 +5,7 @@ import CBorealisSQLite
 
 /// The SQL functions of one connection that call models, in batches although SQLite calls them row by row.
 ///
-/// A statement first runs in *gathering passes*, in which the functions collect their arguments and return placeholders,
+/// A statement first runs in *gathering passes*, in which the functions collect arguments and return placeholders,
 /// and whose changes are rolled back. The models are called between the passes, without any lock. The last pass then
 /// finds the answers in memory.
 final class ModelFunctions {

@@ -4,7 +4,7 @@ import BorealisWire
 /// Removes the rows that a scan certainly rejects from a leaf of a SQLite table, and sets its unused columns to NULL.
 ///
 /// It runs on the storage nodes and does not use the SQLite library. SQLite tests the remaining rows again, so a row is
-/// kept in every case of doubt. The result is a leaf whose cells follow its cell pointers, without the zeros after them.
+/// kept in every case of doubt. The result is a leaf whose cells follow its cell pointers, without trailing zeros.
 ///
 /// Source: SQLite's document "Database File Format" (1.6, b-tree pages).
 package struct LeafFilter: PageFilter, Hashable {

@@ -6,8 +6,8 @@ import CBorealisSQLite
 
 /// Runs the large scans of one connection on pages that the storage nodes have filtered.
 ///
-/// A filtered page never reaches the volume's cache. It stays in SQLite's own cache only while its statement runs, during
-/// which a connection of the engine runs no other statement.
+/// A filtered page never reaches the volume's cache. It stays in SQLite's own cache only while its statement runs,
+/// during which a connection of the engine runs no other statement.
 final class ParallelScans {
   /// The values of `PRAGMA parallel_query`; `force` also filters small tables and cached pages.
   enum Mode: String { case on, off, force }
