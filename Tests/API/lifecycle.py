@@ -425,7 +425,7 @@ def refusals(service: Service) -> None:
     refused("DBClusterNotFoundFault", rds.create_db_instance, DBClusterIdentifier="absent", **instance)
     refused("DBInstanceNotFound", rds.describe_db_instances, DBInstanceIdentifier="absent")
     refused("DBClusterSnapshotNotFoundFault", rds.delete_db_cluster_snapshot, DBClusterSnapshotIdentifier="absent")
-    refused("InvalidAction", rds.describe_db_proxies)
+    refused("InvalidAction", rds.describe_export_tasks)
     refused("UnknownOperationException", service.client("secretsmanager").stop_replication_to_replica, SecretId="a")
     message = refused("InvalidParameterCombination", rds.delete_db_cluster, SkipFinalSnapshot=True, **shop)
     expect("disable deletion protection" in message, message)

@@ -24,7 +24,7 @@ extension PostgreSQLTests {
       #expect(none?.description.contains("apt-get install postgresql") == true)
       let other = #expect(throws: PostgreSQLError.self) { try PostgreSQLInstallation.find(version: 12) }
       #expect(other?.description.contains("apt-get install postgresql-12") == true)
-      #expect(other?.description.contains("pg_dump") == true)
+      #expect(other?.description.contains("PATH") == true)
     }
 
     /// A server that is there and cannot be asked is not "not installed".
