@@ -118,7 +118,8 @@ import Testing
   #if S3
     @Test func theServicesConform() async throws {
       let (mock, input, output) = (Process(), Pipe(), Pipe())
-      mock.executableURL = URL(filePath: #filePath + "/../../Features/model_server.py").standardized
+      let script = URL(filePath: #filePath + "/../../Features/model_server.py").standardized.path
+      (mock.executableURL, mock.arguments) = (URL(filePath: "/usr/bin/env"), ["python3", script])
       (mock.standardInput, mock.standardOutput) = (input, output)
       try mock.run()
       defer { try? input.fileHandleForWriting.close() }

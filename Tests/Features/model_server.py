@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """A mock of the OpenAI, SageMaker and Comprehend protocols on the loopback.
 
 As a program, it prints its URL and serves until its input is closed.

@@ -107,9 +107,9 @@ package enum ClusterMetric: UInt8, CaseIterable, Sendable {
     case .loadCPU: ("DBLoadCPU", .none, .instance, "The number of active sessions that are not waiting.")
     case .loadNonCPU: ("DBLoadNonCPU", .none, .instance, "The number of active sessions that are waiting.")
     case .pagesPruned:
-      ("ParallelQueryPagesPruned", .countPerSecond, .instance, "The pages that the storage nodes have filtered.")
+      ("ParallelQueryPagesPruned", .countPerSecond, .cluster, "The pages that the storage nodes have filtered.")
     case .bytesSaved:
-      ("ParallelQueryBytesSaved", .bytesPerSecond, .instance, "The bytes of filtered pages that were not transferred.")
+      ("ParallelQueryBytesSaved", .bytesPerSecond, .cluster, "The bytes of filtered pages that were not transferred.")
     }
   }
 }

@@ -93,6 +93,7 @@ package struct MetricSampler: Sendable {
       add(Double(load.cpu), to: .loadCPU, of: source)
       add(Double(load.all - load.cpu), to: .loadNonCPU, of: source)
     }
+    sampleParallelQuery(reading)
     instances = instances.filter { $0.value.seenAt > .now - .seconds(3600) }
     add(reading.storageBytes > 0 ? Double(reading.storageBytes) : nil, to: .volumeBytes, of: .cluster)
     add(reading.backupBytes.map { Double($0) }, to: .backupBytes, of: .cluster)
@@ -135,9 +136,20 @@ package struct MetricSampler: Sendable {
     }
     let reads = instance.usage.flatMap { state.rises.rise(of: .readIOs, to: $0.readIOs, life: $0.order) }
     addRate(reads, to: .readIOPS, of: source)
-    guard let counts = statistics.parallelQuery else { return }
-    addRate(state.rises.rise(of: .pagesPruned, to: counts.pagesPruned, life: run), to: .pagesPruned, of: source)
-    addRate(state.rises.rise(of: .bytesSaved, to: counts.bytesSaved, life: run), to: .bytesSaved, of: source)
+  }
+  /// Records the sums over all instances, because the file of an instance cannot hold more metrics.
+  private mutating func sampleParallelQuery(_ reading: ClusterReading) {
+    var (pages, bytes) = ([Double?](), [Double?]())
+    for instance in reading.instances where !instance.isPaused {
+      guard let counts = instance.statistics.parallelQuery else { continue }
+      pages.append(instances[instance.name]?.rises.rise(of: .pagesPruned, to: counts.pagesPruned, life: instance.run))
+      bytes.append(instances[instance.name]?.rises.rise(of: .bytesSaved, to: counts.bytesSaved, life: instance.run))
+    }
+    for (metric, rises) in [
+      (ClusterMetric.pagesPruned, pages.compactMap(\.self)), (.bytesSaved, bytes.compactMap(\.self)),
+    ] {
+      addRate(rises.isEmpty ? nil : rises.reduce(0, +), to: metric, of: .cluster)
+    }
   }
   private mutating func sampleWriter(_ reading: ClusterReading, _ source: MetricSource) {
     let lags = reading.instances.compactMap(\.lagMilliseconds)
