@@ -234,6 +234,28 @@ def tokens(binary: str) -> None:
             equal(value(connection, "SELECT current_user"), "other")
 
 
+def allow_list(binary: str) -> None:
+    """A change of the allow-list applies to the proxy when the command returns, with passwords and with tokens."""
+    with Fleet(binary, "postgresql", sites.Namespaces) as fleet:
+        place = fleet.place("shop", fleet.network.inside("a"))
+        listen = ("--region", "one", "--listen", "192.0.2.1:7500", "--insecure")
+        start(place, "--engine", "postgresql", *SINGLE, *listen, "--iam-credentials", sites.credentials_file(fleet))
+        sql(place, f"CREATE USER {USER} PASSWORD '{PASSWORD}'", "CREATE USER other IN ROLE rds_iam")
+
+        def is_admitted(address: str, user: str, secret: str) -> bool:
+            return sites.client("postgresql", address, user, secret, prefix=fleet.network.inside("c")) is None
+
+        for options in [(), ("--iam",)]:
+            address = add_proxy(place, *options)
+            login = ("other", sites.token(address, "other")) if options else (USER, PASSWORD)
+            for _ in range(3):
+                expect(is_admitted(address, *login), "an allowed client is refused")
+                place.ask("allow", "192.0.2.2")
+                expect(not is_admitted(address, *login), "a client outside the allow-list is admitted")
+                place.ask("allow", "--all")
+            place.ask("proxy remove")
+
+
 def pause(binary: str) -> None:
     with Fleet(binary, "postgresql") as fleet:
         place = shop(fleet, *SINGLE, "--readers", "0", "--class", "serverless 0-2 pause 5s")
@@ -290,4 +312,4 @@ def hosts(binary: str) -> None:
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(drivers, session_state, failovers, supervision, tokens, pause, many_clients, hosts)
+    sites.run_scenarios(drivers, session_state, failovers, supervision, tokens, allow_list, pause, many_clients, hosts)

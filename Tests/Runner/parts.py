@@ -246,8 +246,8 @@ PARTS = [
     # The proxy, patches, upgrades and instance sizes.
     Part("proxy-smoke", QUICK, 15, 900, operations(connection_proxy="session_state"), needs=("aws", "pgbouncer")),
     Part("proxy", CI, 90, 1500,
-         operations(connection_proxy="drivers failovers supervision tokens pause many_clients", api="proxies"),
-         needs=(*WITH_PROXY, "pgjdbc")),
+         operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients",
+                    api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
     Part("engine-versions", CI, 170, 1800,
          operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="switches"),
          needs=(*WITH_PROXY, "mariadb")),

@@ -63,6 +63,14 @@ package enum ProxyOperation {
         return [:]
       }
       guard let supervisor else { return }
+      // A new allow-list is in effect in the proxy too when the command returns.
+      if let changeAccess = hooks.operations[SecurityOperation.accessName] {
+        hooks.operations[SecurityOperation.accessName] = { arguments, cluster in
+          let results = try await changeAccess(arguments, cluster)
+          await supervisor.reviewNow()
+          return results
+        }
+      }
       hooks.operations[ProxyOperation.holdName] = { arguments, _ in
         try DefinitionService.check(arguments, has: ["hold"], mayHave: ["readersOnly"])
         if let readersOnly = arguments["readersOnly"] {

@@ -13,7 +13,6 @@ import BorealisSystem
 final class AccessService: Sendable {
   private struct State: Sendable {
     var file: ClusterFile
-    var definition: ClusterDefinition?
     var machines: [String] = []
     var keys: AccessKeys?
     /// The addresses of the cluster's machines, the names that they belong to, and when they are looked up again.
@@ -27,6 +26,8 @@ final class AccessService: Sendable {
   ///
   /// A proxy logs in with what a client gave it, which is a token that may have expired since, or a SCRAM verifier.
   let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
+  /// Returns the current definition, which has a new endpoint up to a second before `update` is called; blocks.
+  let currentDefinition = Callback<@Sendable () -> DefinitionStore.Snapshot>()
   let engine: ServerEngine
   private let directory: String
   private let responder: LoginResponder
@@ -36,17 +37,17 @@ final class AccessService: Sendable {
   init(_ engine: ServerEngine, _ file: ClusterFile, in directory: String) throws {
     self.directory = directory
     (self.engine, responder, state) = (engine, try LoginResponder(), Guarded(State(file: file)))
-    try update(file, nil, machines: [])
+    try update(file, machines: [])
     responder.start { [self] in refusal(of: $0) }
   }
 
   /// Applies the settings to new connections, and throws if a server does not enforce them; blocks.
-  func update(_ file: ClusterFile, _ definition: ClusterDefinition?, machines: [String]) throws {
+  func update(_ file: ClusterFile, machines: [String]) throws {
     var rules = AccessRules()
     (rules.loginPort, rules.acceptsTokens) = (responder.port, file.iamCredentials != nil)
     if let allow = file.allow { rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) }
     state.withLock { state in
-      (state.file, state.definition, state.machines) = (file, definition, machines)
+      (state.file, state.machines) = (file, machines)
       let path = file.iamCredentials.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
       if state.keys?.path != path { state.keys = path.map(AccessKeys.init) }
     }
@@ -129,8 +130,9 @@ final class AccessService: Sendable {
     let token = try LoginToken(text)
     try token.verify(
       for: user, keys: keys.all, now: Int(SystemClock.wallClock / 1_000_000_000), isStillInUse: isStillInUse)
+    let current = currentDefinition.current?()
     let endpoints = TokenEndpoints(
-      known.file, known.definition, engine, machines: known.machines,
+      current?.accepted ?? known.file, current?.definition, engine, machines: known.machines,
       servers: engine.engine.parameters.servers.map(\.address))
     guard endpoints.contains(host: token.host, port: token.port) else {
       throw .init(reason: "the token's host and port are not an endpoint of this cluster")

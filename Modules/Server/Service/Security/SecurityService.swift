@@ -29,6 +29,7 @@ final class SecurityService: Sendable {
   ) {
     let state = Guarded(State())
     (self.settings, self.access, self.audit, self.state) = (settings, access, audit, state)
+    access?.currentDefinition.current = { [store = settings.store] in store.snapshot }
     passwords = settings.engine.map { PasswordService(settings, $0) }
     keys = KeyService(settings, audit) { error in
       state.withLock { $0.revocation = error }
@@ -134,7 +135,7 @@ final class SecurityService: Sendable {
     var problems: [String] = []
     let file = settings.applying.withLock { _ in
       let snapshot = settings.store.snapshot
-      do { try access.update(snapshot.accepted, snapshot.definition, machines: machineNames) } catch {
+      do { try access.update(snapshot.accepted, machines: machineNames) } catch {
         problems.append("a server does not enforce the allow-list or IAM authentication: \(error)")
       }
       return snapshot.accepted
@@ -199,8 +200,8 @@ final class SecurityService: Sendable {
       var file = snapshot.accepted
       file.allow = arguments["allow"].flatMap { $0 == "all" ? nil : $0.split(separator: ",").map(String.init) }
       if let path = arguments["iamCredentials"] { file.iamCredentials = path.isEmpty ? nil : path }
-      do { try access.update(file, snapshot.definition, machines: machineNames) } catch {
-        try? access.update(snapshot.accepted, snapshot.definition, machines: machineNames)
+      do { try access.update(file, machines: machineNames) } catch {
+        try? access.update(snapshot.accepted, machines: machineNames)
         throw ManagementError(.refused, "\(error). Nothing was changed")
       }
       let keys = ["allow", "iamCredentials"].map(file.key(of:)).filter {

@@ -68,6 +68,8 @@
       if let failure { throw failure }
     }
     package func stop() async { try? await apply(nil, isRequired: false) }
+    /// Checks the poolers, and gives them the current access rules; the status shows a failure.
+    package func reviewNow() async { _ = await inTurn { [self] in await review() } }
 
     private func inTurn<T: Sendable>(_ body: @escaping @Sendable () async -> T) async -> T {
       await state.withLock { state in
@@ -108,7 +110,7 @@
         guard (try? await Task.sleep(for: isBusy ? .milliseconds(250) : SystemClock.untilNextSecond)) != nil else {
           return
         }
-        _ = await inTurn { [self] in await review() }
+        await reviewNow()
       }
     }
     /// Starts the poolers that are missing, checks all of them, and records the first failure.
