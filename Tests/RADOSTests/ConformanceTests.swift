@@ -45,7 +45,7 @@
             loaded.withLock { $0 = result }
           }
           let whileFull = Result {
-            try blockUntil("the writer knows") { volume.statistics.rejects > 0 }
+            try blockUntil("a write is rejected") { volume.statistics.rejects > 0 || loaded.withLock { $0 != nil } }
             try #require(try volume.get() == 7 && loaded.withLock { $0 == nil })
             let refusal = failure { try StorageFleet.rados(try TestCeph.options()) }
             try #require(refusal?.code == .noSpace, "\(String(describing: refusal))")

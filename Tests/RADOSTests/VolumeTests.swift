@@ -25,7 +25,9 @@
     func put(_ byte: UInt8) throws { try waitUntilDurable(try write { $0.write(Self.page, at: 0, [byte]) }) }
     /// Writes other pages, and waits until they are durable.
     func load(mebibytes: UInt64) throws {
-      let image = [UInt8](repeating: 1, count: metadata.pageSize)
+      // The log compresses pages, so only random ones take their full size.
+      var generator = DeterministicGenerator(seed: 1)
+      let image = (0..<metadata.pageSize).map { _ in UInt8.random(in: 0...255, using: &generator) }
       for index in 1...mebibytes << 20 / UInt64(image.count) {
         let last = try write { $0.write(PageID(object: ObjectID(2), index: index), at: 0, image) }
         if index % 128 == 0 { try waitUntilDurable(last) }
