@@ -14,7 +14,7 @@ from fleet import PATIENCE, Failure, Fleet, Namespaces, Place, expect, send
 from packages import Package, output
 
 DIRECTORY = "/var/lib/borealis/orders"
-DEPENDENCIES = "etcd-server postgresql fuse3 iproute2 openssl tzdata libcurl4 libsqlite3-0 librados2"
+DEPENDENCIES = "etcd-server postgresql fuse3 iproute2 openssl tzdata libcurl4 libsqlite3-0 librados2 libmariadb3"
 # A wait for a rolling upgrade covers the restarts of all machines.
 LONG_PATIENCE = 10 * PATIENCE
 

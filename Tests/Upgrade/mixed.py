@@ -188,25 +188,26 @@ def fail_region(ledger: Ledger, lost: Place, survivor: Place) -> None:
     lost.up()
 
 
-def check_global_status(regions: list[Place], new: Build, old: Build) -> None:
+def check_global_status(regions: list[Place], new: Build, old: Build, level: int) -> None:
     wanted = {region.name: (new if region.binary == new.path else old).release for region in regions}
     asked = next(region for region in regions if region.binary == new.path)
     status = global_status(new.path, asked)
     expect({one["name"]: one.get("release") for one in status["regions"]} == wanted, f"wrong releases: {status}")
-    expect(status["formatLevel"] == 1, f"wrong format level: {status}")
+    expect(status["formatLevel"] == level, f"wrong format level: {status}")
     expect(not any("dropped" in one.get("trouble", "") for one in status["regions"]), f"dropped messages: {status}")
     text = run(new.path, "global", "status", asked.directory)
-    expect(all(part in text for part in (new.release, old.release, "format level 1")), f"incomplete: {text}")
+    expect(all(part in text for part in (new.release, old.release, f"format level {level}")), f"incomplete: {text}")
     for region in regions:
         for build in (new, old):
             expect(len(global_status(build.path, region)["regions"]) == 2, "a global status cannot be read")
 
 
-def two_regions(engine: str, new: Build, old: Build) -> None:
+def two_regions(engine: str, new: Build, old: Build, is_upgraded: bool) -> None:
+    """The secondary was upgraded and stays at format level 1, or the new release has created it at level 2."""
     with Fleet(new.path, engine) as fleet:
         a, b = regions = [fleet.place(name) for name in "ab"]
         address = {name: f"{host}:7401" for name, host in fleet.network.addresses.items()}
-        a.binary = old.path
+        a.binary, b.binary = old.path, (old if is_upgraded else new).path
         a.up("--engine", engine, "--region", "a", "--listen", address["a"], "--replication", "single")
         b.up("--follow", address["a"], "--listen", address["b"], "--replication", "single")
 
@@ -214,22 +215,29 @@ def two_regions(engine: str, new: Build, old: Build) -> None:
             return lambda: expect(primary_of(regions) is region, f"{region.name} is not the primary")
 
         primary_is(a)()
+        if is_upgraded:
+            b.stop()
+            b.binary = new.path
+            b.up()
+            primary_is(a)()
         ledger = Ledger(fleet, regions)
-        with step(ledger, "old primary Region, new secondary", primary_is(a)):
-            check_global_status(regions, new, old)
+        with step(ledger, f"old primary Region, {'upgraded' if is_upgraded else 'new'} secondary", primary_is(a)):
+            check_global_status(regions, new, old, level=1 if is_upgraded else 2)
         for region, direction in [(b, "old to new"), (a, "new to old")]:
             with step(ledger, f"Region switchover from {direction}", primary_is(region)):
                 run(region.binary, "global", "switchover", region.directory)
         for lost, survivor, direction in [(a, b, "old to new"), (b, a, "new to old")]:
             with step(ledger, f"Region failover from {direction}", primary_is(survivor)):
                 fail_region(ledger, lost, survivor)
+        if not is_upgraded:
+            return
         with step(ledger, "each release opens the other's Region", primary_is(a)):
             for region, build in [(b, old), (a, new)]:
                 region.stop()
                 region.binary = build.path
                 region.up()
                 primary_of(regions)
-            check_global_status(regions, new, old)
+            check_global_status(regions, new, old, level=1)
 
 
 def terminate(*_: object) -> None:
@@ -250,7 +258,8 @@ def main() -> None:
         parser.error(f"both programs are release {new.release}")
     if options.engine:
         three_machines(options.engine, new, old)
-        two_regions(options.engine, new, old)
+        for is_upgraded in (True, False):
+            two_regions(options.engine, new, old, is_upgraded)
         return
     children = [subprocess.Popen([sys.executable, *sys.argv, "--engine", engine]) for engine in ENGINES]
     try:
