@@ -4,7 +4,7 @@ set -e
 [ "$1" = configure ] || exit 0
 
 # This is the copy that prerm keeps for a rollback.
-rm -rf /usr/lib/borealis
+rm -f /usr/lib/borealis/borealis
 
 # Existing data directories are protected from the next boot on, even if no service is restarted before it.
 for directory in /var/lib/borealis/*; do
