@@ -7,6 +7,8 @@ set -euo pipefail
 package=$(realpath "${1:?usage: first-hour.sh PACKAGE}")
 [ "$(id -u)" = 0 ] || { echo "first hour: installing a package takes root" >&2; exit 1; }
 if [ -z "${INSIDE:-}" ]; then
+  # An earlier rollback has left its copy of the program, which the installation removes.
+  install -D /dev/null /usr/lib/borealis/borealis
   apt-get install -y -q "$package" >/dev/null
   trap 'dpkg --purge borealis >/dev/null' EXIT
   # In a mount namespace of its own, so that nobody else misses the toolchain.
@@ -44,6 +46,9 @@ stop() { borealis down "$dir" >/dev/null; wait "$up" || fail "'up' has ended wit
 is() { [ "$1" = "$2" ] || fail "$3 is '$1', not '$2'"; }
 
 is "$(borealis --version)" "$(dpkg-query -W -f '${Version}' borealis)" "the version"
+# Container images tell dpkg to leave out documentation.
+is "$(dpkg --verify borealis | grep -v ' /usr/share/doc/' || true)" "" "the list of missing and changed files"
+is "$(ls /usr/lib/borealis)" borealis_access.so "the content of /usr/lib/borealis"
 for page in borealis borealis-up borealis-sql borealis-sim borealis-bench-volume; do
   [ -s /usr/share/man/man1/$page.1.gz ] || fail "there is no manual page of $page"
 done
@@ -56,8 +61,14 @@ borealis sim --seeds 1 >"$folder/sim" 2>&1 || fail "the simulator does not run f
 grep -qs '^ExecStart=/usr/bin/borealis up ' /usr/lib/systemd/system/borealis@.service || fail "no systemd unit starts the installed tool"
 grep -qs '^KillMode=process$' /usr/lib/systemd/system/borealis-serve@.service || fail "no systemd unit serves the API"
 # It ends with 0 after a misspelt setting, so any word of it counts.
-units=(borealis@orders.service borealis-{etcd,node,host,control}@orders.service borealis-machine@orders.target)
+units=(borealis@orders.service borealis-{serve,etcd,node,host,control}@orders.service borealis-machine@orders.target)
 said=$(systemd-analyze verify "${units[@]}" 2>&1) && ! grep -q borealis <<<"$said" || fail "systemd does not accept the units: $said"
+# By default, systemd repeats a failed start after 100 ms, and gives up for good after five attempts.
+for unit in $(dpkg --listfiles borealis | grep '\.service$'); do
+  for setting in Unit:StartLimitIntervalSec=0 Unit:Wants=network-online.target 'Service:Restart=(always|on-failure)' 'Service:RestartSec=[1-9]'; do
+    sed -n "/^\[${setting%%:*}\]/,/^\[/p" "$unit" | grep -xE "${setting#*:}" >/dev/null || fail "$unit lacks $setting"
+  done
+done
 for script in postinst prerm postrm; do
   dpkg-query --control-show borealis $script | grep systemd >/dev/null || fail "the package has no $script"
 done
