@@ -11,7 +11,7 @@
 #   mysql     MySQL 8.4                   mysql80    MySQL 8.0
 #   mariadb   the MariaDB server and client
 #   sysbench  the load generator of the MySQL benchmarks
-#   aws       the AWS CLI, boto3, psycopg and asyncpg
+#   aws       the AWS CLI, boto3, psycopg, asyncpg and PyMySQL
 #   opentofu  OpenTofu and the AWS provider, unless BOREALIS_TOFU has them
 #   chromium  a headless browser          prometheus  Prometheus and promtool
 #   key-services  moto and Vault           pgaudit    the audit extension of the installed PostgreSQL
@@ -19,7 +19,7 @@
 #   mysql-clients  PyMySQL, SQLAlchemy and a JDBC driver
 #   pgbouncer  PgBouncer 1.21 or later    pgjdbc     the JDBC driver of PostgreSQL
 #   plpython  PL/Python for the installed PostgreSQL, which the extension aws_ml needs
-#   postgresql17  two minor versions of PostgreSQL 17, for patches and upgrades
+#   postgresql17  PostgreSQL 16 and two minor versions of PostgreSQL 17, for patches and upgrades
 #
 # Debian packages are installed only as root; other users are told what to install. No service is started.
 # The exit code is 3 if a program from conda-forge cannot be installed on this machine, and 1 for other failures.
@@ -28,7 +28,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 PATH=$PATH:/usr/sbin:/sbin
 ruff_version=0.17.8
 biome_version=2.4.10
-aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0)
+aws_clients=(awscli==1.45.11 boto3==1.43.11 'psycopg[binary]==3.2.10' asyncpg==0.30.0 PyMySQL==1.1.2)
 pgbouncer_version=1.24.1
 pgbouncer_sha256=da72a3aba13072876d055a3e58dd4aba4a5de4ed6148e73033185245598fd3e0
 moto='moto[server]==5.2.7'
@@ -255,7 +255,7 @@ for group in "$@"; do
   mariadb-audit) [ -e /usr/lib/mysql/plugin/server_audit.so ] || packages+=(mariadb-server) ;;
   mysql) install_mysql 8.4 ;;
   mysql80) install_mysql 8.0 ;;
-  postgresql17) install_postgresql 17.9; install_postgresql 17.10 ;;
+  postgresql17) install_postgresql 16.14; install_postgresql 17.9; install_postgresql 17.10 ;;
   pgbouncer) install_pgbouncer ;;
   pgjdbc)
     [ -e /usr/share/java/postgresql.jar ] || packages+=(libpostgresql-jdbc-java)

@@ -2,12 +2,11 @@
 """Proxies and version changes through the RDS API. Usage: api.py BINARY [SCENARIO...]"""
 
 import dataclasses
-import os
 import shutil
 import tempfile
 from pathlib import Path
 
-from workload import connect, environment, equal, expect, installation, sites, value
+from workload import UPGRADE_SOURCE, connect, environment, equal, expect, installation, path_with_package, sites, value
 
 from service import DATABASE, PASSWORD, POSTGRESQL, USER, Service, refused, wait_until  # isort: skip
 
@@ -52,11 +51,9 @@ def engine_versions(binary: str) -> None:
     folder.chmod(0o755)
     package = folder / "pg"
     package.symlink_to(installation("17.9"))
-    with environment(PATH=f"{os.environ['PATH']}:{package}/bin"), Service(binary) as service:
+    with environment(PATH=path_with_package(folder)), Service(binary) as service:
         rds = service.rds
-        oldest = min(
-            one["EngineVersion"] for one in rds.describe_db_engine_versions(Engine=POSTGRESQL)["DBEngineVersions"]
-        )
+        oldest = UPGRADE_SOURCE
         login = service.create("shop", instances=2, EngineVersion=oldest)
         login.sql("CREATE TABLE t AS SELECT 7 AS n, 'now'::regproc AS p")
         equal(login.sql("SHOW server_version").split()[0], oldest)

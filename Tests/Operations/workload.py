@@ -23,6 +23,9 @@ USER, PASSWORD = "app", "app-password"
 SINGLE = ("--replication", "single")
 # The targets of the manual need larger runs than every commit can afford.
 IS_FULL_SIZE = os.environ.get("BOREALIS_FULL_SIZE") == "1"
+# Upgrades start from this version and not from the machine's own, because `pg_upgrade` fails if the source has received
+# a security update that changes the catalog and the pinned target has not.
+UPGRADE_SOURCE = "16.14"
 
 
 def installation(version: str) -> str:
@@ -46,9 +49,13 @@ def environment(**values: str) -> Iterator[None]:
 
 @contextlib.contextmanager
 def fleet_with_package(binary: str, **options: Any) -> Iterator[Fleet]:
-    """A fleet whose processes have the directory that `install` fills on their PATH."""
-    with Fleet(binary, "postgresql", **options) as fleet, environment(PATH=f"{os.environ['PATH']}:{fleet.work}/pg/bin"):
+    """A fleet whose processes find `UPGRADE_SOURCE`, and the directory that `install` fills."""
+    with Fleet(binary, "postgresql", **options) as fleet, environment(PATH=path_with_package(fleet.work)):
         yield fleet
+
+
+def path_with_package(folder: object) -> str:
+    return f"{os.environ['PATH']}:{installation(UPGRADE_SOURCE)}/bin:{folder}/pg/bin"
 
 
 def install(fleet: Fleet, version: str) -> None:
