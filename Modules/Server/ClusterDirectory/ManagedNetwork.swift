@@ -17,6 +17,8 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
   package var port: UInt16
   /// The last byte of the address of each custom endpoint and instance, by name.
   package var hosts: [String: Int]
+  /// Whether the cluster runs only for its storage, so that no endpoint has an address; nil for no.
+  package var isClosed: Bool?
 
   package init(prefix: String, port: UInt16, hosts: [String: Int]) {
     (self.prefix, self.port, self.hosts) = (prefix, port, hosts)
@@ -37,6 +39,7 @@ package struct ManagedNetwork: Codable, Equatable, Sendable {
 
   /// Returns the last byte of the address of `cluster`, `reader`, a custom endpoint or an instance.
   package func host(of name: String) -> Int? {
+    guard isClosed != true else { return nil }
     if let host = ["cluster": 1, "reader": 2][name] ?? hosts[name] { return host }
     guard let number = name.firstMatch(of: /-auto-([0-9]{1,2})$/).flatMap({ Int($0.1) }) else { return nil }
     let host = Self.scaledHosts.lowerBound + number - 1

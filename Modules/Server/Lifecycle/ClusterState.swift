@@ -42,6 +42,8 @@ public struct ClusterState: Equatable, Sendable {
   public var dataBytes: UInt64?
   /// The proxy, once the cluster runs it with the requested settings.
   package var proxy: ClusterStatus.Proxy?
+  /// The Regions of the global cluster that this cluster sees applying the primary's log.
+  package var followingRegions: [String] = []
 }
 
 /// Something that has happened to a resource.

@@ -15,7 +15,9 @@ public final class LifecycleService: Sendable {
     public var program = SystemInfo.sibling(named: "borealis")
     /// The memory that all provisioned instances may use together; instance classes are scaled down to fit.
     public var memory = ByteCount(SystemInfo.memoryBytes / 4 * 3)
-    /// A directory or `s3://bucket/prefix` for the backups of new clusters, or nil for the folder `backups`.
+    /// A directory or `s3://bucket/prefix` for the backups of the catalog and of new clusters.
+    ///
+    /// The default is the folder `backups`. A new directory becomes the service whose catalog is there.
     public var backupDestination: String?
     /// The IPv4 network, of size /24 or larger, of which each new cluster gets 256 addresses.
     ///
@@ -49,11 +51,12 @@ public final class LifecycleService: Sendable {
 
   /// Opens or creates the service in a directory, and takes over the clusters that run there.
   ///
-  /// - Throws: `.unavailable` if another process has opened the directory or its files cannot be used.
+  /// - Throws: `.unavailable` if another process has opened the directory or its files cannot be used, or if
+  ///   the directory is new and the backup destination belongs to a service that still exists.
   public init(directory: String, options: Options = Options()) async throws(LifecycleError) {
     let layout = try await onThread(throwing: { () throws(LifecycleError) in try ServiceDirectory(directory, options) })
     (self.directory, self.options) = (layout.path, options)
-    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout) })
+    store = try await onThread(throwing: { () throws(LifecycleError) in try CatalogStore(layout, options) })
     audit = try await onThread(throwing: { [store] () throws(LifecycleError) in try layout.openAudit(options, store) })
     log = await onThread { EventLog(in: layout.path) }
     supervisor = Supervisor(layout, options, store, log)
@@ -100,8 +103,12 @@ public final class LifecycleService: Sendable {
   /// Returns the location for the backup of a new cluster.
   func backupLocation(ofCluster id: String) -> String { supervisor.layout.backupLocation(of: id) }
   /// Throws `.invalidValue` unless the backup of a cluster can restore `point`.
-  func checkRestorable(_ point: PointInTime, of cluster: ClusterRecord) async throws(LifecycleError) {
-    let directory = directory(of: cluster)
+  ///
+  /// A backtrack, which `isInPlace`, cannot return to a time before a recovery.
+  func checkRestorable(_ point: PointInTime, of cluster: ClusterRecord, isInPlace: Bool = false)
+    async throws(LifecycleError)
+  {
+    let backup = ClusterBackup(of: cluster, supervisor)
     if case .time(let time) = point, time < cluster.firstAvailable ?? .max {
       throw LifecycleError(
         .invalidValue, .cluster,
@@ -109,7 +116,7 @@ public final class LifecycleService: Sendable {
       )
     }
     do {
-      _ = try await onThread(throwing: { try BackupSource(directory, named: nil, for: point).resolve(point) })
+      _ = try await onThread(throwing: { try isInPlace ? backup.resolveInCurrent(point) : backup.resolve(point) })
     } catch {
       throw LifecycleError(.invalidValue, .cluster, "Cluster \(cluster.identifier) cannot be restored: \(error)")
     }

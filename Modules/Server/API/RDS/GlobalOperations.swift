@@ -95,14 +95,20 @@
       func arn(_ id: String?) -> AWSValue {
         AWSValue(id.flatMap(catalog.cluster(id:)).map { Self.arn("cluster", $0.identifier, region: $0.region) })
       }
+      let primary = global.members.first.flatMap(catalog.cluster(id:))
+      func synchronization(of id: String) -> AWSValue {
+        guard let primary, let secondary = catalog.cluster(id: id) else { return .null }
+        let views = [primary, secondary].map { service.state(of: $0).followingRegions }
+        return views.allSatisfy { $0.contains(secondary.region) } ? "connected" : "pending-resync"
+      }
       let members = global.members.enumerated().map { index, id -> AWSValue in
         [
           "DBClusterArn": arn(id), "IsWriter": .bool(index == 0),
           "Readers": .list(index == 0 ? global.members.dropFirst().map { arn($0) } : []),
           "GlobalWriteForwardingStatus": index == 0 ? .null : "disabled",
+          "SynchronizationStatus": index == 0 ? .null : synchronization(of: id),
         ]
       }
-      let primary = global.members.first.flatMap(catalog.cluster(id:))
       var description: AWSValue = [
         "GlobalClusterIdentifier": .string(global.identifier), "GlobalClusterResourceId": .string(global.id),
         "GlobalClusterArn": .string(Self.arn("global-cluster", global.identifier, region: "")), "Status": "available",

@@ -24,6 +24,9 @@ struct ServeCommand: AsyncParsableCommand {
       Each cluster runs in a process of its own, and keeps running when this command exits. The next run takes \
       over the running clusters and starts the others.
 
+      The backup destination also has the catalog. To rebuild a service whose directory is lost, run this command \
+      with an empty directory and the same --backup-to and --key. Without a key, the backup has no secrets.
+
       Do not use the Region us-east-1 with version 1 of the AWS CLI, which then sends RDS requests to Amazon \
       unless you specify --endpoint-url.
 
@@ -53,8 +56,10 @@ struct ServeCommand: AsyncParsableCommand {
   var memory: String?
   @Option(
     help: ArgumentHelp(
-      "The backup destination of new clusters: a directory or s3://bucket/prefix. Default: DIRECTORY/backups.",
-      valueName: "destination"))
+      """
+      The backup destination of the catalog and of new clusters: a directory or s3://bucket/prefix. Default: \
+      DIRECTORY/backups.
+      """, valueName: "destination"))
   var backupTo: String?
   @Option(help: ArgumentHelp("The replication policy of new clusters. Default: aurora.", valueName: "policy"))
   var replication: String?

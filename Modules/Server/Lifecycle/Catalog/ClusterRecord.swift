@@ -109,7 +109,15 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   var replication: RegionReplication?
   /// Why the cluster could not be created.
   var failure: String?
+  /// Whether the directory was lost, and the cluster has not yet run on the data of its backup; nil for no.
+  var isRecovering: Bool?
+  /// Whether the last attempts to start the cluster have failed; nil for no.
+  var cannotStart: Bool?
 
+  /// The backup with which a new directory begins; a secondary cluster copies its primary instead.
+  var startingPoint: Origin? { replication?.sourceAddress == nil ? origin : nil }
+  /// Whether the cluster is neither a restore nor a clone, and its database has not been created yet.
+  var hasNoData: Bool { phase != .created && origin == nil }
   /// The major version of a PostgreSQL cluster; nil for other engines.
   var majorVersion: Int? { engine == "postgresql" ? Int(engineVersion.prefix { $0 != "." }) : nil }
   /// The address of the writer endpoint.

@@ -1,3 +1,5 @@
+import Borealis
+
 /// A manual snapshot of a cluster.
 public struct SnapshotRecord: Codable, Equatable, Sendable {
   /// The progress of a snapshot, in the words of RDS.
@@ -9,7 +11,7 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   public let region: String
   /// The name that users have given the snapshot.
   public let identifier: String
-  /// The time of the request that created the snapshot.
+  /// The time whose data the snapshot has, which is that of its request; a copy has the time of its original.
   public let created: UInt64
   /// The cluster as it was at the time of the request, without its instances, endpoints, backtracks and commands.
   public internal(set) var source: ClusterRecord
@@ -24,6 +26,27 @@ public struct SnapshotRecord: Codable, Equatable, Sendable {
   var history: String?
   /// Whether the cluster had no database yet, so that a restore creates an empty one from `source`.
   var isEmpty = false
+  /// The backup of the primary cluster, which has the snapshot if `source` was a secondary cluster.
+  var primaryBackup: BackupReference?
+
+  /// The backup that has the snapshot.
+  var backup: BackupReference { primaryBackup ?? source.backup }
+}
+
+/// The backup of a cluster, which may have been deleted.
+struct BackupReference: Codable, Equatable, Sendable {
+  /// The resource ID of the cluster.
+  var cluster: String
+  var location: String
+
+  /// Returns the origin of a cluster that begins with the data at a point of this backup.
+  func origin(at point: PointInTime, isCopied: Bool) -> ClusterRecord.Origin {
+    ClusterRecord.Origin(cluster: cluster, backupLocation: location, point: point, isCopied: isCopied)
+  }
+}
+
+extension ClusterRecord {
+  var backup: BackupReference { BackupReference(cluster: id, location: backupLocation) }
 }
 
 /// A named set of server parameters.

@@ -12,6 +12,8 @@ struct BackupMaintenance {
   /// Does everything that is possible now, and returns the failures by the resource ID that they concern.
   func run() -> [String: String] {
     var failures: [String: String] = [:]
+    // The backups now belong to another service.
+    guard supervisor.store.backup.takeover == nil else { return failures }
     let catalog = supervisor.store.current
     for snapshot in catalog.snapshots where snapshot.status == .creating || snapshot.status == .deleting {
       do { try snapshot.status == .creating ? copy(snapshot, catalog) : delete(snapshot, catalog) } catch {
@@ -32,8 +34,8 @@ struct BackupMaintenance {
     var failure = original == nil || original?.status == .failed ? "the original is not available" : nil
     if let history = original?.history {
       do {
-        try BackupSource(snapshot.source.backupLocation, named: history, keys: catalog.allKeys).replaceSnapshot(
-          snapshot.id, at: .snapshot(id))
+        let source = try BackupSource(snapshot.backup.location, named: history, keys: catalog.allKeys)
+        try source.replaceSnapshot(snapshot.id, at: source.resolve(.snapshot(id)))
       } catch { failure = "\(error)" }
     }
     try supervisor.change { catalog in
@@ -53,7 +55,7 @@ struct BackupMaintenance {
       || catalog.snapshots.contains { $0.status == .creating && $0.original == snapshot.id }
     guard !isRead else { return }
     // An interrupted attempt may have stored the snapshot without recording its history.
-    for source in try BackupSource.existing(at: snapshot.source.backupLocation, keys: catalog.allKeys) {
+    for source in try BackupSource.existing(at: snapshot.backup.location, keys: catalog.allKeys) {
       try source.removeSnapshot(snapshot.id)
     }
     try supervisor.change { $0.snapshots.removeAll { $0.id == snapshot.id } }
@@ -62,7 +64,7 @@ struct BackupMaintenance {
 
   private func remove(_ backup: RetainedBackup, _ catalog: Catalog) throws {
     let now = SystemClock.wallClock
-    guard backup.expires <= now, !catalog.snapshots.contains(where: { $0.source.id == backup.cluster }),
+    guard backup.expires <= now, !catalog.snapshots.contains(where: { $0.backup.cluster == backup.cluster }),
       !catalog.clusters.contains(where: { $0.pendingOrigin?.cluster == backup.cluster })
     else { return }
     func isOwn(_ hold: BackupSummary.Pin) -> Bool { hold.owner.contains(backup.cluster) }
@@ -93,7 +95,7 @@ extension Catalog {
 
 extension BackupSource {
   /// Opens all backups at a location, which need not exist.
-  fileprivate static func existing(at location: String, keys: [String]) throws -> [BackupSource] {
+  static func existing(at location: String, keys: [String]) throws -> [BackupSource] {
     guard location.contains("://") || Files.exists(location) else { return [] }
     let place = try BackupDestination(saved: location)
     return try blocking { try await BackupHistory.all(in: place) }.map {
@@ -116,8 +118,7 @@ extension BackupSource {
     }
   }
   /// Creates a snapshot in place of what an interrupted attempt has left.
-  func replaceSnapshot(_ name: String, at moment: PointInTime) throws {
-    let point = try resolve(moment)
+  func replaceSnapshot(_ name: String, at point: ArchivedPoint) throws {
     try removeSnapshot(name)
     try blocking { try await history.makeSnapshot(name, at: point, places) }
   }

@@ -9,27 +9,52 @@ final class CatalogStore: Sendable {
   /// The size beyond which the file cannot grow by a request, because each change rewrites all of it.
   private static let bytesMax = 32 << 20
 
+  let backup: CatalogBackup
+  /// What the operator has to know about the catalog with which the service has started.
+  let warnings: [String]
   private let path: String
   private let folder: SecretFolder
   private let catalog: Guarded<Catalog>
   /// Held during a change; readers never wait for the disk.
   private let isOpen = Guarded(true)
 
-  /// Reads or creates the catalog; blocks.
-  init(_ layout: ServiceDirectory) throws(LifecycleError) {
-    let path = layout.path + "/catalog.json"
-    folder = SecretFolder(layout.path)
-    var found = Catalog()
-    do {
-      if let text = try folder.text(of: path, bytesMax: 1 << 30) {
-        found = try StoredJSON.decode(text, at: path, advice: "restore it from a copy; the clusters are not affected")
-      } else if Files.exists(path) || !Files.names(in: layout.path + "/clusters").isEmpty {
-        throw ControlError("cannot read \(path), although the directory has clusters; restore that file")
-      } else {
-        try folder.write(Self.text(of: found), to: path)
+  /// Reads the catalog, restores it if its backup is newer, or creates it; blocks.
+  init(_ layout: ServiceDirectory, _ options: LifecycleService.Options) throws(LifecycleError) {
+    let (path, folder) = (layout.path + "/catalog.json", SecretFolder(layout.path))
+    let found: (catalog: Catalog, backup: CatalogBackup, warnings: [String])
+    do { found = try Self.open(path, layout, options) } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
+    warnings =
+      found.warnings
+      + layout.unlistedClusters(found.catalog).map {
+        "The catalog does not list the cluster in \($0), which is left unchanged. Restore the "
+          + "current catalog.json, or restart with the --backup-to that has its backup"
       }
-    } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
-    (self.path, catalog) = (path, Guarded(found))
+    (self.path, self.folder, catalog, backup) = (path, folder, Guarded(found.catalog), found.backup)
+    backup.update(found.catalog)
+  }
+  private static func open(_ path: String, _ layout: ServiceDirectory, _ options: LifecycleService.Options) throws
+    -> (catalog: Catalog, backup: CatalogBackup, warnings: [String])
+  {
+    let folder = SecretFolder(layout.path)
+    var local: Catalog?
+    // A new directory is bound to a key only after that key has opened the backup.
+    if Files.exists(path) {
+      try layout.prepare(options)
+      guard let text = try folder.text(of: path, bytesMax: 1 << 30) else {
+        throw ControlError("cannot read \(path); check its owner and permissions")
+      }
+      local = try StoredJSON.decode(text, at: path, advice: "move it away, so that its backup is restored") as Catalog
+    }
+    let (backup, newer) = try CatalogBackup.open(layout, options, local: local)
+    if var local, newer == nil {
+      local.revision = backup.revision
+      return (local, backup, [])
+    }
+    try layout.prepare(options, restoring: local == nil ? newer?.files ?? [:] : [:])
+    if let local { try folder.write(text(of: local), to: path + ".outdated") }
+    let (catalog, warnings) = newer?.restored(from: backup.address, replacesFile: local != nil) ?? (Catalog(), [])
+    try folder.write(text(of: catalog), to: path)
+    return (catalog, backup, warnings)
   }
   private static func text(of catalog: Catalog) throws -> String {
     let encoder = JSONEncoder()
@@ -41,14 +66,17 @@ final class CatalogStore: Sendable {
 
   /// Applies `body` to the catalog, and returns when the result is durable; blocks.
   ///
+  /// The result is also in the backup destination, unless that is failing.
   /// With `isLimited`, a change that adds more than a deletion does is refused if the catalog is full.
   func change<Value>(isLimited: Bool = false, _ body: (inout Catalog) throws -> Value) throws -> Value {
     try isOpen.withLock { isOpen in
       guard isOpen else { throw LifecycleError(.unavailable, nil, "The service has stopped, so nothing was changed.") }
+      if let takeover = backup.takeover { throw LifecycleError(.unavailable, nil, "Nothing was changed: \(takeover)") }
       let before = current
       var after = before
       let value = try body(&after)
       guard after != before else { return value }
+      after.revision = (before.revision ?? 0) + 1
       let text = try Self.text(of: after)
       if isLimited, text.utf8.count > Self.bytesMax, try text.utf8.count > Self.text(of: before).utf8.count + 64 {
         throw LifecycleError(
@@ -58,6 +86,7 @@ final class CatalogStore: Sendable {
       do { try folder.write(text, to: path) } catch {
         throw LifecycleError(.unavailable, nil, "The request could not be stored, so nothing was changed: \(error)")
       }
+      backup.update(after)
       catalog.withLock { [after] in $0 = after }
       return value
     }

@@ -15,6 +15,8 @@ struct ClusterObservation: Sendable {
   var process: Process
   var file: ClusterFile?
   var network: ManagedNetwork?
+  /// Whether no process runs the cluster, and its directory has lost the file that it once had.
+  var isLost = false
   /// The instances that have been in the state `failed` for more than a minute.
   var failedInstances: Set<String> = []
   /// The restorable times of a cluster that is not running.
@@ -25,6 +27,11 @@ struct ClusterObservation: Sendable {
   var status: ClusterStatus? { if case .running(let status) = process { status } else { nil } }
   var isAbsent: Bool { if case .absent = process { true } else { false } }
   var wasKilled: Bool { if case .absent(true) = process { true } else { false } }
+  /// Whether the process does not respond, or the attempts to start it keep failing.
+  var isDown: Bool {
+    if case .unresponsive = process { return true }
+    return status == nil && !failing.isDisjoint(with: [.start, .directory])
+  }
   var localRegion: ClusterStatus.Region? { status?.regions?.first(where: \.isLocal) }
   /// The version of the servers that run.
   var engineVersion: String? { status?.instances.first { $0.state == "available" }?.engineVersion }

@@ -20,6 +20,7 @@ extension ClusterPlan {
     state.restorableTimes = restorableTimes
     state.dataBytes = seen.status?.dataBytes
     state.proxy = seen.file?.proxy == target.proxy ? seen.status?.proxy : nil
+    state.followingRegions = (seen.status?.regions ?? []).filter { $0.state == "following" }.map(\.name)
     return state
   }
 
@@ -27,11 +28,15 @@ extension ClusterPlan {
     let record = target.record
     if record.deletion != nil { return .deleting }
     if record.failure != nil { return .failed }
+    if needsRecovery || record.isRecovering == true {
+      return isProcessFailing || seen.failing.contains(.directory) ? .failed : .starting
+    }
     if record.isStopped { return seen.isAbsent ? .stopped : .stopping }
     if record.pendingOrigin != nil { return .creating }
     if record.commands.contains(.detach) { return .modifying }
-    guard target.shouldRun else { return .available }
+    guard target.staysUp else { return .available }
     if isProcessFailing { return .failed }
+    if target.isSecondary, record.phase != .created { return .creating }
     // A cluster is available while its first instance is being created, as in RDS.
     guard target.instances.contains(where: \.hasBeenAvailable) else { return .available }
     guard let status = seen.status else { return seen.network?.port == record.port ? .starting : .modifying }
@@ -54,9 +59,7 @@ extension ClusterPlan {
     return needsRestart || changes.contains(where: \.0) ? .modifying : .available
   }
   private var isProcessFailing: Bool {
-    if case .unresponsive = seen.process { return true }
-    if target.record.phase != .created, seen.failing.contains(.masterUser) { return true }
-    return seen.status == nil && !seen.failing.isDisjoint(with: [.start, .directory])
+    seen.isDown || target.record.phase != .created && seen.failing.contains(.masterUser)
   }
 
   private func status(of instance: InstanceRecord, _ cluster: ClusterState) -> ClusterState.Status {
@@ -95,11 +98,16 @@ extension ClusterPlan {
       isWriter: found.role == "writer", isScaled: true, address: record.address(ofHost: host),
       needsReboot: found.pendingRestart != nil)
   }
+  /// The restorable times, which are rounded inwards because clients drop digits of a fraction of a second.
   private var restorableTimes: ClosedRange<UInt64>? {
     let backup = seen.status?.backup
     guard let first = target.record.firstAvailable, let earliest = backup?.earliest ?? seen.storedWindow?.lowerBound,
-      let latest = backup?.latest ?? seen.storedWindow?.upperBound, max(first, earliest) <= latest
+      let latest = backup?.latest ?? seen.storedWindow?.upperBound
     else { return nil }
-    return max(first, earliest)...latest
+    // The start of the retention period moves on, and the reported time must stay restorable for a request.
+    let period = (Duration.days(target.record.backupRetentionDays) - .seconds(600)).nanoseconds
+    let (second, millisecond): (UInt64, UInt64) = (1_000_000_000, 1_000_000)
+    let start = (max(first, earliest, latest - min(latest, period)) + second - 1) / second * second
+    return start <= latest ? start...latest / millisecond * millisecond : nil
   }
 }

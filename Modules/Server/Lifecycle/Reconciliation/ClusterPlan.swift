@@ -13,6 +13,10 @@ enum ClusterStep: Equatable, Sendable {
     case snapshot(String)
   }
   case prepare, start, stop, kill
+  /// Replaces a lost directory with the data of the backup or of the primary cluster.
+  case recover
+  /// Records that a recovered cluster runs and is backed up again.
+  case confirmRecovery
   /// Removes the directory and the record.
   case destroy
   case setUpDatabase, setPassword
@@ -39,7 +43,7 @@ enum ClusterStep: Equatable, Sendable {
 
   var subject: Subject {
     switch self {
-    case .prepare, .destroy: .directory
+    case .prepare, .recover, .confirmRecovery, .destroy: .directory
     case .start: .start
     case .stop, .kill: .stop
     case .setUpDatabase, .setPassword: .masterUser
@@ -67,20 +71,29 @@ struct ClusterPlan {
   /// The steps that are possible now, the most urgent first; the plan is made again after each one.
   var steps: [ClusterStep] {
     var steps: [ClusterStep] = []
-    if let command = record.commands.first, !target.shouldRun, command != .detach { steps.append(.abandon(command)) }
+    if let command = record.commands.first, !isPossible(command) { steps.append(.abandon(command)) }
     switch seen.process {
     case .absent: return steps + stepsWithoutProcess
     case .changing: return steps + (needsProcess ? [] : [.stop])
-    case .unresponsive: return steps + (target.shouldRun ? [] : [.kill])
+    case .unresponsive: return steps + (target.shouldRun && !isLeaving ? [] : [.kill])
     case .running(let status): return steps + self.steps(for: status)
     }
   }
 
+  private func isPossible(_ command: ClusterCommand) -> Bool {
+    if case .promote = command { return target.staysUp }
+    return target.shouldRun || command == .detach
+  }
+  private var isLeaving: Bool { record.commands.first == .detach }
+  var needsRecovery: Bool { seen.isLost && record.phase != .new && record.deletion == nil && record.failure == nil }
+
   /// Whether the cluster has to run, for its users or only for a while.
   private var needsProcess: Bool {
-    if target.shouldRun { return true }
+    // This secondary cluster can no longer complete its copy.
+    if isLeaving, record.phase != .created, dependencies.isPrimaryDown { return false }
+    if target.staysUp { return true }
     guard record.failure == nil else { return false }
-    if record.commands.first == .detach { return record.phase == .created }
+    if record.isRecovering == true, record.deletion == nil { return true }
     // A restore has no backup of its own until it has run.
     let isRead = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies
     return isRead && record.phase != .created && record.origin != nil
@@ -89,7 +102,9 @@ struct ClusterPlan {
   private var stepsWithoutProcess: [ClusterStep] {
     var steps: [ClusterStep] = []
     let isStartFailing = seen.failing.contains(.start) || seen.failing.contains(.directory)
-    if record.phase == .new {
+    if needsRecovery {
+      steps.append(.recover)
+    } else if record.phase == .new {
       if needsProcess || record.pendingOrigin != nil, dependencies.isSourceReady { steps.append(.prepare) }
     } else if needsProcess && dependencies.isSourceReady || seen.wasKilled && !isStartFailing {
       // After a kill, a start removes the mounts and archives the last commits.
@@ -101,7 +116,7 @@ struct ClusterPlan {
     if isSettled {
       steps += record.instances.filter(\.isDeleting).map { .forgetInstance($0.id) }
       steps += record.endpoints.filter(\.isDeleting).map { .forgetEndpoint($0.id) }
-      if record.commands.first == .detach { steps.append(.perform(.detach)) }
+      if isLeaving, isStartFailing || !needsProcess { steps.append(.perform(.detach)) }
     }
     let isNeeded = !dependencies.snapshots.isEmpty || dependencies.hasPendingCopies || !record.commands.isEmpty
     if isSettled, record.deletion != nil, !isNeeded { steps.append(.destroy) }
@@ -116,8 +131,9 @@ struct ClusterPlan {
     }
     let snapshots = dependencies.snapshots.map(ClusterStep.snapshot)
     guard needsProcess, !needsRestart else { return snapshots.isEmpty ? [.stop] : snapshots }
-    guard target.shouldRun else { return snapshots + [.perform(.detach)] }
-    var steps = record.pendingPassword == nil ? [] : [ClusterStep.setPassword]
+    var steps = record.isRecovering == true ? [ClusterStep.confirmRecovery] : []
+    guard target.staysUp else { return steps + snapshots }
+    if record.pendingPassword != nil { steps.append(.setPassword) }
     steps += snapshots
     let parameters = parameterChanges
     if !parameters.isEmpty { steps.append(.setParameters(parameters)) }
@@ -131,7 +147,7 @@ struct ClusterPlan {
     }
     let (additions, removals) = instanceSteps(status)
     steps += additions + endpointSteps(status) + removals
-    return steps + record.commands.prefix(1).map(ClusterStep.perform)
+    return steps + record.commands.prefix(1).filter(isPossible).map(ClusterStep.perform)
   }
 
   private func instanceSteps(_ status: ClusterStatus) -> (additions: [ClusterStep], removals: [ClusterStep]) {
@@ -168,11 +184,12 @@ struct ClusterPlan {
   /// Whether the process has settings that change only when it starts.
   var needsRestart: Bool {
     guard let status = seen.status else { return false }
-    return seen.network?.port != record.port || record.replication != nil && status.regions == nil
+    return seen.network?.port != record.port || seen.network?.isClosed != target.network.isClosed
+      || record.replication != nil && status.regions == nil
   }
   var hasOtherSettings: Bool {
     guard let file = seen.file else { return false }
-    return file.readerScaling != record.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
+    return file.readerScaling != target.readerScaling || file.backupDays ?? 1 != record.backupRetentionDays
       || file.storageTier ?? "standard" != target.storageTier || hasOtherAccess
   }
   var hasOtherAccess: Bool {

@@ -119,6 +119,25 @@ package struct ClusterProcess: Sendable {
     guard waitUntil(seconds: 30, { !exists }) else { throw ControlError("its process has not ended after SIGKILL") }
   }
 
+  /// Returns the `borealis up` processes whose directory matches, even if that directory no longer exists.
+  static func all(where isIncluded: (String) -> Bool) -> [Int32] {
+    Files.names(in: "/proc").compactMap { Int32($0) }.filter { pid in
+      let arguments = Files.bytes(of: "/proc/\(pid)/cmdline", bytesMax: 4096).split(separator: 0).map {
+        String(decoding: $0, as: UTF8.self)
+      }
+      return arguments.count == 4 && arguments[1] == "up" && arguments[3] == "--existing" && isIncluded(arguments[2])
+    }
+  }
+  /// Ends a process that has outlived the directory, gracefully if possible so that it archives its last commits.
+  func endOrphan() throws(ControlError) {
+    func orphans() -> [Int32] { Self.all { $0 == directory } }
+    for signal in [SIGTERM, SIGKILL] {
+      for pid in orphans() { _ = ProcessTree.signal(pid, signal) }
+      if waitUntil(seconds: 120, { orphans().isEmpty }) { return }
+    }
+    throw ControlError("its former process has not ended after SIGKILL")
+  }
+
   /// Removes a file tree within the directory, after the mounts that a killed process has left there.
   func remove(_ path: String) throws(ControlError) {
     for mount in mounts(below: path) {

@@ -12,15 +12,19 @@ struct ClusterTarget: Equatable, Sendable {
   let sourceKeys: [String]
   let allow: [String]?
   let proxy: ProxySettings?
+  /// Whether the cluster shares a global cluster with others, so that it has to run even without instances.
+  let isReplicating: Bool
   /// The service's access keys, relative to the cluster's directory, if IAM database authentication is enabled.
   var iamCredentials: String? { record.acceptsIAMTokens == true ? "../../credentials" : nil }
 
   init(_ record: ClusterRecord, in catalog: Catalog) {
     self.record = record
     (key, allow) = (record.keyName.flatMap { catalog.keys?[$0] }, catalog.allowedNetworks(of: record))
-    proxy = catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings
+    let hasInstances = record.instances.contains { !$0.isDeleting }
+    proxy = hasInstances ? catalog.proxies.first { $0.cluster == record.id }?.effectiveSettings : nil
     sourceKeys = record.keyName != nil && record.origin != nil ? catalog.allKeys : []
     let global = record.replication == nil ? nil : catalog.globalCluster(of: record)
+    isReplicating = global?.members.count ?? 0 > 1 && record.failure == nil
     // A copy must not act on behalf of its source, for example by consuming its subscriptions.
     let defaults = record.origin == nil ? [:] : (try? EngineKind.named(record.engine))?.copyParameters ?? [:]
     let isSecondary = global.map { $0.members.first != record.id } ?? false
@@ -33,6 +37,9 @@ struct ClusterTarget: Equatable, Sendable {
   var shouldRun: Bool {
     !record.isStopped && record.deletion == nil && record.failure == nil && record.instances.contains { !$0.isDeleting }
   }
+  /// Whether the process has to keep running, for clients or for replication.
+  var staysUp: Bool { shouldRun || isReplicating }
+  var readerScaling: String? { shouldRun ? record.readerScaling : nil }
   var isSecondary: Bool { parameters == nil }
   /// The name in `cluster.json`.
   var name: String { record.replication?.databaseID ?? record.id }
@@ -40,7 +47,9 @@ struct ClusterTarget: Equatable, Sendable {
 
   var network: ManagedNetwork {
     let hosts = record.instances.map { ($0.id, $0.host) } + record.endpoints.map { ($0.id, $0.host) }
-    return ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { first, _ in first })
+    var network = ManagedNetwork(prefix: record.network, port: record.port, hosts: Dictionary(hosts) { one, _ in one })
+    network.isClosed = shouldRun ? nil : true
+    return network
   }
   /// The Region settings of `cluster.json`; the Regions of a service always connect through the loopback interface.
   var region: ClusterFile.Region? {
@@ -81,7 +90,7 @@ struct ClusterTarget: Equatable, Sendable {
   }
   /// Returns the `cluster.json` for the next start.
   ///
-  /// Without instances, the cluster runs only to recover or to be backed up, and keeps those of `old`.
+  /// A process cannot run without instances, so a cluster that has none keeps one server, which no client can reach.
   func applied(to old: ClusterFile) -> ClusterFile {
     var file = old
     let wanted = instances
@@ -93,6 +102,9 @@ struct ClusterTarget: Equatable, Sendable {
         (entry.size, entry.tier, entry.zone) = (size(of: instance), instance.promotionTier, instance.zone)
         return entry
       }
+    } else if var server = old.instances.first {
+      (server.identifier, server.role) = ("storage", .writer)
+      file.instances = [server]
     }
     // The endpoints are added once the cluster runs.
     file.endpoints.removeAll { known in
@@ -100,7 +112,7 @@ struct ClusterTarget: Equatable, Sendable {
         || !Set(file.instances.map(\.identifier)).isSuperset(of: known.only ?? known.allExcept ?? [])
     }
     (file.backupTo, file.backupDays) = (record.backupLocation, record.backupRetentionDays)
-    (file.storageTier, file.readerScaling) = (storageTier, shouldRun ? record.readerScaling : nil)
+    (file.storageTier, file.readerScaling) = (storageTier, readerScaling)
     if let parameters { file.parameters = parameters.isEmpty ? nil : parameters }
     file.region = old.region ?? region
     file.setKey(key ?? old.key, reading: sourceKeys)
@@ -122,27 +134,37 @@ struct ClusterDependencies: Equatable, Sendable {
   var hasPendingCopies = false
   /// Whether the cluster or snapshot from which this one gets its data can be read yet.
   var isSourceReady = true
+  /// Whether this is a secondary cluster whose primary does not respond or cannot start.
+  var isPrimaryDown = false
 
   init() {}
-  /// Derives the dependencies; `isRegionRunning` tells whether the cluster with a resource ID accepts secondaries.
-  init(of record: ClusterRecord, in catalog: Catalog, isRegionRunning: (String) -> Bool) {
-    snapshots = catalog.snapshots.filter { $0.status == .creating && $0.original == nil && $0.source.id == record.id }
-      .map(\.id)
+  /// Derives the dependencies; `observation` returns what was last seen of the cluster with a resource ID.
+  init(of record: ClusterRecord, in catalog: Catalog, observation: (String) -> ClusterObservation?) {
+    snapshots = catalog.snapshots.filter {
+      $0.status == .creating && $0.original == nil && $0.backup.cluster == record.id
+    }.map(\.id)
     hasPendingCopies = catalog.clusters.contains { $0.sourceCluster == record.id }
+    let primary = catalog.primary(of: record)
+    isPrimaryDown = primary.map { $0.failure != nil || observation($0.id)?.isDown == true } ?? false
     guard record.phase != .created else { return }
-    if case .snapshot(let id)? = record.origin?.point {
+    if case .snapshot(let id)? = record.startingPoint?.point {
       isSourceReady = catalog.snapshots.first { $0.id == id }?.status != .creating
     } else if let source = record.sourceCluster.flatMap(catalog.cluster(id:)) {
-      isSourceReady = source.phase == .created || source.failure != nil
+      // The backup of a cluster that was killed lacks the last commits until that cluster has started again.
+      let isReadable = observation(source.id).map {
+        $0.isDown || source.phase == .created && ($0.status != nil || $0.isAbsent && !$0.wasKilled)
+      }
+      isSourceReady = isReadable == true || source.failure != nil
     } else if record.replication?.sourceAddress != nil {
-      isSourceReady = catalog.globalCluster(of: record)?.members.first.map(isRegionRunning) ?? false
+      let seen = primary.flatMap { $0.phase == .created && $0.isRecovering != true ? observation($0.id) : nil }
+      isSourceReady = seen?.localRegion?.state == "writing"
     }
   }
 }
 
 extension ClusterRecord {
   /// The origin of a restore or a clone whose directory has yet to be created.
-  var pendingOrigin: Origin? { phase == .new && failure == nil && deletion == nil ? origin : nil }
+  var pendingOrigin: Origin? { phase == .new && failure == nil && deletion == nil ? startingPoint : nil }
   /// The resource ID of the cluster whose directory a restore or a clone has yet to read.
   fileprivate var sourceCluster: String? {
     if case .snapshot? = pendingOrigin?.point { nil } else { pendingOrigin?.cluster }

@@ -58,7 +58,7 @@ final class ClusterWorker: Sendable {
     var last: (target: ClusterTarget, dependencies: ClusterDependencies, until: ContinuousClock.Instant)?
     while !supervisor.isStopped, case let catalog = supervisor.store.current, let record = catalog.cluster(id: id) {
       let target = ClusterTarget(record, in: catalog)
-      let dependencies = ClusterDependencies(of: record, in: catalog, isRegionRunning: supervisor.isRegionRunning)
+      let dependencies = ClusterDependencies(of: record, in: catalog, observation: supervisor.observation)
       if let last, last.target == target, last.dependencies == dependencies, .now < last.until,
         observation?.isAbsent != process.exists
       {
@@ -84,7 +84,7 @@ final class ClusterWorker: Sendable {
     let steps = plan.steps
     let step = state.withLock { state in
       // A start that has failed stays known, so that the plan does not ask for it again.
-      let isStartKept = plan.seen.wasKilled && !plan.target.shouldRun
+      let isStartKept = plan.seen.wasKilled && !plan.target.staysUp
       state.failures = state.failures.filter { subject, _ in
         steps.contains { $0.subject == subject } || subject == .start && isStartKept
       }
@@ -123,6 +123,7 @@ final class ClusterWorker: Sendable {
     observing.withLock { _ in
       var seen = ClusterObservation(process: process.observe())
       seen.file = try? ClusterFile.load(from: process.directory)
+      seen.isLost = seen.isAbsent && supervisor.layout.hasLostDirectory(record)
       seen.network = try? ManagedNetwork.load(from: process.directory)
       seen.storedWindow = storedWindow(isNeeded: seen.isAbsent && record.phase == .created && !record.isInUse)
       let failed = (seen.status?.instances ?? []).filter { $0.state == "failed" }.map(\.identifier)
@@ -159,7 +160,7 @@ extension ClusterRecord {
 extension ClusterStep.Subject {
   fileprivate var title: String {
     switch self {
-    case .directory: "The creation or removal of the cluster's directory"
+    case .directory: "The creation, recovery or removal of the cluster's directory"
     case .key: "The rotation of the key"
     case .proxy: "The change of the proxy"
     case .start: "The start of the cluster"

@@ -9,12 +9,14 @@ import Foundation
 /// The directory of a service, which one process at a time may open; all calls block.
 ///
 ///     catalog.json      the desired state
+///     service.json      the identity under which the catalog is backed up
 ///     events.log        the events, one JSON object on each line
 ///     secrets/data-key  the wrapped key of the catalog and of the authority's key, if the service has a key
 ///     audit.json        the settings of the audit trail; audit/ has its latest records
 ///     ca.crt            the certificate authority of all clusters; its key is in authority/
 ///     clusters/ID/      the directory of each cluster
 ///     backups/ID/       the backup of each cluster, unless another destination is configured
+///     backups/service/  the backup of the catalog and of the audit trail, in the same destination
 final class ServiceDirectory: Sendable {
   /// The absolute path.
   let path: String
@@ -33,7 +35,7 @@ final class ServiceDirectory: Sendable {
           $0.contains("://") ? try BackupDestination(written: $0).location : URL(fileURLWithPath: $0).standardized.path
         } ?? absolute + "/backups"
       path = absolute
-      lock = Guarded(try Self.open(absolute, options))
+      lock = Guarded(try Self.open(absolute))
     } catch { throw LifecycleError(.unavailable, nil, "\(error)") }
   }
   deinit { unlock() }
@@ -65,27 +67,32 @@ final class ServiceDirectory: Sendable {
     }
   }
   /// Creates and locks the directory, and returns the descriptor of the lock.
-  private static func open(_ path: String, _ options: LifecycleService.Options) throws -> Int32 {
+  private static func open(_ path: String) throws -> Int32 {
     try ClusterDirectory.prepare(path)
     let lock = Foundation.open(path + "/serve.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard lock >= 0 else { throw ControlError("cannot write \(path)/serve.lock: \(Files.reason())") }
-    do {
-      // A process that was just killed keeps its lock for a moment.
-      guard waitUntil(seconds: 2, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
-        throw ControlError("another process serves \(path); stop it first")
-      }
-      try protect(SecretFolder(path), options)
-      try Files.makeDirectory(path + "/clusters", mode: 0o711)
-      try Files.makeDirectory(path + "/authority", mode: 0o700)
-      let made = try ServerCertificates.makeAuthority(in: path + "/authority", cluster: "service")
-      if let text = Files.text(of: made), text != Files.text(of: path + "/ca.crt") {
-        try Files.write(text, to: path + "/ca.crt", mode: 0o644)
-      }
-    } catch {
+    // A process that was just killed keeps its lock for a moment.
+    guard waitUntil(seconds: 2, { flock(lock, LOCK_EX | LOCK_NB) == 0 }) else {
       close(lock)
-      throw error
+      throw ControlError("another process serves \(path); stop it first")
     }
     return lock
+  }
+  /// Creates the folders and the certificate authority, unless they exist or `files` has their texts by path.
+  func prepare(_ options: LifecycleService.Options, restoring files: [String: String] = [:]) throws {
+    let folder = SecretFolder(path)
+    try Self.protect(folder, options)
+    try Files.makeDirectory(path + "/clusters", mode: 0o711)
+    try Files.makeDirectory(path + "/authority", mode: 0o700)
+    for name in CatalogCopy.fileNames {
+      guard let text = files[name] else { continue }
+      let stored = try name.hasSuffix(".key") ? folder.sealed(text) : text
+      try Files.write(stored, to: "\(path)/\(name)", mode: 0o600)
+    }
+    let made = try ServerCertificates.makeAuthority(in: path + "/authority", cluster: "service")
+    if let text = Files.text(of: made), text != Files.text(of: authority) {
+      try Files.write(text, to: authority, mode: 0o644)
+    }
   }
   /// Checks all keys, and encrypts the catalog and the key of the certificate authority with the default one.
   private static func protect(_ folder: SecretFolder, _ options: LifecycleService.Options) throws {
@@ -125,6 +132,15 @@ final class ServiceDirectory: Sendable {
   }
 
   var authority: String { path + "/ca.crt" }
+  /// Returns whether the directory of a cluster no longer has the cluster that was created in it.
+  func hasLostDirectory(_ cluster: ClusterRecord) -> Bool {
+    cluster.phase != .new && !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
+  }
+  /// Returns the directories of the clusters that a catalog does not have.
+  func unlistedClusters(_ catalog: Catalog) -> [String] {
+    Files.names(in: path + "/clusters").filter { catalog.cluster(id: $0) == nil }.map(directory(of:))
+      .filter { Files.exists(ClusterFile.path(in: $0)) }
+  }
   func directory(of cluster: String) -> String { "\(path)/clusters/\(cluster)" }
   func backupLocation(of cluster: String) -> String {
     // The location of a bucket can end with options.

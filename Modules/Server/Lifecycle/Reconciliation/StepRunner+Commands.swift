@@ -78,14 +78,18 @@ extension StepRunner {
     let major = Int(version.prefix { $0 != "." }) ?? 0
     if awaitChanges().engineVersion?.hasPrefix("\(major).") != true {
       let name = "preupgrade-\(record.identifier)-to-\(major)-\(SystemClock.wallClock / 1_000_000_000)"
-      var catalog = supervisor.store.current
       var upgrade = EngineUpgrade(directory, to: major) { _ in }
       upgrade.program = supervisor.options.program
       post("The upgrade to version \(version) is being rehearsed on a clone", "maintenance")
       do {
-        var snapshot = try catalog.addSnapshot(name, of: record, annotations: Annotations())
-        let report = try upgrade.run(snapshot: snapshot.id)
-        (snapshot.status, snapshot.history) = (.available, plan.seen.status?.backup?.history)
+        let (catalog, id) = (supervisor.store.current, Catalog.newID(for: name))
+        _ = try catalog.newSnapshot(name, in: record.region, source: record, time: 0)
+        let report = try upgrade.run(snapshot: id)
+        // The snapshot is taken after the rehearsal, when the servers have stopped.
+        let source = try BackupSource(directory, named: nil)
+        let time = try source.resolve(.snapshot(id)).described.time / 1000 * 1000 + 1000
+        var snapshot = try catalog.newSnapshot(name, id: id, in: record.region, source: record, time: time)
+        (snapshot.status, snapshot.history) = (.available, source.history.identifier)
         try supervisor.change { [snapshot] in $0.snapshots.append(snapshot) }
         post(
           "Database cluster major version has been upgraded. The downtime was \(report.milliseconds) ms", "maintenance")
@@ -98,17 +102,38 @@ extension StepRunner {
   }
 
   private func detach() throws {
-    if record.phase == .created, let regions = plan.seen.status?.regions {
-      if regions.count > 1 { try process.send(.global(.detach(record.region))) }
+    let primary = supervisor.store.current.primary(of: record)
+    let regions = record.phase == .created ? plan.seen.status?.regions : nil
+    if let regions, regions.count > 1 {
+      if let primary { try awaitCommits(of: primary) }
+      try process.send(.global(.detach(record.region)))
+    } else if let primary {
+      // The primary may still know this Region, although that has left, cannot run or has not received the database.
+      try? ClusterProcess(directory: supervisor.layout.directory(of: primary.id)).send(.global(.detach(record.region)))
+    }
+    guard regions == nil else {
       return post("The DB cluster was removed from its global cluster", "configuration change")
     }
-    // The primary may know this Region although it cannot run or has not received the database.
-    if let primary = supervisor.store.current.globalCluster(of: record)?.members.first {
-      try? ClusterProcess(directory: supervisor.layout.directory(of: primary)).send(.global(.detach(record.region)))
+    // If it started again, the cluster would follow its former primary.
+    if record.phase != .created { try removeDirectory() }
+    let when = record.phase == .created ? "while it could not run" : "before it had received the database"
+    try update { $0.failure = $0.failure ?? "the cluster was removed from its global cluster \(when)" }
+  }
+  /// Waits until this secondary cluster has all that its primary has committed so far, unless the primary is down.
+  private func awaitCommits(of primary: ClusterRecord) throws {
+    let (began, source) = (ContinuousClock.now, ClusterProcess(directory: supervisor.layout.directory(of: primary.id)))
+    while !supervisor.isStopped, process.exists, .now - began < .seconds(600) {
+      // The margin covers the age of the measurement.
+      let waited = (ContinuousClock.now - began) / .milliseconds(1) - 500
+      if case .running(let status) = source.observe() {
+        let own = status.regions?.first { $0.name == record.region && $0.state == "following" }
+        if let lag = own?.lagMilliseconds, lag < waited { return }
+      } else if supervisor.observation(of: primary.id)?.isDown == true {
+        return post("The primary cluster is down, so this cluster may lack its last commits", "failure")
+      }
+      ThreadSignal().wait(milliseconds: 100)
     }
-    guard record.phase != .created else { return }
-    try removeDirectory()
-    try update { $0.failure = "the cluster was removed from its global cluster before it had received the database" }
+    throw ControlError("the cluster has not received all commits of its primary; check the events of both clusters")
   }
 }
 

@@ -16,6 +16,8 @@ struct StepRunner {
   func run(_ step: ClusterStep) throws {
     switch step {
     case .prepare: try prepare()
+    case .recover: try recover()
+    case .confirmRecovery: try confirmRecovery()
     case .start: try start()
     case .stop: if process.stop(seconds: 10), record.isStopped { post("DB cluster stopped", "notification") }
     case .kill: try process.kill()
@@ -30,7 +32,7 @@ struct StepRunner {
     case .setSettings:
       try process.perform(
         ManagedOperation.settings(
-          readerScaling: record.readerScaling, backupDays: record.backupRetentionDays,
+          readerScaling: target.readerScaling, backupDays: record.backupRetentionDays,
           isIOOptimized: record.isIOOptimized))
     case .addInstance(let instance):
       try target.network.save(in: directory)
@@ -66,7 +68,8 @@ struct StepRunner {
   /// Records the failure of a step that has failed several times, if it is not to be tried forever.
   func giveUp(_ step: ClusterStep, _ error: any Error) throws {
     switch step {
-    case .prepare where record.origin != nil: try update { $0.failure = "\(error)" }
+    case .prepare where record.startingPoint != nil: try update { $0.failure = "\(error)" }
+    case .start: try update { $0.cannotStart = true }
     case .snapshot(let id):
       try supervisor.change { catalog in
         catalog.update(snapshot: id) { if $0.status == .creating { $0.status = .failed } }
@@ -91,9 +94,9 @@ struct StepRunner {
   private func prepare() throws {
     if try ClusterFile.load(from: directory) == nil {
       let file = target.newFile(replication: supervisor.options.replication)
-      if let origin = record.origin {
-        let source = try backup(of: origin)
-        _ = try source.makeCluster(file, in: directory, at: source.resolve(origin.point), isCopied: origin.isCopied)
+      if let origin = record.startingPoint {
+        let (source, point) = try resolve(origin)
+        _ = try source.makeCluster(file, in: directory, at: point, isCopied: origin.isCopied)
         post("DB cluster \(origin.isCopied ? "restored" : "cloned")", "creation")
       } else {
         try ClusterDirectory.prepare(directory)
@@ -103,24 +106,28 @@ struct StepRunner {
     }
     try update { $0.phase = .prepared }
   }
-  private func backup(of origin: ClusterRecord.Origin) throws -> BackupSource {
-    guard case .snapshot(let id) = origin.point else {
-      return try BackupSource(supervisor.layout.directory(of: origin.cluster), named: nil, for: origin.point)
-    }
+  private func resolve(_ origin: ClusterRecord.Origin) throws -> (source: BackupSource, point: ArchivedPoint) {
+    let reference = BackupReference(cluster: origin.cluster, location: origin.backupLocation)
+    let backup = ClusterBackup(reference, keys: target.sourceKeys, supervisor)
+    // A directory that was lost before its first start has left a hold, and its snapshot may have been deleted.
+    if let held = try backup.point(heldBy: record.id) { return held }
+    guard case .snapshot(let id) = origin.point else { return try backup.resolve(origin.point) }
     let history = supervisor.store.current.snapshots.first { $0.id == id }?.history
-    return try BackupSource(origin.backupLocation, named: history, keys: target.sourceKeys)
+    let source = try BackupSource(origin.backupLocation, named: history, keys: target.sourceKeys)
+    return (source, try source.resolve(origin.point))
   }
 
   private func start() throws {
     guard let old = try ClusterFile.load(from: directory) else {
-      throw ControlError("\(ClusterFile.path(in: directory)) is missing; restore it, or delete the cluster")
+      throw ControlError("\(ClusterFile.path(in: directory)) is missing")
     }
     if plan.seen.wasKilled { post("The cluster's process has ended unexpectedly, and is started again", "recovery") }
     try process.whileAbsent {
       let file = target.applied(to: old)
       let secrets = file.serverFolder(in: directory) + "/secrets"
       // A restored master user keeps its password, which the service does not know.
-      if record.origin != nil, file.superuser == record.masterUsername, !Files.exists(secrets + "/ca.crt") {
+      let isRestored = record.startingPoint != nil || record.isRecovering == true && record.phase == .created
+      if isRestored, file.superuser == record.masterUsername, !Files.exists(secrets + "/ca.crt") {
         try Files.makeDirectory(secrets, mode: 0o711)
         try Files.write("", to: "\(secrets)/\(ServerSecrets.unknownMark)", mode: 0o600)
       }
@@ -133,6 +140,7 @@ struct StepRunner {
       let isRequested = catalog.cluster(id: record.id).map { ClusterTarget($0, in: catalog).shouldRun } ?? false
       return !supervisor.isStopped && (isRequested || !wasRequested)
     }
+    if record.cannotStart == true { try update { $0.cannotStart = nil } }
     if target.shouldRun, record.phase == .created { post("DB cluster started", "notification") }
   }
 
@@ -145,6 +153,9 @@ struct StepRunner {
           name: record.masterUsername, password: password, database: database,
           overlapSeconds: isFirst ? nil : record.pendingOverlapSeconds))
     }
+    // Every time from `firstAvailable` on must be restorable, and a recovery must not bring a former password back.
+    // A stalled backup reports itself, and must not keep the cluster from its users.
+    _ = try? BackupSource(directory, named: nil, for: .latest)
     try update { current in
       if isFirst { (current.phase, current.firstAvailable) = (.created, SystemClock.wallClock) }
       // The password may have been changed again in the meantime.
@@ -169,27 +180,21 @@ struct StepRunner {
           expires: record.deletion?.backupExpires ?? 0))
     }
     post("DB cluster deleted", "deletion")
+    guard record.deletion?.backupExpires == .max else { return }
+    post(
+      "The backup in \(record.backupLocation) is kept until you remove it, because the cluster had failed. "
+        + "`borealis restore` can read it", "backup")
   }
 
   private func takeSnapshot(_ id: String) throws {
+    guard let snapshot = supervisor.store.current.snapshots.first(where: { $0.id == id }) else { return }
     var history: String?
-    if record.phase == .created || record.origin != nil {
-      let source = try BackupSource(directory, named: nil, for: .latest)
-      try source.replaceSnapshot(id, at: .latest)
+    if !snapshot.isEmpty {
+      let (source, point) = try ClusterBackup(of: record, supervisor).resolve(.time(snapshot.created))
+      try source.replaceSnapshot(id, at: point)
       history = source.history.identifier
     }
-    try supervisor.change { catalog in
-      catalog.update(snapshot: id) { snapshot in
-        (snapshot.history, snapshot.isEmpty) = (history, history == nil)
-        if history != nil, record.pendingPassword == nil { snapshot.source.pendingPassword = nil }
-        if snapshot.status == .creating { snapshot.status = .available }
-      }
-    }
-    if let snapshot = supervisor.store.current.snapshots.first(where: { $0.id == id }) {
-      supervisor.log.add("Manual cluster snapshot created", "backup", of: snapshot)
-    } else if history != nil {
-      // The snapshot was deleted while it was being taken.
-      try BackupSource(directory, named: nil).removeSnapshot(id)
-    }
+    try supervisor.change { $0.update(snapshot: id) { ($0.history, $0.status) = (history, .available) } }
+    supervisor.log.add("Manual cluster snapshot created", "backup", of: snapshot)
   }
 }

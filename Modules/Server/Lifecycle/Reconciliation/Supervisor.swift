@@ -14,6 +14,7 @@ final class Supervisor: Sendable {
   let log: EventLog
   private let state = Guarded(State())
   private let maintenance = ThreadSignal()
+  private let stopping = ThreadSignal()
 
   init(_ layout: ServiceDirectory, _ options: LifecycleService.Options, _ store: CatalogStore, _ log: EventLog) {
     (self.layout, self.options, self.store, self.log) = (layout, options, store, log)
@@ -23,8 +24,10 @@ final class Supervisor: Sendable {
 
   /// Starts the workers, and waits a few seconds at most until each has observed its cluster.
   func start() async {
+    await onThread { [self] in for warning in store.warnings { post(warning, "recovery") } }
     catalogChanged()
     run { [self] in maintainBackups() }
+    run { [self] in maintainCatalogBackup() }
     let workers = state.withLock { Array($0.workers.values) }
     _ = await onThread { waitUntil(seconds: 5) { workers.allSatisfy { $0.observation != nil } } }
   }
@@ -36,6 +39,7 @@ final class Supervisor: Sendable {
     }
     for worker in workers { worker.wake() }
     maintenance.raise()
+    stopping.raise()
     await onThread { [self] in
       let isIdle = waitUntil(seconds: withClusters ? 60 : 3) { state.withLock { $0.threads == 0 } }
       store.close()
@@ -81,12 +85,30 @@ final class Supervisor: Sendable {
     let seen = observation(of: record.id) ?? ClusterObservation(process: .changing)
     return ClusterPlan(target: ClusterTarget(record, in: catalog), seen: seen).state
   }
-  /// Returns whether a cluster runs as a Region with a complete database.
-  func isRegionRunning(_ id: String) -> Bool {
-    store.current.cluster(id: id)?.phase == .created && observation(of: id)?.localRegion?.state == "writing"
-  }
-  private func observation(of id: String) -> ClusterObservation? { state.withLock { $0.workers[id] }?.observation }
+  func observation(of id: String) -> ClusterObservation? { state.withLock { $0.workers[id] }?.observation }
 
+  /// Records an event of the service itself in each Region that has a cluster.
+  func post(_ message: String, _ category: String) {
+    let regions = Set(store.current.clusters.map(\.region)).sorted()
+    for region in regions.isEmpty ? [""] : regions {
+      log.add(
+        LifecycleEvent(
+          time: SystemClock.wallClock, region: region, sourceType: "db-cluster", source: "service", category: category,
+          message: message))
+    }
+  }
+  private func maintainCatalogBackup() {
+    var hasReported = false
+    repeat {
+      let problem = store.backup.maintain(store.current)
+      if let problem, !hasReported {
+        post("The catalog is not backed up, so its latest changes would be lost with the disk: \(problem)", "failure")
+      } else if problem == nil, hasReported {
+        post("The catalog is backed up again", "backup")
+      }
+      hasReported = problem != nil
+    } while !stopping.wait(milliseconds: 2000)
+  }
   private func maintainBackups() {
     var reported: [String: String] = [:]
     while !isStopped {

@@ -69,7 +69,7 @@ extension LifecycleService {
         "The time is outside the backtrack window of cluster \(current.identifier). Specify a time within the last "
           + "\(current.backtrackWindowSeconds) seconds.")
     }
-    try await checkRestorable(.time(time), of: current)
+    try await checkRestorable(.time(time), of: current, isInPlace: true)
     return try await submit { catalog in
       var cluster = try catalog.backtrackable(cluster)
       let backtrack = BacktrackRecord(id: Catalog.newID(for: "backtrack"), created: now, target: time)

@@ -86,6 +86,7 @@ extension LifecycleService {
   ///   - cluster: The cluster.
   ///   - finalSnapshot: The identifier of a snapshot to take first.
   ///   - backupRetention: How long to keep the backup; snapshots and clones keep what they need in any case.
+  ///     Without a final snapshot, the backup of a cluster that has failed is never removed.
   @discardableResult
   public func deleteCluster(
     _ cluster: ClusterRecord, finalSnapshot: String? = nil, backupRetention: Duration = .seconds(86_400)
@@ -101,7 +102,7 @@ extension LifecycleService {
     _ cluster: ClusterRecord, finalSnapshot: String?, snapshotTags: [String: String], backupRetention: Duration,
     edit: @escaping @Sendable (inout Catalog, ClusterRecord) throws -> Void
   ) async throws(LifecycleError) -> ClusterRecord {
-    try await submit { catalog in
+    try await submit { [self] catalog in
       var cluster = try catalog.changeable(cluster)
       guard !cluster.hasDeletionProtection else {
         throw LifecycleError(
@@ -113,13 +114,17 @@ extension LifecycleService {
         throw cluster.stateError("still has the instance \(instance.identifier). Delete its instances first.")
       }
       if let finalSnapshot {
-        _ = try catalog.addSnapshot(finalSnapshot, of: cluster, annotations: Annotations(tags: snapshotTags))
+        _ = try addSnapshot(finalSnapshot, of: cluster, Annotations(tags: snapshotTags), to: &catalog)
       }
       for index in catalog.globalClusters.indices {
         catalog.globalClusters[index].members.removeAll { $0 == cluster.id }
       }
       let seconds = UInt64(min(max(0, backupRetention.components.seconds), Int64(Int32.max)))
-      cluster.deletion = .init(backupExpires: SystemClock.wallClock + seconds * 1_000_000_000)
+      let hasFailed =
+        cluster.failure != nil || cluster.cannotStart == true || cluster.isRecovering == true
+        || supervisor.layout.hasLostDirectory(cluster)
+      let isOnlyCopy = hasFailed && cluster.phase == .created && finalSnapshot == nil
+      cluster.deletion = .init(backupExpires: isOnlyCopy ? .max : SystemClock.wallClock + seconds * 1_000_000_000)
       return try catalog.store(cluster, then: edit)
     }
   }
@@ -163,7 +168,7 @@ extension LifecycleService {
     }
     let id = Catalog.newID(for: identifier)
     return ClusterRecord(
-      id: id, region: region, identifier: identifier, created: SystemClock.wallClock, engine: engine,
+      id: id, region: region, identifier: identifier, created: Catalog.requestTime, engine: engine,
       engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,
       backupLocation: backupLocation(ofCluster: id), masterUsername: "")
   }
@@ -197,9 +202,7 @@ extension Catalog {
   }
 
   /// Returns whether the cluster is a member of a global cluster other than the primary.
-  func isSecondaryCluster(_ cluster: ClusterRecord) -> Bool {
-    globalCluster(of: cluster).map { $0.members.first != cluster.id } ?? false
-  }
+  func isSecondaryCluster(_ cluster: ClusterRecord) -> Bool { primary(of: cluster) != nil }
 
   /// Throws if the cluster is a secondary cluster; `action` follows "cannot" in the message.
   func checkIsWritable(_ cluster: ClusterRecord, toDo action: String) throws(LifecycleError) {

@@ -15,6 +15,10 @@ extension Catalog {
   public func globalCluster(of cluster: ClusterRecord) -> GlobalClusterRecord? {
     globalClusters.first { $0.members.contains(cluster.id) }
   }
+  /// Returns the primary of a secondary cluster, and nil for any other cluster.
+  func primary(of cluster: ClusterRecord) -> ClusterRecord? {
+    globalCluster(of: cluster)?.members.first.flatMap { $0 == cluster.id ? nil : self.cluster(id: $0) }
+  }
   /// Returns the switchover or failover that is in progress in a global cluster.
   public func promotion(in global: GlobalClusterRecord) -> PendingPromotion? {
     for member in global.members.compactMap(cluster(id:)) {
@@ -83,7 +87,7 @@ extension Catalog {
     }
     return try Self.check(identifier: identifier, of: .globalCluster)
   }
-  fileprivate func checkNoPromotion(in global: GlobalClusterRecord) throws(LifecycleError) {
+  func checkNoPromotion(in global: GlobalClusterRecord) throws(LifecycleError) {
     guard promotion(in: global) != nil else { return }
     throw LifecycleError(
       .invalidState, .globalCluster,

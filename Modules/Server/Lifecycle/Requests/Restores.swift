@@ -11,7 +11,13 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> ClusterRecord {
     try await submit { [self] catalog in
       let snapshot = try catalog.available(snapshot)
-      let origin = snapshot.isEmpty ? nil : snapshot.source.origin(at: .snapshot(snapshot.id), isCopied: true)
+      // Earlier releases took such snapshots of secondary clusters without instances.
+      guard !snapshot.isEmpty || snapshot.source.pendingPassword != nil else {
+        throw LifecycleError(
+          .invalidState, .snapshot,
+          "Snapshot \(snapshot.identifier) has no data, because its cluster had not received any. Use another one.")
+      }
+      let origin = snapshot.isEmpty ? nil : snapshot.backup.origin(at: .snapshot(snapshot.id), isCopied: true)
       return try addCluster(
         identifier, in: region ?? snapshot.region, like: snapshot.source, origin: origin, settings, to: &catalog)
     }
@@ -38,11 +44,13 @@ extension LifecycleService {
   private func addCluster(
     _ identifier: String, from source: ClusterRecord, at point: PointInTime, isCopied: Bool, _ settings: ClusterSettings
   ) async throws(LifecycleError) -> ClusterRecord {
-    let current = try catalog.restorable(source)
+    let (current, point) = (try catalog.restorable(source), point.absolute)
     if point != .latest { try await checkRestorable(point, of: current) }
     return try await submit { [self] catalog in
-      let source = try catalog.restorable(source)
-      let origin = source.phase == .new ? nil : source.origin(at: point, isCopied: isCopied)
+      var source = try catalog.restorable(source)
+      let keeper = try point == .latest ? keeperOfLatestData(of: source, in: catalog) : source
+      source.pendingPassword = keeper.pendingPassword
+      let origin = keeper.hasNoData ? nil : keeper.backup.origin(at: point, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
   }
@@ -58,6 +66,8 @@ extension LifecycleService {
     (cluster.masterUsername, cluster.pendingPassword) = (source.masterUsername, source.pendingPassword)
     (cluster.databaseName, cluster.backupRetentionDays) = (source.databaseName, source.backupRetentionDays)
     (cluster.origin, cluster.keyName) = (origin, source.keyName)
+    // Commits that follow the request must not be included, however late the directory is created.
+    if origin?.point == .latest { cluster.origin?.point = .time(cluster.created) }
     try settings.apply(to: &cluster, in: catalog)
     return try catalog.store(cluster, then: settings.edit)
   }
@@ -68,16 +78,9 @@ extension Catalog {
   fileprivate func restorable(_ cluster: ClusterRecord) throws(LifecycleError) -> ClusterRecord {
     let cluster = try changeable(cluster)
     try cluster.checkHasNotFailed()
-    guard cluster.phase != .new || (cluster.origin == nil && cluster.replication?.sourceAddress == nil) else {
+    guard cluster.pendingOrigin == nil else {
       throw cluster.stateError("does not have its data yet. Try again when it has an available instance.")
     }
     return cluster
-  }
-}
-
-extension ClusterRecord {
-  /// Returns the origin of a cluster that begins with this cluster's data.
-  fileprivate func origin(at point: PointInTime, isCopied: Bool) -> Origin {
-    Origin(cluster: id, backupLocation: backupLocation, point: point, isCopied: isCopied)
   }
 }

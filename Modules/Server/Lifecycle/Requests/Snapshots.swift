@@ -3,11 +3,13 @@ import BorealisSystem
 
 extension LifecycleService {
   /// Takes a snapshot of a cluster, which is kept until it is deleted, even if the cluster is deleted first.
+  ///
+  /// The snapshot has the data of the time of this call, however much later it becomes available.
   @discardableResult
   public func createSnapshot(_ identifier: String, of cluster: ClusterRecord, annotations: Annotations = Annotations())
     async throws(LifecycleError) -> SnapshotRecord
   {
-    try await submit { try $0.addSnapshot(identifier, of: $0.changeable(cluster), annotations: annotations) }
+    try await submit { [self] in try addSnapshot(identifier, of: $0.changeable(cluster), annotations, to: &$0) }
   }
 
   /// Copies an available snapshot, by default within its Region; the copy shares the data of the original.
@@ -18,7 +20,9 @@ extension LifecycleService {
   ) async throws(LifecycleError) -> SnapshotRecord {
     try await submit { catalog in
       let original = try catalog.available(snapshot)
-      var copy = try catalog.newSnapshot(identifier, in: region ?? original.region, source: original.source)
+      var copy = try catalog.newSnapshot(
+        identifier, in: region ?? original.region, source: original.source, time: original.created)
+      copy.primaryBackup = original.primaryBackup
       (copy.annotations, copy.original, copy.isEmpty) = (annotations, original.id, original.isEmpty)
       catalog.snapshots.append(copy)
       return copy
@@ -34,6 +38,38 @@ extension LifecycleService {
       catalog.snapshots[index].status = .deleting
       return catalog.snapshots[index]
     }
+  }
+
+  /// Adds the request for a snapshot of a cluster; blocks.
+  func addSnapshot(
+    _ identifier: String, of cluster: ClusterRecord, _ annotations: Annotations, to catalog: inout Catalog
+  ) throws(LifecycleError) -> SnapshotRecord {
+    let keeper = try keeperOfLatestData(of: cluster, in: catalog)
+    var snapshot = try catalog.newSnapshot(identifier, in: cluster.region, source: cluster, time: Catalog.requestTime)
+    (snapshot.annotations, snapshot.isEmpty) = (annotations, keeper.hasNoData)
+    snapshot.primaryBackup = keeper.id == cluster.id ? nil : keeper.backup
+    snapshot.source.pendingPassword = keeper.pendingPassword
+    catalog.snapshots.append(snapshot)
+    return snapshot
+  }
+
+  /// Returns the cluster whose backup gets every commit that the database of `cluster` has acknowledged; blocks.
+  ///
+  /// For a secondary cluster, which may be behind, this is its primary.
+  func keeperOfLatestData(of cluster: ClusterRecord, in catalog: Catalog) throws(LifecycleError) -> ClusterRecord {
+    try cluster.checkHasNotFailed()
+    if let global = catalog.globalCluster(of: cluster), catalog.promotion(in: global) != nil {
+      throw cluster.stateError("is a part of a global cluster that is changing its primary. Try again after that.")
+    }
+    guard !cluster.commands.contains(.detach) else {
+      throw cluster.stateError("is leaving its global cluster. Wait until it is available.")
+    }
+    let keeper = catalog.primary(of: cluster) ?? cluster
+    try keeper.checkHasNotFailed()
+    guard keeper.isRecovering != true, !supervisor.layout.hasLostDirectory(keeper) else {
+      throw keeper.stateError("has lost its directory, and has not been recovered yet. Check its status and events.")
+    }
+    return keeper
   }
 }
 
@@ -58,18 +94,8 @@ extension Catalog {
     return current
   }
 
-  /// Adds the request for a snapshot of a cluster.
-  mutating func addSnapshot(_ identifier: String, of cluster: ClusterRecord, annotations: Annotations)
-    throws(LifecycleError) -> SnapshotRecord
-  {
-    try cluster.checkHasNotFailed()
-    var source = cluster
-    (source.instances, source.endpoints, source.backtracks, source.commands) = ([], [], [], [])
-    var snapshot = try newSnapshot(identifier, in: cluster.region, source: source)
-    snapshot.annotations = annotations
-    snapshots.append(snapshot)
-    return snapshot
-  }
+  /// The current time in whole microseconds, which the API reports without rounding.
+  static var requestTime: UInt64 { SystemClock.wallClock / 1000 * 1000 }
 
   fileprivate func index(of snapshot: SnapshotRecord) throws(LifecycleError) -> Int {
     guard let index = snapshots.firstIndex(where: { $0.id == snapshot.id }) else {
@@ -78,8 +104,9 @@ extension Catalog {
     return index
   }
 
-  fileprivate func newSnapshot(_ identifier: String, in region: String, source: ClusterRecord) throws(LifecycleError)
-    -> SnapshotRecord
+  /// Returns the record of a snapshot that is not in the catalog yet.
+  func newSnapshot(_ identifier: String, id: String? = nil, in region: String, source: ClusterRecord, time: UInt64)
+    throws(LifecycleError) -> SnapshotRecord
   {
     let identifier = try Self.check(identifier: identifier, of: .snapshot)
     guard (try? snapshot(identifier, in: region)) == nil else {
@@ -90,8 +117,9 @@ extension Catalog {
     guard snapshots.count < quota else {
       throw LifecycleError(.quotaExceeded, .snapshot, "A service can have \(quota) snapshots. Delete one first.")
     }
+    var source = source
+    (source.instances, source.endpoints, source.backtracks, source.commands) = ([], [], [], [])
     return SnapshotRecord(
-      id: Self.newID(for: identifier), region: region, identifier: identifier, created: SystemClock.wallClock,
-      source: source)
+      id: id ?? Self.newID(for: identifier), region: region, identifier: identifier, created: time, source: source)
   }
 }

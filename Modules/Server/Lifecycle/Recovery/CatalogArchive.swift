@@ -1,0 +1,61 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisSystem
+
+/// The objects that services keep in the folder `service` of a backup destination; all calls block.
+///
+///     catalogs/SERVICE/GENERATION-REVISION-TIME   a `CatalogCopy`; a new one is written before the old one is deleted
+///     heartbeats/SERVICE/TIME                     an object that a running service replaces regularly
+struct CatalogArchive: Sendable {
+  static let heartbeatSeconds = 20
+
+  let place: BackupDestination
+
+  /// Returns the names of the copies of one service or of all, the newest of each service last.
+  func copies(of service: String? = nil) throws -> [String] {
+    try names("catalogs/" + (service.map { $0 + "/" } ?? ""))
+  }
+  /// Returns the newest copy of each service, or only that of one.
+  func newestCopies(of service: String? = nil) throws -> [CatalogCopy] {
+    let newest = Dictionary(try copies(of: service).map { (Files.parent(of: $0), $0) }) { $1 }
+    return try newest.values.sorted().map { name in
+      let text = String(decoding: try call { try await $0.read(name, nil) }, as: UTF8.self)
+      return try StoredJSON.decode(text, at: "\(place.address)/\(name)", advice: "restore it from a copy")
+    }
+  }
+  /// Returns a prefix that sorts after the names of all copies with an earlier generation or revision.
+  static func prefix(_ service: ServiceIdentity, revision: UInt64) -> String {
+    "catalogs/\(service.id)/\(hexadecimal(UInt64(service.generation), digits: 8))-\(hexadecimal(revision, digits: 16))-"
+  }
+
+  func lastHeartbeat(of service: String) throws -> UInt64? {
+    try names("heartbeats/\(service)/").last.flatMap { UInt64($0.suffix(16), radix: 16) }
+  }
+  func sendHeartbeat(of service: String) throws {
+    try write([10], prefix: "heartbeats/\(service)/", replacing: names("heartbeats/\(service)/"))
+  }
+
+  /// Stores an object whose name ends with the current time, and then deletes others.
+  func write(_ bytes: [UInt8], prefix: String, replacing old: [String]) throws {
+    let name = prefix + hexadecimal(SystemClock.wallClock, digits: 16)
+    try call { sink in
+      try await sink.write(name, bytes)
+      // A destination that forbids deletion keeps the older objects, which nothing reads.
+      for other in old.suffix(3) where other != name { try? await sink.delete(other) }
+    }
+  }
+  private func names(_ prefix: String) throws -> [String] { try call { try await $0.listAll(prefix).map(\.name) } }
+
+  private func call<Value: Sendable>(_ body: @escaping @Sendable (any BackupSink) async throws -> Value) throws -> Value
+  {
+    let attempt: @Sendable () async -> Result<Value, any Error> = { [place] in
+      do { return .success(try await body(place.sink)) } catch {
+        return .failure(ControlError("cannot access \(place.address): \(error)"))
+      }
+    }
+    guard let result = blocking(on: { await withTimeLimit(milliseconds: 20_000, attempt) }) else {
+      throw ControlError("\(place.address) has not answered within 20 s; check the backup destination")
+    }
+    return try result.get()
+  }
+}

@@ -1,0 +1,193 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisEncryption
+import BorealisSystem
+
+/// Keeps the current catalog in the backup destination, from which a lost service is rebuilt; all calls block.
+final class CatalogBackup: Sendable {
+  private struct Progress {
+    /// The highest revision that this directory can have stored.
+    var revision: UInt64
+    /// The revision and the access keys of the last copy that this process has stored.
+    var stored: (revision: UInt64, credentials: String?)?
+    var nextHeartbeat = ContinuousClock.now
+  }
+
+  private let archive: CatalogArchive
+  private let identity: ServiceIdentity
+  private let directory: String
+  private let keyring: Keyring?
+  /// Held while the destination is accessed.
+  private let progress: Guarded<Progress>
+  private let failure = Guarded<(problem: String?, takeover: String?)>((nil, nil))
+
+  private init(
+    _ archive: CatalogArchive, _ identity: ServiceIdentity, in directory: String, _ keyring: Keyring?, revision: UInt64
+  ) {
+    (self.archive, self.identity, self.directory, self.keyring) = (archive, identity, directory, keyring)
+    progress = Guarded(Progress(revision: revision))
+  }
+
+  /// The revision from which the catalog continues.
+  var revision: UInt64 { progress.withLock { $0.revision } }
+  var address: String { archive.place.address }
+  /// Why this service must change nothing any more, or nil if the backup is its own.
+  var takeover: String? { failure.withLock { $0.takeover } }
+
+  /// Stores a changed catalog, unless the destination is failing; `maintain` then tries again.
+  func update(_ catalog: Catalog) {
+    if failure.withLock({ $0.problem }) == nil { attempt(catalog, withHeartbeat: false) }
+  }
+  /// Stores what is missing and shows that the service is alive; returns the problem, if there is one.
+  func maintain(_ catalog: Catalog) -> String? {
+    attempt(catalog, withHeartbeat: true)
+    return failure.withLock { $0.problem }
+  }
+  private func attempt(_ catalog: Catalog, withHeartbeat: Bool) {
+    progress.withLock { progress in
+      do {
+        try store(catalog, withHeartbeat: withHeartbeat && progress.nextHeartbeat <= .now, &progress)
+        failure.withLock { $0.problem = nil }
+      } catch {
+        progress.stored = nil
+        failure.withLock { $0.problem = "\(error)" }
+      }
+    }
+  }
+  private func store(_ catalog: Catalog, withHeartbeat: Bool, _ progress: inout Progress) throws {
+    let revision = catalog.revision ?? 0
+    let credentials = keyring == nil ? nil : Files.text(of: directory + "/credentials")
+    let isStored = progress.stored.map { $0.revision == revision && $0.credentials == credentials } ?? false
+    guard revision >= progress.revision, !isStored || withHeartbeat else { return }
+    let old = try archive.copies(of: identity.id)
+    if let last = old.last, last > CatalogArchive.prefix(identity, revision: progress.revision + 1) {
+      let reason = "another service has stored a newer catalog in \(address); restart this one to see what to do"
+      failure.withLock { $0.takeover = reason }
+      throw ControlError(reason)
+    }
+    let prefix = CatalogArchive.prefix(identity, revision: revision)
+    if !isStored || old.last?.hasPrefix(prefix) != true {
+      let copy = try CatalogCopy(
+        of: catalog, identity, in: directory, location: archive.place.location, keyring: keyring)
+      progress.revision = revision
+      try archive.write(Array(StoredJSON.encode(copy).utf8), prefix: prefix, replacing: old)
+      progress.stored = (revision, credentials)
+    }
+    guard withHeartbeat else { return }
+    try archive.sendHeartbeat(of: identity.id)
+    progress.nextHeartbeat = .now + .seconds(CatalogArchive.heartbeatSeconds)
+  }
+}
+
+// The start of a service.
+extension CatalogBackup {
+  /// Finds the backup that belongs to a directory, and takes it over if the directory replaces a lost one.
+  ///
+  /// - Returns: The backup, and its contents if they are newer than `local`.
+  static func open(_ layout: ServiceDirectory, _ options: LifecycleService.Options, local: Catalog?) throws
+    -> (backup: CatalogBackup, newer: CatalogCopy.Contents?)
+  {
+    let archive = CatalogArchive(place: try BackupDestination(saved: layout.backupLocation(of: "service")))
+    let key = options.keys[LifecycleService.Options.defaultKey]
+    let keyring = try key.map { try KeyName.keyring($0, others: options.otherKeys) }
+    let known = try ServiceIdentity.load(from: layout.path)
+    var copies: [CatalogCopy] = []
+    // A service that has its catalog starts even if the destination is unavailable.
+    do { copies = try archive.newestCopies(of: known?.id) } catch { if local == nil { throw error } }
+    let copy = try known == nil ? predecessor(among: copies, of: layout, local, keyring) : copies.first
+    guard copy != nil || local != nil || Files.names(in: layout.path + "/clusters").isEmpty else {
+      throw ControlError(
+        "\(layout.path) has clusters, but no catalog.json, and \(archive.place.address) has no backup of it; specify "
+          + "the service's --backup-to, or restore that file")
+    }
+    var identity = known ?? ServiceIdentity()
+    if let copy, let known {
+      try checkIsOwn(copy, known, in: layout.path)
+    } else if let copy {
+      try checkIsGone(copy, archive, replacedBy: layout.path)
+      (identity.id, identity.generation) = (copy.service.id, copy.service.generation + 1)
+    }
+    let (own, stored) = (local?.revision ?? 0, copy?.revision ?? 0)
+    // An earlier release that has served this directory in the meantime has dropped the revision.
+    let wasDowngraded = known != nil && local.map { $0.revision == nil && layout.unlistedClusters($0).isEmpty } == true
+    let newer = try local == nil || stored > own && !wasDowngraded ? copy?.contents(keyring) : nil
+    if known == nil { try identity.save(in: layout.path) }
+    return (CatalogBackup(archive, identity, in: layout.path, keyring, revision: max(own, stored)), newer)
+  }
+
+  /// Returns the copy of the service that a directory without an identity continues, if there is one.
+  private static func predecessor(
+    among copies: [CatalogCopy], of layout: ServiceDirectory, _ local: Catalog?, _ keyring: Keyring?
+  ) throws(ControlError) -> CatalogCopy? {
+    if let local {
+      // Services that earlier releases have created may share a destination.
+      let ids = Set(local.clusters.map(\.id))
+      return copies.first { copy in
+        guard let other = try? copy.contents(keyring).catalog else { return false }
+        return !ids.isDisjoint(with: other.clusters.map(\.id) + other.retainedBackups.map(\.cluster))
+      }
+    }
+    let matching = copies.count > 1 ? copies.filter { $0.directory == layout.path } : copies
+    guard matching.count == 1 || copies.isEmpty else {
+      let services = copies.map { "\($0.service.id) in \($0.directory)" }.joined(separator: ", ")
+      throw ControlError(
+        "the backup destination has the catalogs of several services (\(services)); specify the directory of the one "
+          + "to rebuild, or another --backup-to for a new service")
+    }
+    return matching.first
+  }
+
+  private static func checkIsOwn(_ copy: CatalogCopy, _ identity: ServiceIdentity, in directory: String)
+    throws(ControlError)
+  {
+    guard copy.service.generation <= identity.generation else {
+      throw ControlError(
+        "this service was rebuilt from its backup in \(copy.directory), so \(directory) is outdated; use the rebuilt "
+          + "service, and stop the clusters in \(directory)/clusters with `borealis down`")
+    }
+    guard !isSame(copy.directory, directory), (try? ServiceIdentity.load(from: copy.directory)) == identity else {
+      return
+    }
+    throw ControlError(
+      "\(directory) is a copy of the service in \(copy.directory), and both would change the same backups; stop and "
+        + "remove one of them")
+  }
+  private static func isSame(_ directory: String, _ other: String) -> Bool {
+    var (first, second) = (stat(), stat())
+    return stat(directory, &first) == 0 && stat(other, &second) == 0
+      && (first.st_dev, first.st_ino) == (second.st_dev, second.st_ino)
+  }
+
+  /// Throws if there is evidence that the service of a copy still exists.
+  private static func checkIsGone(_ copy: CatalogCopy, _ archive: CatalogArchive, replacedBy directory: String) throws {
+    func refusal(_ evidence: String) -> ControlError {
+      ControlError(
+        "the backup destination belongs to the service in \(copy.directory), \(evidence); specify another --backup-to "
+          + "for a new service, or stop and remove that service to rebuild it here")
+    }
+    // The catalog has the locations of the clusters' backups, which that service may still be using.
+    guard copy.location == archive.place.location else {
+      throw ControlError(
+        "\(archive.place.address) is a copy of \(copy.location); a service can be rebuilt only from the original "
+          + "location, so move the backups there")
+    }
+    if (try? ServiceIdentity.load(from: copy.directory))?.id == copy.service.id { throw refusal("which still exists") }
+    guard copy.machine != CatalogCopy.localMachine else {
+      let files = "/proc/\(copy.process)/fd/"
+      let isServing = Files.names(in: files).contains { Files.target(of: files + $0)?.contains("/serve.lock") == true }
+      // The supervisor ends the remaining processes of its own directory.
+      let others = copy.directory == directory ? [] : ClusterProcess.all { $0.hasPrefix(copy.directory + "/clusters/") }
+      guard let pid = isServing && copy.process != getpid() ? copy.process : others.first else { return }
+      throw refusal("whose process \(pid) is still running")
+    }
+    let (last, now) = (try archive.lastHeartbeat(of: copy.service.id), SystemClock.wallClock)
+    // The long period allows for the clock of the other machine.
+    guard let last, last + Duration.seconds(600).nanoseconds > now else { return }
+    for _ in 0..<CatalogArchive.heartbeatSeconds {
+      ThreadSignal().wait(milliseconds: 2500)
+      guard try archive.lastHeartbeat(of: copy.service.id) == last else {
+        throw refusal("which is running on another machine")
+      }
+    }
+  }
+}

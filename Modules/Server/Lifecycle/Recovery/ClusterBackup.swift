@@ -1,0 +1,69 @@
+import Borealis
+import BorealisService
+import BorealisSystem
+
+/// Finds points in the backup of one cluster; all calls block.
+///
+/// The backup has a history for each directory that the cluster has had, because a recovery begins a new one.
+struct ClusterBackup: Sendable {
+  typealias Found = (source: BackupSource, point: ArchivedPoint)
+
+  private let reference: BackupReference
+  private let keys: [String]
+  private let supervisor: Supervisor
+
+  init(_ reference: BackupReference, keys: [String], _ supervisor: Supervisor) {
+    (self.reference, self.keys, self.supervisor) = (reference, keys, supervisor)
+  }
+  init(of record: ClusterRecord, _ supervisor: Supervisor) {
+    self.init(record.backup, keys: record.keyName == nil ? [] : supervisor.store.current.allKeys, supervisor)
+  }
+
+  private func histories() throws -> [BackupSource] { try BackupSource.existing(at: reference.location, keys: keys) }
+
+  /// Returns the last commit at or before a point in the history that the cluster is writing.
+  func resolveInCurrent(_ point: PointInTime) throws -> Found {
+    let source = try BackupSource(supervisor.layout.directory(of: reference.cluster), named: nil, for: point)
+    do { return (source, try source.resolve(point)) } catch {
+      // Until a restore or a clone has run, its data is that with which its own backup begins.
+      guard case .time(let time) = point, let record = supervisor.store.current.cluster(id: reference.cluster),
+        record.startingPoint != nil, let first = record.firstAvailable, time < first
+      else { throw error }
+      let start = try source.summary().windows.first.flatMap { try? source.resolve(.time(min(first, $0.from.time))) }
+      return (source, try start ?? source.resolve(.time(first)))
+    }
+  }
+  /// Returns the last commit at or before a point, which may be a time before a recovery.
+  func resolve(_ point: PointInTime) throws -> Found {
+    var (found, failure): ([Found], (any Error)?) = ([], nil)
+    let record = supervisor.store.current.cluster(id: reference.cluster)
+    if record.map(supervisor.layout.hasLostDirectory) == false {
+      do { return try resolveInCurrent(point) } catch {
+        guard case .time = point else { throw error }
+        failure = error
+      }
+    }
+    for source in try histories() {
+      do { found.append((source, try source.resolve(point))) } catch { failure = failure ?? error }
+    }
+    if let last = found.max(by: { $0.point.described.time < $1.point.described.time }) { return last }
+    throw failure ?? LifecycleError(.notFound, .cluster, "there is no backup in \(reference.location)")
+  }
+
+  /// Returns the last commit that the backup can restore, or nil if there is none.
+  func lastCommit() throws -> Found? {
+    let ends = try histories().compactMap { source in try source.summary().windows.last.map { (source, $0.to) } }
+    return try ends.max { $0.1.time < $1.1.time }.map(Self.commit)
+  }
+  /// Returns the commit that a restore or a clone with a resource ID holds, if it holds one.
+  func point(heldBy cluster: String) throws -> Found? {
+    let holds = try histories().flatMap { source in
+      try source.summary().holds.filter { $0.owner.hasSuffix("/" + cluster) }.map { (source, $0.point) }
+    }
+    return try holds.max { $0.1.time < $1.1.time }.map(Self.commit)
+  }
+  /// Finds a commit whose objects exist, even if it is older than the retention period.
+  private static func commit(in source: BackupSource, at point: RestorePoint) throws -> Found {
+    (source, try blocking { try await source.history.resolve(.lsn(point.lsn), retention: .days(36_500)) })
+  }
+}

@@ -1,0 +1,73 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisService
+import BorealisSystem
+
+// The replacement of a cluster's directory that was lost.
+extension StepRunner {
+  func recover() throws {
+    let names = Files.names(in: directory)
+    let isUnfinished = (try? RestoreTarget.checkNoneIsUnfinished(in: directory)) == nil
+    // The storage nodes may have commits that the backup lacks.
+    guard isUnfinished || !names.contains(where: { $0.hasPrefix("zone-") }) else {
+      throw ControlError(
+        "\(ClusterFile.path(in: directory)) is missing, but the directory still has data; put that file back, or move "
+          + "the directory away, so that the service restores the cluster from its backup")
+    }
+    try process.endOrphan()
+    if !isUnfinished { try process.remove(directory) }
+    let catalog = supervisor.store.current
+    if let primary = catalog.primary(of: record) {
+      try process.remove(directory)
+      try update { current in
+        (current.phase, current.isRecovering) = (.new, nil)
+        current.replication?.sourceAddress = primary.writerAddress
+      }
+      return post("The cluster's directory was lost, so the cluster copies its primary again", "recovery")
+    }
+    try checkNoSecondaryHasData(in: catalog)
+    if let found = try ClusterBackup(of: record, supervisor).lastCommit() { return try restore(found) }
+    guard record.phase != .created else {
+      throw ControlError(
+        "\(directory) is lost, and \(record.backupLocation) has no backup that can be restored; make one of them "
+          + "available again")
+    }
+    try update { ($0.phase, $0.isRecovering) = (.new, nil) }
+  }
+
+  /// Leaves the choice to the user if a secondary has survived, because that usually has more commits than the backup.
+  private func checkNoSecondaryHasData(in catalog: Catalog) throws(ControlError) {
+    let members = catalog.globalCluster(of: record)?.members.compactMap(catalog.cluster(id:)) ?? []
+    guard let other = members.first(where: { $0.phase == .created && !supervisor.layout.hasLostDirectory($0) }) else {
+      return
+    }
+    throw ControlError(
+      "\(directory) is lost, and the secondary cluster \(other.identifier) of \(other.region) may have later commits "
+        + "than the backup; call FailoverGlobalCluster with AllowDataLoss, or remove the secondary clusters from the "
+        + "global cluster, so that the service restores this cluster from its backup")
+  }
+
+  private func restore(_ found: ClusterBackup.Found) throws {
+    // The restored volume begins a global database of its own.
+    try update { current in
+      current.isRecovering = true
+      current.replication?.sourceAddress = nil
+    }
+    let catalog = supervisor.store.current
+    guard let target = catalog.cluster(id: record.id).map({ ClusterTarget($0, in: catalog) }) else { return }
+    let original = try found.source.definition()?.original
+    var file = target.newFile(replication: original?.replication ?? supervisor.options.replication)
+    file.instances = original?.instances ?? file.instances
+    _ = try found.source.makeCluster(target.applied(to: file), in: directory, at: found.point, isCopied: true)
+    try Files.syncDirectory(of: directory)
+    post(
+      "The cluster's directory was lost, so the cluster is restored from its backup, whose last commit is from "
+        + "\(utc(found.point.described.time)). Any later commits are lost", "recovery")
+  }
+
+  func confirmRecovery() throws {
+    _ = try BackupSource(directory, named: nil, for: .latest)
+    try update { $0.isRecovering = nil }
+    post("The cluster has been recovered", "recovery")
+  }
+}
