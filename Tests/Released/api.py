@@ -24,7 +24,8 @@ from swiftbuild import Build
 Json = dict[str, Any]
 # No library product contains these modules, so no program outside the package can import them.
 NOT_IMPORTABLE = {
-    f"Borealis{name}" for name in ("ClusterDirectory", "Control", "Demo", "Laboratory", "SQLShell", "Service")
+    f"Borealis{name}"
+    for name in "API AWSProtocol ClusterDirectory Console Control Demo Laboratory SQLShell Service TestSupport".split()
 }
 # The compiler infers these conformances.
 INFERRED = {"BitwiseCopyable", "Copyable", "Escapable", "SendableMetatype"}

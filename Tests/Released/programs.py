@@ -21,7 +21,7 @@ FEATURES = ["ExistentialAny", "MemberImportVisibility", "NonisolatedNonsendingBy
 SECTIONS = {
     "examples": (
         "examples-*/*",
-        ["-DRouter", *(word for one in FEATURES for word in ("-enable-upcoming-feature", one))],
+        ["-DRouter", "-DS3", *(word for one in FEATURES for word in ("-enable-upcoming-feature", one))],
     ),
     "client": ("client/Sources/*", ["-DWITH_TRAITS"]),
 }

@@ -1,8 +1,9 @@
 #!/bin/bash
 # run.sh BINARY [SECTION...]: opens the clusters and backups that released versions made, and tests the released commands.
 #
-# The sections are clusters-52eb01a, clusters-335734a, backups and cli. The default is all of them. Different sections can run
-# at the same time. The exit code is 1 if anything that was released no longer works. Needs python3, zstd, psql and PostgreSQL.
+# The sections are clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups and cli. The default is all of them. Different
+# sections can run at the same time. The exit code is 1 if anything that was released no longer works. Needs python3, zstd, psql
+# and PostgreSQL. The section clusters-1341bc83 also needs root, ip, MySQL 8.4 and the AWS CLI.
 # PORT: the first of the eleven ports of the section cli (24700). The stored clusters use the ports with which they were made.
 set -euo pipefail
 binary=$(realpath "${1:?usage: run.sh BINARY [SECTION...]}")
@@ -12,6 +13,7 @@ port=${PORT:-24700}
 folder=$(mktemp -d "${TMPDIR:-/tmp}/released.XXXXXX")
 chmod 711 "$folder" # PostgreSQL's servers run as another user where this is root
 up="" dir="" version=""
+place=$folder # where clusters are unpacked
 others=() # the processes that run beside $up: Regions and storage nodes
 made_in=/tmp/borealis-backup-1 # where the clone in backup-1 looks for its backup
 end() {
@@ -25,13 +27,13 @@ end() {
 trap end EXIT
 
 fail() { echo "released: $*" >&2; exit 1; }
-unpack() { zstd -qdc --long=30 "$here/$version/$1.tar.zst" | tar xSC "$folder"; }
+unpack() { zstd -qdc --long=30 "$here/$version/$1.tar.zst" | tar xSC "$place"; }
 start() { # start NAME: unpacks the cluster of a released version and runs it
   unpack "$1"
   run "$1"
 }
 run() { # run NAME: runs the cluster in that directory
-  dir=$folder/$1
+  dir=$place/$1
   : >"$folder/up" # what the last one said must not be taken for this one's
   "$binary" up "$dir" >"$folder/up" 2>&1 &
   up=$!
@@ -150,6 +152,81 @@ clusters-335734a() {
   echo "released: the clusters, snapshots, Regions and storage nodes of $version are intact and accept writes"
 }
 
+small=1000,500500,400000
+encrypted() {
+  start secret
+  for endpoint in cluster reader; do
+    is "$(lite $endpoint "$totals")" 3000,4501500,1200000 "table t of secret at $endpoint"
+  done
+  is "$(lite cluster 'PRAGMA integrity_check')" ok "integrity_check"
+  is "$("$binary" status "$dir" --json | python3 -c 'import json, sys; s = json.load(sys.stdin)
+print(s["formatLevel"], s["replication"], s["security"]["key"], *s["endpoints"][0]["members"])')" \
+    "2 single file:$place/fixture.key secret-2" "the format level, the replication, the key and the writer of secret"
+  is "$(grep -cE '"(multipleWriters|parallelQuery)" *: *true' "$dir/cluster.json")" 2 "the number of enabled features"
+  scan=$("$binary" sql --cluster "$dir" 'PRAGMA parallel_query = force' 'SELECT count(*) FROM t WHERE b = 0' 2>&1)
+  [[ $scan = *"pages pruned"* ]] || fail "$version: Parallel Query has not filtered the table: $scan"
+  lite cluster "$write" >/dev/null
+  is "$(past "$dir" snapshot:small "$totals")" $small "the snapshot small of secret"
+  is "$(past "$dir" latest "$written")" 3000 "table later in the backup of secret"
+  "$binary" backups verify "$dir" >/dev/null || fail "$version: the backup of secret is not verified"
+  stop
+}
+mysql_cluster() {
+  local in_shop=${totals/FROM t/FROM shop.t}
+  start my
+  for endpoint in cluster reader; do
+    is "$(lite $endpoint "$in_shop")" 2000,2001000,800000 "table t of my at $endpoint"
+  done
+  lite cluster 'CREATE TABLE shop.later AS SELECT count(*) AS n FROM shop.t' >/dev/null
+  eventually "table later on the reader of my" 2000 lite reader 'SELECT n FROM shop.later'
+  is "$(past "$dir" snapshot:small "$in_shop")" $small "the snapshot small of my"
+  "$binary" backups verify "$dir" >/dev/null || fail "$version: the backup of my is not verified"
+  stop
+}
+rds() {
+  AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=$place/rds/credentials \
+    env -u AWS_ACCESS_KEY_ID -u AWS_SECRET_ACCESS_KEY -u AWS_SESSION_TOKEN -u AWS_PROFILE no_proxy=127.0.0.1 \
+    aws --endpoint-url http://127.0.0.1:29935 --region eu-west-1 --output text rds "$@" | tr '\t' ' '
+}
+master() { PGPASSWORD=fixture-only psql -XAtqw -F, -h "$1" -p 5432 -U master -d shop -c "$2"; }
+service() {
+  unpack service
+  beside serve "$place/rds" --port 29935 --replication single --stop-clusters
+  eventually "the instance of the service" "shop-1 shop available" rds describe-db-instances \
+    --query 'DBInstances[].[DBInstanceIdentifier, DBClusterIdentifier, DBInstanceStatus]'
+  is "$(rds describe-db-clusters --query 'DBClusters[].[DBClusterIdentifier, Endpoint, DatabaseName, MasterUsername,
+    DBClusterParameterGroup, TagList[0].Key, TagList[0].Value]')" "shop 127.242.38.1 shop master tuned team orders" "the cluster"
+  is "$(rds describe-db-cluster-parameters --db-cluster-parameter-group-name tuned --source user \
+    --query 'Parameters[].[ParameterName, ParameterValue]')" "lock_timeout 9000" "the parameter group"
+  # The restore runs while the original is examined.
+  restored=$(rds restore-db-cluster-from-snapshot --db-cluster-identifier copy --snapshot-identifier small \
+    --engine aurora-postgresql --query DBCluster.Endpoint)
+  rds create-db-instance --db-cluster-identifier copy --db-instance-identifier copy-1 --engine aurora-postgresql \
+    --db-instance-class db.t4g.medium >/dev/null
+  eventually "table t of the service" 40000,800020000,16000000 master 127.242.38.1 "$totals"
+  is "$(master 127.242.38.1 'SHOW lock_timeout')" 9s "lock_timeout"
+  is "$(master 127.242.38.1 "SELECT current_setting('server_version_num')::int / 10000")" 15 "the major version"
+  is "$(master 127.242.38.1 "$write; $written")" 40000 "table later of the service"
+  eventually "the snapshot small of the service" $small master "$restored" "$totals"
+  stop_others
+}
+# These clusters name the folder in which they were made, and fixed addresses. Private namespaces provide both.
+clusters-1341bc83() {
+  version=1341bc83
+  if [ -z "${RELEASED_IS_ISOLATED:-}" ]; then
+    RELEASED_IS_ISOLATED=1 unshare --mount --net --propagation private "$here/run.sh" "$binary" clusters-1341bc83
+    return
+  fi
+  ip link set lo up
+  place=/var/lib/borealis-released
+  mkdir -p $place
+  mount --bind "$folder" $place
+  encrypted
+  mysql_cluster
+  service
+  echo "released: the encrypted cluster, the MySQL cluster and the service of $version are intact and accept writes"
+}
+
 backups() {
   version="backup-1"
   zstd -qdc --long=30 "$here/$version/backup.tar.zst" | tar xSC "$folder"
@@ -171,12 +248,12 @@ backups() {
   echo "released: the backups of $version are restored"
 }
 
-[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a backups cli
+[ $# -gt 0 ] || set -- clusters-52eb01a clusters-335734a clusters-1341bc83 backups cli
 for section; do
   case $section in
-  clusters-52eb01a | clusters-335734a | backups) "$section" ;;
+  clusters-52eb01a | clusters-335734a | clusters-1341bc83 | backups) "$section" ;;
   cli) PORT=$port "$here/cli-compat.sh" "$binary" ;;
-  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, backups or cli" ;;
+  *) fail "there is no section '$section'; use clusters-52eb01a, clusters-335734a, clusters-1341bc83, backups or cli" ;;
   esac
   # The releases use the same names for their clusters, and the next section sets its own connection parameters.
   rm -rf "${folder:?}"/*
