@@ -40,6 +40,7 @@ package struct BackupDefinition: Sendable {
     if !original.engineParameters.isEmpty { self.original.parameters = original.engineParameters }
     _ = try? original.keyring()
     secretFiles = ServerSecrets(in: original.secretFolder(in: directory).path).read()
+    secretFiles[ServerSecrets.unsetMark] = nil
   }
   /// Reads the text of a stored definition that was found at `place`.
   package init(text: String, at place: String) throws(ControlError) {
@@ -63,8 +64,13 @@ package struct BackupDefinition: Sendable {
   }
   /// Returns whether a backup of `other` would restore the same settings and secrets.
   package func isEquivalent(to other: BackupDefinition) -> Bool {
-    original.settings == other.original.settings
-      && ["ca.crt", ServerSecrets.passwordName].allSatisfy { secretFiles[$0] == other.secretFiles[$0] }
+    func relevant(_ definition: BackupDefinition) -> (ClusterFile, [String: String]) {
+      var (file, secrets) = (definition.original, definition.secretFiles)
+      // `settings` has the instances in a form that a failover does not change.
+      (file.instances, file.isBegun, secrets["databases"]) = ([], nil, nil)
+      return (file, secrets)
+    }
+    return original.settings == other.original.settings && relevant(self) == relevant(other)
   }
   package static func mayHoldCredentials(_ parameter: (key: String, value: String)) -> Bool {
     let (name, value) = (parameter.key, parameter.value.lowercased())
@@ -90,6 +96,11 @@ package struct BackupDefinition: Sendable {
     }
     for (name, value) in secrets.parameters { original.set(ClusterFile.key(ofParameter: name), to: value) }
     (secretFiles, withheld, self.sealed) = (secrets.files, [], nil)
+  }
+
+  /// Makes a replacement accept only the superuser's last password, whichever one its data has.
+  package mutating func enforcePassword() {
+    if ServerSecrets.password(in: secretFiles) != nil { secretFiles[ServerSecrets.unsetMark] = "" }
   }
 
   /// Returns the file of a cluster that takes the place of the original, in one process and on local files.
@@ -160,8 +171,9 @@ package struct BackupDefinition: Sendable {
       sentences += [
         "The certificate authority is new, because its key cannot be recovered without the superuser's password; "
           + "clients that verify the server need \(folder)/ca.crt after the first start.",
-        "All roles keep their passwords. Write the superuser's into \(folder)/superuser-password, so that "
-          + "`borealis sql` can use it and the backup can hold the new authority.",
+        "All roles have the passwords that they had at the restored time, even if those were changed later. Write the "
+          + "superuser's into \(folder)/superuser-password, so that `borealis sql` can use it and the backup can hold "
+          + "the new authority.",
       ]
     }
     return sentences

@@ -1,8 +1,25 @@
+import Borealis
+import Foundation
+
 extension ClusterFile {
+  /// The keys of `cluster.json` that say how a directory was created or reaches its data, and are not compared.
+  static let bookkeepingKeys: Set = [
+    "format", "isBegun", "initialVersion", "backupSources", "otherKeys", "bundle", "insecure",
+  ]
+
   /// Returns a sentence for each setting in which this file differs from `original`.
+  ///
+  /// The encoded files are compared, so a setting is reported even if it has no sentence of its own.
   func differences(from original: ClusterFile) -> [String] {
-    var sentences = zip(summary, original.summary).filter { $0.value != $1.value }.map { new, old in
-      "\(new.subject) \(new.value); the original had \(old.value)."
+    let changed = zip(summary, original.summary).filter { $0.value != $1.value }
+    var sentences = changed.map { new, old in "\(new.subject) \(new.value); the original had \(old.value)." }
+    let described = changed.map(\.0.key) + ["parameters", "localParameters", "host", "region"]
+    let (newValues, oldValues) = (encodedSettings, original.encodedSettings)
+    for key in Set(newValues.keys).union(oldValues.keys).subtracting(described).sorted()
+    where newValues[key] != oldValues[key] {
+      // The description of a model can hold credentials.
+      func shown(_ value: String?) -> String { value.map { key == "models" ? "other addresses" : $0 } ?? "the default" }
+      sentences.append("The setting \(key) has \(shown(newValues[key])); the original had \(shown(oldValues[key])).")
     }
     let (new, old) = (engineParameters, original.engineParameters)
     for name in Set(new.keys).union(old.keys).sorted() where new[name] != old[name] {
@@ -22,23 +39,51 @@ extension ClusterFile {
     return sentences
   }
 
-  private var summary: [(subject: String, value: String)] {
+  /// The JSON of each setting, without the defaults and without the names that follow from the cluster's name.
+  private var encodedSettings: [String: String] {
+    var file = self
+    let ordered = instances.filter { $0.role == .writer } + instances.filter { $0.role != .writer }
+    func position(_ name: String) -> String { "instance \((ordered.firstIndex { $0.identifier == name } ?? -1) + 1)" }
+    file.instances = ordered.map { instance in
+      var renamed = instance
+      renamed.identifier = position(instance.identifier)
+      return renamed
+    }
+    file.endpoints = endpoints.map {
+      Endpoint(name: $0.name, kind: $0.kind, only: $0.only?.map(position), allExcept: $0.allExcept?.map(position))
+    }
+    // `summary` describes these completely, with their defaults.
+    (file.ports, file.backupDays, file.storageTier, file.nodes) = (nil, nil, nil, nil)
+    let object = try? JSONSerialization.jsonObject(with: Data(StoredJSON.encode(file).utf8))
+    return (object as? [String: Any] ?? [:]).filter { !Self.bookkeepingKeys.contains($0.key) }.compactMapValues {
+      let options: JSONSerialization.WritingOptions = [.fragmentsAllowed, .sortedKeys, .withoutEscapingSlashes]
+      let text = String(
+        decoding: (try? JSONSerialization.data(withJSONObject: $0, options: options)) ?? Data(), as: UTF8.self)
+      return ["false", "[]", "{}"].contains(text) ? nil : text
+    }
+  }
+  private var summary: [(key: String, subject: String, value: String)] {
     func list(_ items: [String], or none: String) -> String { items.isEmpty ? none : items.joined(separator: ", ") }
     let listening = (ports ?? [:]).filter { $0.key != Self.nameServer }.sorted { $0.key < $1.key }
     let days = backupDays ?? 1
     let volume: String = storage ?? nodes.map { "the nodes " + list($0, or: "") } ?? "local files"
     let destination: String = backupTo ?? "the folder backup in its own directory"
     return [
-      ("The cluster's name is", "'\(identifier)'"),
-      ("The instance classes are", list(instances.map(\.size).sorted(), or: "none")),
-      ("The custom endpoints are", list(endpoints.map(\.name).sorted(), or: "none")),
-      ("The endpoints listen on", list(listening.map { "port \($0.value) (\($0.key))" }, or: "any free ports")),
-      ("Reader auto scaling is", readerScaling.map { "'\($0)'" } ?? "off"),
-      ("The storage tier is", storageTier ?? "standard"), ("The replication policy is", replication),
-      ("The volume is stored in", volume), ("The backup destination is", destination),
-      ("The backup retention period is", days == 1 ? "1 day" : "\(days) days"),
-      ("Encryption at rest uses", key ?? "no key"),
-      ("The allow-list has", allow.map { list($0, or: "no network") } ?? "all networks"),
+      ("identifier", "The cluster's name is", "'\(identifier)'"),
+      ("instances", "The instance classes are", list(instances.map(\.size).sorted(), or: "none")),
+      ("endpoints", "The custom endpoints are", list(endpoints.map(\.name).sorted(), or: "none")),
+      (
+        "ports", "The endpoints listen on", list(listening.map { "port \($0.value) (\($0.key))" }, or: "any free ports")
+      ),
+      ("readerScaling", "Reader auto scaling is", readerScaling.map { "'\($0)'" } ?? "off"),
+      ("storageTier", "The storage tier is", storageTier ?? "standard"),
+      ("replication", "The replication policy is", replication), ("storage", "The volume is stored in", volume),
+      ("backupTo", "The backup destination is", destination),
+      ("backupDays", "The backup retention period is", days == 1 ? "1 day" : "\(days) days"),
+      ("key", "Encryption at rest uses", key ?? "no key"),
+      ("allow", "The allow-list has", allow.map { list($0, or: "no network") } ?? "all networks"),
+      ("models", "The models are", list((models ?? [:]).keys.sorted(), or: "none")),
+      ("proxy", "The connection proxy listens on", proxy.map { "port \($0.port)" } ?? "no port"),
     ]
   }
 }
