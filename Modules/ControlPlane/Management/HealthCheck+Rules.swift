@@ -45,6 +45,13 @@ extension HealthCheck {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")
       }
     },
+    Rule("endpoint-empty", .warning) { _, seen in
+      // The other rules explain an instance that is not available, and a host lists only its own members.
+      guard seen.status.instances.allSatisfy({ $0.state == "available" && $0.host == nil }) else { return [] }
+      return seen.status.endpoints.filter { $0.kind != nil && $0.members.isEmpty && $0.staticMembers != [] }.map {
+        ($0.name, "custom endpoint \($0.name) refuses clients, because none of its members has a role that it accepts")
+      }
+    },
   ]
 
   private static let storageRules: [Rule] = [
@@ -52,6 +59,11 @@ extension HealthCheck {
       problem(
         if: seen.status.redundancy?.hasWriteQuorum == false,
         "too few copies are available for a write quorum, so commits wait until storage nodes return")
+    },
+    Rule("table-growth-refused", .critical) { _, seen in
+      (seen.status.underWay ?? []).filter { $0.contains(" waits for free space for table growth") }.map {
+        (nil, "statements that enlarge a table fail until disk space is freed, because \($0)")
+      }
     },
     Rule("copies-missing", .warning) { _, seen in
       guard let copies = seen.status.redundancy, copies.availableCopies < copies.requiredCopies else { return [] }
