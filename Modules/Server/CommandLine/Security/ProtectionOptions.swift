@@ -43,9 +43,7 @@ struct ProtectionOptions: ParsableArguments {
     }
     if let iamCredentials {
       file.iamCredentials = iamCredentials == "none" ? nil : URL(fileURLWithPath: iamCredentials).standardized.path
-      if let path = file.iamCredentials, AccessKeys(path: path).all.isEmpty {
-        throw ControlError("\(path) cannot be read, or has no profile with aws_access_key_id and aws_secret_access_key")
-      }
+      if let problem = file.iamCredentials.flatMap({ AccessKeys(path: $0).problem }) { throw ControlError(problem) }
     }
     if let auditSql { try Self.setStatementAudit(auditSql, in: &file) }
   }
