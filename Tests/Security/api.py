@@ -123,6 +123,7 @@ def passwords(binary: str, engine: str) -> None:
                 == "completed"
             ),
         )
+        expect(all(errors(first)), "the backtrack has revived the first password")
         wait_until("the current password works after the backtrack", lambda: not any(errors(current())))
 
         service.rds.modify_db_cluster(DBClusterIdentifier="shop", EnableIAMDatabaseAuthentication=True)

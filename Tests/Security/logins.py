@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """IAM tokens, password rotation and allow-lists, with real clients. Usage: logins.py BINARY [SCENARIO...]"""
 
+import concurrent.futures
 import contextlib
 import datetime
 import os
@@ -79,7 +80,13 @@ def tokens(binary: str, engine: str) -> None:
         shop.ask("failover")
         settle(shop)
         equal(client(engine, writer, "app", good), None)
-        Path(options[-1]).write_text("")
+        credentials = Path(options[-1])
+        credentials.write_text(credentials.read_text().replace("database_users", "database-users"))
+        for user in ("app", "other"):
+            expect(is_denied(client(engine, writer, user, token(writer, user, "LIMITED", "limited"))), "a slip admits")
+        fleet.until("the check warns", lambda: "is invalid in line 7" in shop.ask("check", fails=None))
+        expect("is invalid in line 7" in fleet.place("new").ask("up", "--engine", engine, *options, fails=True), "up")
+        credentials.write_text("")
         expect(is_denied(client(engine, writer, "app", good)), "the token of a removed key was taken")
         fleet.until("the status warns", lambda: "no readable access key" in shop.ask("status"))
 
@@ -159,14 +166,96 @@ def rotations(binary: str, engine: str) -> None:
         fleet.until("the overlap has ended", lambda: "previousPasswordExpires" not in shop.status()["security"])
         equal((works(before), works(password())), (False, True))
         shop.ask("backtrack", "--to", "snapshot:before", "--yes")
+        equal((works(before), works(password())), (False, True))
         settle(shop)
-        fleet.until("the current password is set again", lambda: works(password()))
-        expect(not works(before), "the backtrack has brought back an old password")
         shop.ask("secrets rotate", "--every", "2s")
         before = password()
         fleet.until("the schedule has rotated the password", lambda: password() != before)
         shop.ask("secrets rotate", "--every", "off")
         expect(works(password()) and "nextPasswordRotation" not in shop.status()["security"], shop.ask("status"))
+
+
+@contextlib.contextmanager
+def never_accepted(engine: str, targets: list[str], password: str) -> Iterator[None]:
+    """Tries a password on all addresses for as long as the block runs, and once more afterwards."""
+    is_over, accepted = threading.Event(), []
+
+    def try_password(target: str) -> None:
+        while True:
+            is_last = is_over.wait(0.05)
+            if client(engine, target, SUPERUSERS[engine], password) is None:
+                accepted.append(target)
+            if is_last:
+                return
+
+    with concurrent.futures.ThreadPoolExecutor(len(targets)) as pool:
+        attempts = [pool.submit(try_password, target) for target in targets]
+        try:
+            yield
+        finally:
+            is_over.set()
+    for attempt in attempts:
+        attempt.result()
+    equal(accepted, [])
+
+
+def rewinds(binary: str, engine: str) -> None:
+    """Neither a backtrack, nor a crash during one, nor a replacement revives a password of the superuser."""
+    with Fleet(binary, engine) as fleet:
+        shop = start(fleet.place("shop"), "--engine", engine, *SINGLE, "--port", str(free_port()))
+        user, first = SUPERUSERS[engine], shop.ask("secrets password").strip()
+        targets = [address(shop, name) for name in ("cluster", "reader", "demo-1", "demo-2")]
+        if engine == "postgresql":
+            shop.ask("proxy add", "--port", str(free_port()), "--mode", "session")
+            targets.append(shop.status()["proxy"]["address"])
+        shop.ask("snapshot", "first")
+        shop.ask("secrets rotate", "--overlap", "1h")
+        shop.ask("snapshot", "overlap")
+        shop.ask("secrets rotate", "--overlap", "0")
+        current = shop.ask("secrets password").strip()
+
+        def check(place: Place, password: str) -> None:
+            def is_accepted(target: str) -> bool:
+                error = client(engine, target, user, password)
+                expect(not is_denied(error), f"{target} refuses the current password: {error}")
+                return error is None
+
+            for target in [one["address"] for one in settle(place)["instances"]] + targets[:2] + targets[4:]:
+                fleet.until(f"{target} accepts the current password", lambda at=target: is_accepted(at))
+
+        fleet.until("the reader has the rotation", lambda: not client(engine, targets[1], user, current))
+        with never_accepted(engine, targets, first):
+            shop.ask("backtrack", "--to", "snapshot:overlap", "--yes")
+            check(shop, current)
+
+        # The stored password is out of date after this change, and must not return either.
+        by_sql = "Changed-by-SQL-1"
+        sql(shop, f"ALTER USER {user} {'PASSWORD' if engine == 'postgresql' else 'IDENTIFIED BY'} '{by_sql}'")
+        command = [binary, "backtrack", shop.directory, "--to", "snapshot:first", "--yes"]
+        writer = Path(shop.directory, engine, "demo/demo-1/log")
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as backtrack:
+            mark = Path(shop.directory, engine, "demo/secrets/superuser-password-unset")
+            while not mark.exists() and backtrack.poll() is None:
+                time.sleep(0.002)
+            # The next line of the log comes from the server that starts on the rewound volume.
+            size = writer.stat().st_size
+            while writer.stat().st_size == size and backtrack.poll() is None:
+                time.sleep(0.002)
+            shop.kill()
+        fleet.unmount(fleet.work)
+        with never_accepted(engine, targets, first):
+            check(start(shop), by_sql)
+        expect(is_denied(client(engine, targets[0], user, current)), "the stored password has returned")
+
+        shop.ask("secrets rotate-password")
+        current = shop.ask("secrets password").strip()
+        Path(fleet.work, "password").write_text(current)
+        shop.stop()
+        new = fleet.place("new")
+        options = ["--replace", "--to", "snapshot:first", "--password-file", f"{fleet.work}/password"]
+        shop.ask("restore", new.directory, *options)
+        with never_accepted(engine, targets[:3], first):
+            check(start(new), current)
 
 
 def hosts(binary: str) -> None:
@@ -190,6 +279,14 @@ def hosts(binary: str) -> None:
                 refresh()
         for target in [address(machine, name) for machine in fleet.machines for name in ("cluster", "reader")]:
             equal(client("postgresql", target, "app", token(target, "app")), None)
+
+        writer, before = fleet.whole(), fleet.machines[0].ask("secrets password").strip()
+        writer.ask("snapshot", "before")
+        writer.ask("secrets rotate", "--overlap", "0")
+        with never_accepted("postgresql", [address(machine) for machine in fleet.machines], before):
+            fleet.others(writer)[0].ask("backtrack", "--to", "snapshot:before", "--yes")
+        marks = [Path(one.directory, "postgresql/orders/secrets/superuser-password-unset") for one in fleet.machines]
+        fleet.until("no host would set the password again", lambda: not any(path.exists() for path in marks))
 
         writer = fleet.whole()
         others, before = fleet.others(writer), writer.ask("secrets password").strip()
@@ -258,4 +355,5 @@ def for_engine(scenario: Callable[[str, str], None], engine: str) -> Callable[[s
 
 
 if __name__ == "__main__":
-    run_scenarios(*(for_engine(one, engine) for engine in SUPERUSERS for one in (tokens, rotations, allow_list)), hosts)
+    for_each_engine = (tokens, rotations, rewinds, allow_list)
+    run_scenarios(*(for_engine(one, engine) for engine in SUPERUSERS for one in for_each_engine), hosts)

@@ -47,13 +47,11 @@ import Testing
 
   @Test func aWriterCompletesARotationBeforeAnythingElse() {
     var rotation = PasswordRotation()
-    func step(at now: UInt64, pending: Bool = false, new: Bool = false, backtracked: Bool = false) -> PasswordRotation
-      .Step?
-    {
-      rotation.step(now: now * 1_000_000_000, hasPending: pending, isNewWriter: new, wasBacktracked: backtracked)
+    func step(at now: UInt64, pending: Bool = false, new: Bool = false) -> PasswordRotation.Step? {
+      rotation.step(now: now * 1_000_000_000, hasPending: pending, isNewWriter: new)
     }
     // Without a schedule or an overlap, a password that an operator has changed in the database stays.
-    #expect([step(at: 99, new: true), step(at: 99, new: true, backtracked: true)] == [nil, .reapply])
+    #expect(step(at: 99, new: true) == nil)
     (rotation.overlapEnds, rotation.intervalSeconds) = (10_000_000_000, 20)
     #expect(
       [step(at: 9), step(at: 10), step(at: 30), step(at: 9, new: true)] == [nil, .endOverlap, .endOverlap, .reapply])

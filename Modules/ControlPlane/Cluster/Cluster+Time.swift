@@ -27,6 +27,9 @@ public struct BacktrackReport: Hashable, Sendable, Codable {
   public let from: RestorePoint
 }
 
+/// The last step before a backtrack changes anything; it throws `.refused` to prevent the backtrack.
+package typealias BacktrackStep = @Sendable () async throws(ClusterError) -> Void
+
 // Snapshots, clones, restores, views of the past, and backtrack. All of them name a commit in the backup.
 extension Cluster {
   /// How long the backup is held for a volume in memory whose process is killed.
@@ -201,10 +204,11 @@ extension Cluster {
     var origin = try await history.origin(
       at: found, for: "a backtrack of \(identifier)", isCopied: true, archiving.places)
     origin.address = ""
+    let step = await backtrackPreparation.current?()
     let left: ArchivePosition?
     do throws(ClusterError) {
       left = try await serialized("a backtrack") { [origin] () async throws(ClusterError) in
-        try await holdingClients { () async throws(ClusterError) in try await restart(on: origin) }
+        try await holdingClients { () async throws(ClusterError) in try await restart(on: origin, after: step) }
       }
     } catch {
       // After other failures the volume may show the point, and so need the hold.
@@ -217,7 +221,10 @@ extension Cluster {
     return report
   }
   /// Ends all engines, has the volume show `origin`, and starts them again; gives the position that it has left.
-  private func restart(on origin: VolumeOrigin) async throws(ClusterError) -> ArchivePosition? {
+  private func restart(on origin: VolumeOrigin, after step: BacktrackStep?) async throws(ClusterError)
+    -> ArchivePosition?
+  {
+    if hasWriter, volume?.hasWriteQuorum == true { try await step?() }
     guard hasWriter, volume?.hasWriteQuorum == true, let writer = members.first(where: { $0.role == .writer }) else {
       throw .refused("the cluster has no writer that can commit; `borealis status` shows why")
     }

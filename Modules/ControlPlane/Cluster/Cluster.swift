@@ -47,6 +47,8 @@ public actor Cluster {
   nonisolated let host: any InstanceHost
   nonisolated let archiving: ArchiverSettings
   nonisolated let proxy = Guarded<(any ProxyFrontend)?>(nil)
+  /// Is called before a backtrack waits for its turn, and returns what runs just before the instances are stopped.
+  package nonisolated let backtrackPreparation = Callback<@Sendable () async -> BacktrackStep>()
   /// Runs when the cluster has ended: a clone in memory gives up its hold.
   var atEnd: (@Sendable () async -> Void)?
 

@@ -8,6 +8,8 @@ package struct AccessRules: Hashable, Sendable {
   package var loginPort: UInt16?
   /// Whether the accounts for IAM database authentication can log in.
   package var acceptsTokens = false
+  /// Whether all clients are refused, because the server may still accept a password that is no longer valid.
+  package var isClosed = false
 
   package init() {}
 }

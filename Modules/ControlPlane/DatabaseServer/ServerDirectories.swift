@@ -119,7 +119,7 @@ package final class ServerDirectories: Sendable {
     try turn.withLock { _ throws(ServerError) in
       let path = secrets(of: cluster) + "/superuser-password"
       if let text = try readSecret(path, of: cluster) {
-        return (text, SystemFiles.exists(unset(cluster)))
+        return (try keptLogins(of: cluster) == nil ? text : "", SystemFiles.exists(unset(cluster)))
       }
       if SystemFiles.exists(secrets(of: cluster) + "/" + ServerSecrets.unknownMark) { return ("", true) }
       try SystemFiles.makeDirectory(secrets(of: cluster), mode: 0o711)

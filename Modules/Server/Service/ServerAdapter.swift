@@ -35,6 +35,8 @@ protocol ServerAdapter: Sendable {
   /// Sets a password, and keeps the previous one valid for `overlap` seconds; a repetition changes nothing.
   func setPassword(_ password: String, of user: String, overlap: Int, _ server: ServerEngine, in cluster: Cluster)
     async throws
+  /// Returns the statements that restore the administrators' current passwords, or nil if they have no account.
+  func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String?
   /// Removes what is left of overlaps that have ended.
   func endExpiredOverlaps(in cluster: Cluster) async throws
   #if Router

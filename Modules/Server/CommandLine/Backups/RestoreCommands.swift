@@ -76,6 +76,7 @@ struct RestoreCommand: ParsableCommand {
     if new.definition?.isLocked == true, !target.withoutPassword, let password = try password() {
       try new.definition?.unlock(password: password)
     }
+    if target.replace { new.definition?.enforcePassword() }
     let file =
       try target.replace ? replacement(new.definition) : new.definition?.copy(named: options.name ?? new.card.cluster)
     try new.create(file, options, backup, isCopied: true, isReplacement: target.replace)

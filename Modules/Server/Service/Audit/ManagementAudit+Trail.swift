@@ -8,6 +8,7 @@ extension ManagementAudit {
     ManagementOperation.listOperations.name, "availability-record", "current-metrics", "cluster-events", "host-events",
     ManagedOperation.eventsName, SecurityOperation.checkKeyName, SecurityOperation.copySecretsName,
     SecurityOperation.followKeyName, ProxyOperation.holdName, ProxyOperation.vouchName,
+    SecurityOperation.confirmAccessName, SecurityOperation.keepLoginsName,
   ]
 
   /// Records the requests that change something in a trail.

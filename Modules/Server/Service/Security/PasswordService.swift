@@ -25,12 +25,12 @@ struct PasswordRotation: Codable, Equatable, Sendable {
     case rotate
     /// Makes the stored password the only one.
     case endOverlap
-    /// Makes the database accept the stored password, which a backtrack or a failover may have changed.
+    /// Makes the database accept the stored password, which a failover may have changed.
     case reapply
   }
-  func step(now: UInt64, hasPending: Bool, isNewWriter: Bool, wasBacktracked: Bool) -> Step? {
+  func step(now: UInt64, hasPending: Bool, isNewWriter: Bool) -> Step? {
     if hasPending { return .complete }
-    if wasBacktracked || isNewWriter && (intervalSeconds != nil || overlapEnds != nil) { return .reapply }
+    if isNewWriter, intervalSeconds != nil || overlapEnds != nil { return .reapply }
     if let overlapEnds, now >= overlapEnds { return .endOverlap }
     return next.map { now >= $0 } == true ? .rotate : nil
   }
@@ -44,8 +44,8 @@ actor PasswordService {
   private let settings: DefinitionService
   private let engine: ServerEngine
   private let secrets: ServerSecrets
-  /// The writer for which the stored password was last reviewed, and when.
-  private var reviewed: (writer: String?, time: UInt64) = (nil, SystemClock.wallClock)
+  /// The writer for which the stored password was last reviewed.
+  private var reviewedWriter: String?
   private var nextRetry = Instant.zero
   private(set) var rotation: PasswordRotation?
   private(set) var problem: String?
@@ -179,7 +179,7 @@ actor PasswordService {
       if try await nextStep(writer) != nil || hasStaleOverlap && writer != nil {
         try await settings.inTurn { [self] in try await work(writer) }
       }
-      if writer != nil { reviewed = (writer, SystemClock.wallClock) }
+      if writer != nil { reviewedWriter = writer }
       problem = nil
     } catch {
       nextRetry = SystemClock.now.advanced(byMilliseconds: problem == nil ? 1000 : 10_000)
@@ -189,14 +189,7 @@ actor PasswordService {
   private func nextStep(_ writer: String?) async throws -> PasswordRotation.Step? {
     let hasPending = try await load().pending != nil
     guard let writer, let rotation else { return nil }
-    let isNew = writer != reviewed.writer
-    let wasBacktracked =
-      isNew
-      && cluster.recentEvents.contains { event in
-        if case .backup(.backtracked) = event.kind { event.time + 60_000_000_000 > reviewed.time } else { false }
-      }
-    return rotation.step(
-      now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: isNew, wasBacktracked: wasBacktracked)
+    return rotation.step(now: SystemClock.wallClock, hasPending: hasPending, isNewWriter: writer != reviewedWriter)
   }
   private func work(_ writer: String?) async throws {
     let (step, (pending, stored)) = (try await nextStep(writer), try await load())

@@ -5,6 +5,7 @@ import BorealisMachines
 package enum SecurityOperation {
   static let (rotateKeyName, checkKeyName, followKeyName) = ("rotate-key", "check-key", "follow-key")
   static let (rotateSecretName, copySecretsName, accessName) = ("rotate-secret", "copy-secrets", "set-access")
+  static let (confirmAccessName, keepLoginsName) = ("confirm-access", "keep-logins")
 
   /// Rewraps the data keys with a key, or with the newest version of the current one.
   package static func rotateKey(to name: String?) -> ManagementOperation {

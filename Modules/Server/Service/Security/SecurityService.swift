@@ -45,11 +45,12 @@ final class SecurityService: Sendable {
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     addKeyOperations(to: &hooks)
     addAccessOperations(to: &hooks)
-    await onThread { [self] in updateAccess() }
+    if let engine = settings.engine { LoginKeeper(settings: settings, engine: engine).start(with: &hooks) }
+    await onThread { [self] in _ = updateAccess() }
     _ = await withTimeLimit(milliseconds: 10_000) { [self] in await reviewWriter() }
     var tasks = [Task { [audit] in await audit.keepShipping() }]
     if access != nil {
-      tasks.append(settings.repeating { [self] in await onThread { [self] in updateAccess() } })
+      tasks.append(settings.repeating { [self] in await onThread { [self] in _ = updateAccess() } })
       tasks.append(settings.repeating { [self] in await reviewWriter() })
     }
     if let keys, cluster.fleet.machineKeys != nil {
@@ -64,6 +65,7 @@ final class SecurityService: Sendable {
   func stop() async {
     for task in state.withLock({ $0.tasks }) { task.cancel() }
     keys?.watch.stop()
+    cluster.backtrackPreparation.current = nil
     _ = await withTimeLimit(milliseconds: 3000) { [audit] in try? await audit.ship() }
   }
   /// Throws if the cluster has stopped because its key was revoked.
@@ -129,19 +131,21 @@ final class SecurityService: Sendable {
   private var machineNames: [String] {
     (settings.launcher.host?.machineNames ?? []) + (settings.launcher.region?.machineNames ?? [])
   }
-  /// Applies the access rules of the definition; blocks.
-  private func updateAccess() {
-    guard let access else { return }
-    var problems: [String] = []
+  /// Applies the access rules of the definition, and returns why a server does not enforce them; blocks.
+  @discardableResult
+  func updateAccess() -> String? {
+    guard let access else { return nil }
+    var failure: String?
     let file = settings.applying.withLock { _ in
       let snapshot = settings.store.snapshot
       do { try access.update(snapshot.accepted, machines: machineNames) } catch {
-        problems.append("a server does not enforce the allow-list or IAM authentication: \(error)")
+        failure = "a server does not enforce the allow-list or IAM authentication: \(error)"
       }
       return snapshot.accepted
     }
-    problems += [access.tokenProblem].compactMap(\.self)
-    state.withLock { [problems] in ($0.applied, $0.accessProblems) = (file, problems) }
+    let problems = [failure, access.tokenProblem].compactMap(\.self)
+    state.withLock { ($0.applied, $0.accessProblems) = (file, problems) }
+    return failure
   }
   /// Does the work that needs the writer, without resuming a paused cluster.
   private func reviewWriter() async {
@@ -187,7 +191,7 @@ final class SecurityService: Sendable {
       try await settings.requireFormatLevel(for: "an allow-list")
       try await onThread(throwing: { [self] in try changeAccess(arguments, access) })
       await settings.apply()
-      await onThread { [self] in updateAccess() }
+      await onThread { [self] in _ = updateAccess() }
       if arguments["iamCredentials"]?.isEmpty == false { await reviewWriter() }
       await settings.distribute()
       return [:]

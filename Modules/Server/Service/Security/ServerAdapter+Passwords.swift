@@ -75,6 +75,15 @@ extension PostgreSQLAdapter {
       try await connection.run("COMMIT")
     }
   }
+  func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {
+    // The master user of a managed cluster is a member of rds_superuser. A role may not exist at the earlier time.
+    let query = """
+      SELECT string_agg(format('UPDATE pg_authid SET rolpassword = %L WHERE rolname = %L AND rolsuper = %L',
+        rolpassword, rolname, rolsuper), '; ') FROM pg_authid
+      WHERE rolname = $1 OR oid IN (SELECT member FROM pg_auth_members WHERE roleid = to_regrole('rds_superuser'))
+      """
+    return try await administer(cluster) { try await $0.text(query, server.engine.options.superuser) }
+  }
   func endExpiredOverlaps(in cluster: Cluster) async throws {
     try await administer(cluster) { try await $0.run(Self.cleanup) }
   }
@@ -89,6 +98,23 @@ extension PostgreSQLAdapter {
     /// Does nothing: the master user's password is stored, and setting it again ends its overlap.
     func endExpiredOverlaps(in cluster: Cluster) async {}
 
+    func loginStatements(_ server: ServerEngine, in cluster: Cluster) async throws -> String? {
+      let connection = try await cluster.writer.connect()
+      defer { connection.close() }
+      let user = server.engine.options.superuser
+      let change = "ALTER USER IF EXISTS '\(user)'@'%'"
+      guard flavor == .mysql else {
+        let definition = try await connection.text("SHOW CREATE USER '\(user)'@'%'") ?? ""
+        return definition.firstRange(of: " IDENTIFIED ").map { "\(change)\(definition[$0.lowerBound...])" }
+      }
+      let query = """
+        SELECT CONCAT(QUOTE(plugin), ' AS 0x', HEX(authentication_string)) FROM mysql.user
+        WHERE user = $1 AND host = '%' AND LENGTH(authentication_string) > 0
+        """
+      return try await connection.text(query, user).map {
+        "\(change) IDENTIFIED WITH \($0);\n\(change) DISCARD OLD PASSWORD"
+      }
+    }
     func setPassword(_ password: String, of user: String, overlap: Int, _ server: ServerEngine, in cluster: Cluster)
       async throws
     {

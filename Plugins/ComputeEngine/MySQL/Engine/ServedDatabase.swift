@@ -182,8 +182,8 @@
         var configuration = ServerConfiguration(
           instance: instance, installation: installation,
           settings: ServerSettings(flavor: options.flavor, isReader: storage.role == .reader, bounds: bounds),
-          accounts: try engine.accounts(of: cluster), directory: path, address: address, serverID: record.serverID,
-          account: account, capacity: capacity)
+          accounts: try engine.accounts(of: cluster, for: storage.role), directory: path, address: address,
+          serverID: record.serverID, account: account, capacity: capacity)
         configuration.certificates = try engine.certificates(of: cluster, instance, at: address, account)
         configuration.requiresTLS = options.encryptsLocally || !address.host.hasPrefix("127.")
         (configuration.parameters, configuration.overrides) = (engine.parameters.current, options.overrides)

@@ -10,6 +10,8 @@
     let master: String
     /// The password of the cluster's account, and of the master user on the socket.
     let clusterPassword: String
+    /// The statements that give the master user its current password before the server accepts connections.
+    var masterReset: [String] = []
 
     /// The statements that restore the two accounts that the cluster logs in with, whatever has happened to them.
     var ownStatements: [String] {

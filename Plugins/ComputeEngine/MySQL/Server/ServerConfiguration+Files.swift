@@ -24,7 +24,7 @@
       let lines = settings.configured(parameters).sorted { $0.key < $1.key }.map { name, value in
         "\(name) = \"\(value.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"\n"
       }
-      let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements
+      let script = ["SET sql_mode = '', sql_log_bin = 0"] + accounts.ownStatements + accounts.masterReset
       for (path, text) in [
         (
           file,

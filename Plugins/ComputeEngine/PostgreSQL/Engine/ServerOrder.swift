@@ -135,6 +135,7 @@ struct ServerOrder: Sendable {
       }
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
+      configuration.access.isClosed = password.isNew && storage.role == .writer
       let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {
         !storage.hasEnded
       }
@@ -142,6 +143,7 @@ struct ServerOrder: Sendable {
       if isNew || password.isNew, case .writer = storage {
         try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
         engine.directories.passwordIsSet(of: cluster)
+        try server.apply(engine.access.current)
       }
       engine.parameters.add(server)
       return (server, configuration.certificates)
@@ -190,15 +192,24 @@ struct ServerOrder: Sendable {
   /// - Parameter superuser: the superuser's password, where the database came from elsewhere and has another one; else
   ///   nil.
   private func setPasswords(_ server: PostgreSQLServer, superuser: String?) throws(PostgreSQLError) {
+    let kept = try engine.directories.keptLogins(of: cluster)
     do throws(SQLError) {
       let session = try PQSession(server.ownTarget(for: .role))
       defer { session.close() }
+      // The statements contain password hashes, which belong in no log.
+      let settings = [
+        "search_path = pg_catalog, pg_temp", "statement_timeout = 0", "log_statement = none", "pgaudit.log = none",
+        "log_min_duration_statement = -1",
+      ]
+      _ = try session.execute(settings.map { "SET \($0);" }.joined(), parameters: [])
       try engine.makeRole(of: cluster, on: session)
+      if let kept { _ = try session.execute(kept, parameters: []) }
       if let superuser {
+        // Unlike `ALTER ROLE`, this does not fail if the role had another name at the time of the data.
         let name = engine.options.superuser
-        let verifier = try session.verifier(of: superuser, for: name)
         _ = try session.execute(
-          "ALTER ROLE \"\(name.replacing("\"", with: "\"\""))\" PASSWORD '\(verifier)'", parameters: [])
+          "UPDATE pg_authid SET rolpassword = $1 WHERE rolname = $2",
+          parameters: [.text(try session.verifier(of: superuser, for: name)), .text(name)])
       }
     } catch {
       server.terminate()

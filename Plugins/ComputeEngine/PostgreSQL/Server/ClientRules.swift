@@ -5,6 +5,7 @@ import BorealisSystem
 extension ServerConfiguration {
   /// Returns the lines of `pg_hba.conf` for TCP connections.
   func clientRules(_ access: AccessRules, hasLDAP: Bool) -> [String] {
+    guard !access.isClosed else { return [] }
     let remote = certificates == nil ? "host" : "hostssl"
     let sources =
       NetworkRange.loopback.map { (type: encryptsLocally ? remote : "host", address: "\($0)") }

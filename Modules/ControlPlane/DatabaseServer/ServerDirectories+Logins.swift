@@ -1,0 +1,24 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+// The mark that makes the next writer set the superuser's password is empty if that is the stored password. Before a
+// backtrack, it gets a header and the statements that restore the password hashes which the database has at that time.
+extension ServerDirectories {
+  private static let keptLoginsHeader = "borealis-logins 1\n"
+
+  /// Makes the next writer run `statements` before it admits a client, or set the stored password for nil; blocks.
+  package func keepLogins(_ statements: String?, of cluster: String) throws(SystemError) {
+    let mark = secrets(of: cluster) + "/" + ServerSecrets.unsetMark
+    guard let statements else { return try Files.write("", to: mark, mode: 0o600) }
+    try folder(of: cluster).write(Self.keptLoginsHeader + statements, to: mark)
+  }
+  /// Returns the statements that the next writer has to run, if there are any; blocks.
+  package func keptLogins(of cluster: String) throws(ServerError) -> String? {
+    let text: String?
+    do { text = try folder(of: cluster).text(of: secrets(of: cluster) + "/" + ServerSecrets.unsetMark) } catch {
+      throw ServerError(error)
+    }
+    guard let text, text.hasPrefix(Self.keptLoginsHeader) else { return nil }
+    return String(text.dropFirst(Self.keptLoginsHeader.count))
+  }
+}

@@ -1,0 +1,46 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisSystem
+
+/// Keeps a backtrack from changing the password of the superuser or the master user.
+///
+/// The current password hashes are stored with the secrets of all hosts before the volume is rewound. The next writer,
+/// wherever it starts, sets them before it admits a client, and the readers start from its data.
+struct LoginKeeper: Sendable {
+  let settings: DefinitionService
+  let engine: ServerEngine
+
+  func start(with hooks: inout ManagementService.Hooks) {
+    settings.cluster.backtrackPreparation.current = { await prepare() }
+    hooks.operations[SecurityOperation.keepLoginsName] = { arguments, _ in
+      try DefinitionService.check(arguments, has: [])
+      // From now on this host copies the mark of the writer's host, and later its removal.
+      try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
+      await settings.launcher.host?.copySecretsNow()
+      return [:]
+    }
+  }
+
+  private func prepare() async -> BacktrackStep {
+    let stored = await onThread { try? engine.password() }
+    // The stored password is the fallback, because a backtrack is also the remedy for a database that cannot be used.
+    let statements = await withTimeLimit(milliseconds: 20_000) { () -> String? in
+      try? await engine.adapter.loginStatements(engine, in: settings.cluster)
+    }
+    return { () async throws(ClusterError) in
+      do { try await keep(statements ?? nil, unlessChangedFrom: stored) } catch {
+        throw ClusterError.refused("the current password cannot be kept for the rewound database: \(error)")
+      }
+    }
+  }
+  private func keep(_ statements: String?, unlessChangedFrom stored: String?) async throws {
+    try await onThread(throwing: {
+      let isCurrent = (try? engine.password()) == stored
+      try engine.engine.directories.keepLogins(isCurrent ? statements : nil, of: engine.cluster)
+    })
+    await settings.keeper.shared?.storeOrWarn()
+    _ = await settings.launcher.host?.performOnOtherHosts { _ in ManagementOperation(SecurityOperation.keepLoginsName) }
+  }
+}

@@ -1,0 +1,20 @@
+#if MySQL
+  import BorealisClusterModel
+  import BorealisComputeEngine
+  import BorealisDatabaseServer
+
+  extension MySQLEngine {
+    /// Returns the accounts of a server; the data of a writer may have a password that is no longer valid.
+    func accounts(of cluster: String, for role: InstanceRole) throws(ServerError) -> Accounts {
+      var accounts = try self.accounts(of: cluster)
+      guard role == .writer else { return accounts }
+      let password = try directories.password(of: cluster)
+      if let kept = try directories.keptLogins(of: cluster) {
+        accounts.masterReset = [kept]
+      } else if password.isNew, !password.text.isEmpty {
+        accounts.masterReset = accounts.masterStatements(password: password.text)
+      }
+      return accounts
+    }
+  }
+#endif
