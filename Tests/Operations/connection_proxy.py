@@ -234,6 +234,65 @@ def tokens(binary: str) -> None:
             equal(value(connection, "SELECT current_user"), "other")
 
 
+def revocations(binary: str) -> None:
+    """A client that the cluster endpoint would refuse is refused, although another one keeps its pool busy."""
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--readers", "0", "--iam-credentials", sites.credentials_file(fleet))
+        sql(place, 'CREATE DATABASE "H R"', "CREATE ROLE staff", "CREATE ROLE tokens IN ROLE rds_iam")
+        for options in [(), ("--iam",)]:
+            address = add_proxy(place, *options)
+            secret = sites.token(address, "ann") if options else PASSWORD
+            membership = ("GRANT tokens TO ann", "REVOKE tokens FROM ann")
+            create = f"CREATE USER ann PASSWORD '{PASSWORD}' IN ROLE {'tokens' if options else 'staff'}"
+
+            def is_admitted(database: str = "H R", at: str = address, secret: str = secret) -> bool:
+                try:
+                    with connect(at, "ann", secret, dbname=database) as connection:
+                        return value(connection, "SELECT 7") == 7
+                except psycopg.OperationalError:
+                    return False
+
+            sql(place, create)
+            for revoke, grant in [
+                ('REVOKE CONNECT ON DATABASE "H R" FROM PUBLIC', 'GRANT CONNECT ON DATABASE "H R" TO PUBLIC'),
+                ('ALTER DATABASE "H R" ALLOW_CONNECTIONS false', 'ALTER DATABASE "H R" ALLOW_CONNECTIONS true'),
+                ('ALTER DATABASE "H R" CONNECTION LIMIT 0', 'ALTER DATABASE "H R" CONNECTION LIMIT -1'),
+                ("ALTER ROLE ann NOLOGIN", "ALTER ROLE ann LOGIN"),
+                ("ALTER ROLE ann CONNECTION LIMIT 0", "ALTER ROLE ann CONNECTION LIMIT -1"),
+                membership[::-1] if options else membership,
+                ("DROP ROLE ann", None),
+            ]:
+                fleet.until(f"a client is admitted before {revoke}", is_admitted)
+                # The open transaction keeps its server connection from expiring.
+                with connect(address, "ann", secret, dbname="H R", autocommit=False) as earlier:
+                    value(earlier, "SELECT 7")
+                    sql(place, revoke)
+                expect(not is_admitted() and not is_admitted(), f"a new client is admitted after {revoke}")
+                expect(is_admitted("postgres") == ("H R" in revoke), f"another database is wrong after {revoke}")
+                if grant:
+                    sql(place, grant)
+            place.ask("proxy remove")
+
+
+def expect_unconfirmed_changes_fail(asked: Place, frozen: Place) -> None:
+    """Freezes the pooler of one place, and changes the allow-list through another or the same one."""
+    (pooler,) = poolers(frozen)
+    os.kill(pooler, signal.SIGSTOP)
+    try:
+        said = asked.ask("allow", "192.0.2.2", fails=True)
+    finally:
+        os.kill(pooler, signal.SIGCONT)
+    expect("is not in effect everywhere" in said and "proxy was not reloaded" in said, said)
+    asked.ask("allow", "192.0.2.2")
+
+
+def reloads(binary: str) -> None:
+    with Fleet(binary, "postgresql") as fleet:
+        place = shop(fleet, *SINGLE, "--readers", "0")
+        add_proxy(place)
+        expect_unconfirmed_changes_fail(place, place)
+
+
 def allow_list(binary: str) -> None:
     """A change of the allow-list applies to the proxy when the command returns, with passwords and with tokens."""
     with Fleet(binary, "postgresql", sites.Namespaces) as fleet:
@@ -309,7 +368,20 @@ def hosts(binary: str) -> None:
             expect("was restarted" in fleet.machines[1].ask("patch", "--force"), "nothing was restarted")
         load.check(fleet.machines[0], without_errors=True)
         print(f"three failovers and a patch on three hosts: {load.longest_pause:.2f} s at most")
+        expect_unconfirmed_changes_fail(*fleet.machines[:2])
 
 
 if __name__ == "__main__":
-    sites.run_scenarios(drivers, session_state, failovers, supervision, tokens, allow_list, pause, many_clients, hosts)
+    sites.run_scenarios(
+        drivers,
+        session_state,
+        failovers,
+        supervision,
+        tokens,
+        revocations,
+        reloads,
+        allow_list,
+        pause,
+        many_clients,
+        hosts,
+    )

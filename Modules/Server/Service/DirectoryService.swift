@@ -190,6 +190,7 @@ package struct DirectoryService: Sendable {
     await security.start(with: &surroundings)
     EngineService(settings)?.start(with: &surroundings)
     await proxy.start(with: &surroundings)
+    AccessConfirmation(settings: settings, security: security, proxy: proxy).serve(with: &surroundings)
     let desk = ManagementService(cluster, surroundings)
     host?.use(desk)
     server.serve(desk)

@@ -2,6 +2,7 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
 import BorealisMachines
+import BorealisPostgreSQL
 import BorealisRouter
 import BorealisSystem
 import Foundation
@@ -63,14 +64,6 @@ package enum ProxyOperation {
         return [:]
       }
       guard let supervisor else { return }
-      // A new allow-list is in effect in the proxy too when the command returns.
-      if let changeAccess = hooks.operations[SecurityOperation.accessName] {
-        hooks.operations[SecurityOperation.accessName] = { arguments, cluster in
-          let results = try await changeAccess(arguments, cluster)
-          await supervisor.reviewNow()
-          return results
-        }
-      }
       hooks.operations[ProxyOperation.holdName] = { arguments, _ in
         try DefinitionService.check(arguments, has: ["hold"], mayHave: ["readersOnly"])
         if let readersOnly = arguments["readersOnly"] {
@@ -86,6 +79,11 @@ package enum ProxyOperation {
       }
       access?.isProxyConnecting.current = { [self] role, token in blocking { await self.isConnecting(as: role, token) }
       }
+      if let engine = settings.engine?.engine as? PostgreSQLEngine {
+        access?.admitsProxyToken.current = { role in
+          blocking { await engine.admitsToken(of: role, to: supervisor.pools) }
+        }
+      }
       await follow()
       let task = settings.repeating { [self] in await follow() }
       state.withLock { $0.task = task }
@@ -93,6 +91,7 @@ package enum ProxyOperation {
     func stop() async {
       state.withLock { $0.task }?.cancel()
       access?.isProxyConnecting.current = nil
+      access?.admitsProxyToken.current = nil
       try? await settings.inTurn { [self] in
         state.withLock { ($0.isStopped, $0.applied) = (true, nil) }
         // The open transactions of the clients get a moment to finish.
@@ -118,6 +117,13 @@ package enum ProxyOperation {
         let change = [file.key(of: "proxy"): new.map { StoredJSON.encode($0) }]
         try await onThread(throwing: { [settings] in try settings.store.change(change, settings.keeper) })
         await settings.apply()
+      }
+    }
+    /// Returns when the proxy of this host has the current definition, access rules and certificates.
+    func reload() async throws(ManagementError) {
+      await follow()
+      do throws(ProxyError) { try await supervisor?.reload() } catch {
+        throw ManagementError(.failed, "the connection proxy was not reloaded: \(error)")
       }
     }
     /// Applies what another host or an edit of `cluster.json` has changed.
@@ -158,6 +164,7 @@ package enum ProxyOperation {
         throw ManagementError(.refused, "a proxy needs endpoints; rebuild borealis with the trait Router")
       }
     }
+    func reload() async throws(ManagementError) {}
     func stop() async {}
   }
 #endif

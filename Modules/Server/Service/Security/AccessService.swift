@@ -26,6 +26,8 @@ final class AccessService: Sendable {
   ///
   /// A proxy logs in with what a client gave it, which is a token that may have expired since, or a SCRAM verifier.
   let isProxyConnecting = Callback<@Sendable (_ role: String, _ tokenDigest: String?) -> Bool>()
+  /// Returns whether the database lets a role log in with a token, which the proxy cannot find out itself; blocks.
+  let admitsProxyToken = Callback<@Sendable (_ role: String) -> Bool>()
   /// Returns the current definition, which has a new endpoint up to a second before `update` is called; blocks.
   let currentDefinition = Callback<@Sendable () -> DefinitionStore.Snapshot>()
   let engine: ServerEngine
@@ -69,10 +71,8 @@ final class AccessService: Sendable {
   /// Why IAM authentication cannot work, if it is enabled; blocks.
   var tokenProblem: String? {
     guard let keys = state.withLock({ $0.keys }) else { return nil }
-    guard !keys.all.isEmpty else {
-      return "all IAM tokens are refused, because \(keys.path) has no readable access key"
-    }
-    return engine.adapter.whyLoginsCannotBeChecked(engine).map { "all IAM tokens are refused, because \($0)" }
+    let problem = keys.problem ?? engine.adapter.whyLoginsCannotBeChecked(engine)
+    return problem.map { "all IAM tokens are refused, because \($0)" }
   }
   /// Returns whether the overlap of a password rotation has to be cleaned up, as it may after a restore.
   func takeStaleOverlap() -> Bool { state.withLock { exchange(&$0.hasStaleOverlap, with: false) } }
@@ -115,6 +115,9 @@ final class AccessService: Sendable {
       throw .init(reason: "the address is not in the allow-list, or the role is reserved")
     }
     try check(token, for: user) { false }
+    guard admitsProxyToken.current?(user) == true else {
+      throw .init(reason: "the role may not log in, or is not a member of \(PostgreSQLEngine.tokenGroup)")
+    }
     // The proxy keeps the token of the last login that its client has completed.
     state.withLock { $0.proxyTokens[user] = ($0.proxyTokens[user] ?? []).suffix(31) + [Self.digest(token)] }
   }

@@ -11,6 +11,8 @@ final class PgBouncer: ConnectionPool {
     var session: PQSession?
     var configured: (settings: ProxySettings, inputs: [String])?
     var formerRoles: Set<String> = []
+    /// The databases whose connections were closed because a role had lost its access, by that role.
+    var closed: [String: Set<String>] = [:]
     var limits = ["default_pool_size": "1"]
   }
   private let files: PgBouncerFiles
@@ -97,7 +99,28 @@ final class PgBouncer: ConnectionPool {
   func configure(_ settings: ProxySettings) async throws(ProxyError) {
     try await withConsole { [files] console, session in
       guard try Self.write(files, settings, console) else { return }
+      // After a failure, the next call reloads again.
+      let written = exchange(&console.configured, with: nil)
       _ = try session.execute("RELOAD", parameters: [])
+      console.configured = written
+    }
+  }
+  /// Makes the next client of a role wait for a new server connection, unless it wants one of the `allowed` databases.
+  ///
+  /// A connection that is in use is closed when its client releases it.
+  func closeConnections(of role: String, except allowed: [String]) async throws(ProxyError) {
+    try await withConsole { console, session in
+      var closed: Set<String> = []
+      for row in try session.query("SHOW POOLS", parameters: []) where row["user"] == .text(role) {
+        let database: String = try row.get("database")
+        guard database != "pgbouncer", !allowed.contains(database) else { continue }
+        closed.insert(database)
+        let isUsed = try ["sv_active", "sv_idle", "sv_used", "sv_tested"].contains { try row.get($0, as: Int.self) > 0 }
+        // The command also affects the other roles, so it is not repeated without need.
+        guard isUsed || console.closed[role]?.contains(database) != true else { continue }
+        _ = try session.execute("RECONNECT \"\(database.replacing("\"", with: "\"\""))\"", parameters: [])
+      }
+      console.closed[role] = closed.isEmpty ? nil : closed
     }
   }
   func limit(serverConnections: Int, reusing: Bool) async throws(ProxyError) {

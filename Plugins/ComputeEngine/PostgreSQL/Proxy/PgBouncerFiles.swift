@@ -5,12 +5,6 @@ import BorealisSystem
 
 /// The files that PgBouncer reads, which lie in its working directory; all calls block.
 struct PgBouncerFiles: Sendable {
-  /// Looks up a password; every name is qualified, because the owner of a database chooses its `search_path`.
-  private static let authQuery = """
-    SELECT rolname, CASE WHEN rolvaliduntil OPERATOR(pg_catalog.<) pg_catalog.now() THEN NULL ELSE rolpassword END \
-    FROM pg_catalog.pg_authid WHERE rolname OPERATOR(pg_catalog.=) $1 AND rolcanlogin
-    """
-
   let engine: PostgreSQLEngine
   let start: ProxyStart
   let address: EngineAddress
@@ -37,7 +31,7 @@ struct PgBouncerFiles: Sendable {
     }
     return secrets.map { "\(SystemFiles.version(of: $0).hashValue)" } + engine.serverNames(of: start.cluster)
       + (engine.access.current.networks?.map(\.description) ?? ["all"])
-      + ["\(SystemClock.wallClock / 86_400_000_000_000)"]
+      + ["\(engine.access.current.acceptsTokens)", "\(SystemClock.wallClock / 86_400_000_000_000)"]
   }
 
   /// Writes all files; `formerRoles` have had session pooling, which PgBouncer would otherwise keep.
@@ -57,7 +51,7 @@ struct PgBouncerFiles: Sendable {
       ? [("auth_type", "pam")]
       : [
         ("auth_type", "hba"), ("auth_hba_file", "hba.conf"), ("auth_user", ClusterRole.name),
-        ("auth_query", Self.authQuery),
+        ("auth_query", ProxyLogin.passwordQuery(acceptsTokens: engine.access.current.acceptsTokens)),
       ]
     let roles = formerRoles.union(settings.sessionRoles).subtracting([ClusterRole.name]).sorted().map { role in
       "\(role) = pool_mode=\(settings.sessionRoles.contains(role) || settings.mode == .session ? "session" : "transaction")"

@@ -68,8 +68,27 @@
       if let failure { throw failure }
     }
     package func stop() async { try? await apply(nil, isRequired: false) }
-    /// Checks the poolers, and gives them the current access rules; the status shows a failure.
-    package func reviewNow() async { _ = await inTurn { [self] in await review() } }
+    /// Returns when each pooler that runs has the current settings, access rules and certificates.
+    ///
+    /// A pooler that has exited admits no client, and is restarted with the current ones.
+    package func reload() async throws(ProxyError) {
+      let outcome = await withTimeLimit(milliseconds: 10_000) { [self] in await inTurn { [self] in await configure() } }
+      guard let failure = outcome else { throw ProxyError(.failed, "the pooler has not responded for 10 s") }
+      if let failure { throw failure }
+    }
+    private func configure() async -> ProxyError? {
+      guard let settings = state.withLock({ $0.settings }) else { return nil }
+      for pool in pools {
+        let outcome = await withTimeLimit(milliseconds: 8000) { () -> Result<Void, ProxyError> in
+          do throws(ProxyError) { return .success(try await pool.configure(settings)) } catch { return .failure(error) }
+        }
+        guard let outcome else { return ProxyError(.failed, "\(pool.name) has not responded for 8 s") }
+        if case .failure(let error) = outcome, error.code != .exited { return error }
+      }
+      return nil
+    }
+    /// The poolers that are running.
+    package var pools: [any ConnectionPool] { state.withLock { $0.endpoints.map(\.pool) } }
 
     private func inTurn<T: Sendable>(_ body: @escaping @Sendable () async -> T) async -> T {
       await state.withLock { state in
@@ -110,7 +129,7 @@
         guard (try? await Task.sleep(for: isBusy ? .milliseconds(250) : SystemClock.untilNextSecond)) != nil else {
           return
         }
-        await reviewNow()
+        _ = await inTurn { [self] in await review() }
       }
     }
     /// Starts the poolers that are missing, checks all of them, and records the first failure.
