@@ -1,9 +1,11 @@
-// A shared library that MySQL and MariaDB servers and PgBouncer load. It gives the servers two things that they lack:
+// A shared library that MySQL and MariaDB servers and PgBouncer load. It gives the servers what they lack:
 //
 // - An allow-list. The library is preloaded, and its `accept` refuses TCP clients outside the networks in the file that
 //   BOREALIS_ALLOWED_NETWORKS names. Each line of that file is "all" or a range in CIDR notation.
 // - IAM database authentication. The library is also the authentication plugin AWSAuthenticationPlugin, which passes
 //   the user and the token to the cluster's process at the loopback port BOREALIS_LOGIN_PORT, as an LDAP bind request.
+// - Durable sequences on MariaDB, whose `fdatasync` of the binary log flushes InnoDB first where that is necessary.
+// - The refusal of XA statements on a MySQL reader, for which BOREALIS_IS_READER is set.
 //
 // PgBouncer can delegate a login only to PAM, whose configuration belongs to the whole machine. If
 // BOREALIS_REPLACES_PAM is set, the preloaded library answers those calls itself, with the same bind request.
@@ -13,11 +15,14 @@
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <dlfcn.h>
+#include <fcntl.h>
+#include <limits.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <sys/time.h>
 #include <unistd.h>
 
@@ -83,6 +88,80 @@ __attribute__((constructor)) static void announce(void) {
   unsetenv("LD_PRELOAD");
 }
 
+// MARK: Durable sequences
+
+// MariaDB syncs a change of a sequence only to the binary log, from which it does not recover it.
+static void (*flush_engines)(void);
+
+__attribute__((constructor)) static void find_flush(void) { flush_engines = dlsym(RTLD_DEFAULT, "_Z13ha_flush_logsv"); }
+
+// Returns whether a file is the binary log, and may have received more than InnoDB transactions since the last call.
+// Those have no query event. The server syncs its binary log in one thread at a time.
+static int has_new_query(int file) {
+  enum { HEADER_BYTES = 19, QUERY_EVENT = 2, COMPRESSED_QUERY_EVENT = 165 };
+  static char known[PATH_MAX];
+  static uint8_t events[1 << 16];
+  static int reading = -1;
+  static off_t checked;
+  char link[32], path[PATH_MAX];
+  snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+  ssize_t length = readlink(link, path, sizeof path - 1);
+  if (length <= 0) return 0;
+  path[length] = 0;
+  const char *name = strrchr(path, '/');
+  if (name == NULL || strncmp(name, "/binlog.", 8) != 0 || name[8] < '0' || name[8] > '9') return 0;
+  off_t start = checked, end = checked = lseek(file, 0, SEEK_CUR);
+  if (strcmp(path, known) != 0 || end <= start) {
+    if (reading >= 0) close(reading);
+    reading = open(link, O_RDONLY | O_CLOEXEC);
+    strcpy(known, path);
+    return 1;
+  }
+  off_t count = end - start, at = 0;
+  if (count > (off_t)sizeof events || pread(reading, events, (size_t)count, start) != count) return 1;
+  while (at + HEADER_BYTES <= count) {
+    const uint8_t *event = events + at;
+    uint32_t size = event[9] | event[10] << 8 | event[11] << 16 | (uint32_t)event[12] << 24;
+    if (event[4] == QUERY_EVENT || event[4] == COMPRESSED_QUERY_EVENT || size < HEADER_BYTES) return 1;
+    at += size;
+  }
+  return at != count;
+}
+
+int fdatasync(int file) {
+  if (flush_engines != NULL && has_new_query(file)) flush_engines();
+  return (int)syscall(SYS_fdatasync, file);
+}
+
+// MARK: XA statements on a MySQL reader
+
+// MySQL lets any client of a read-only server commit a transaction that replication has prepared. An audit plugin can
+// refuse a statement. The numbers are those of plugin_audit.h.
+enum { COMMAND_EVENTS = 8, QUERY_EVENTS = 9, EVENT_CLASSES = 13, START = 1, NESTED_START = 2 };
+enum { READ_ONLY_ERROR = 1290 };
+struct query_event { int kind, status; unsigned long connection; int statement; };
+static const struct { const char *text; size_t length; } *statement_names;
+
+static int refuse_xa(void *session, int class, const struct query_event *event) {
+  // The threads of replication receive no commands.
+  static __thread int serves_client;
+  if (class == COMMAND_EVENTS) serves_client = 1;
+  if (class != QUERY_EVENTS || !serves_client) return 0;
+  const char *name = statement_names[event->statement].text;
+  if (name == NULL || strncmp(name, "xa_", 3) != 0 || strcmp(name, "xa_recover") == 0) return 0;
+  void (*set_error)(unsigned, const char *, int) = dlsym(RTLD_DEFAULT, "_Z10my_messagejPKci");
+  const char *text = "This instance is read-only, so it cannot execute XA statements; connect to the cluster endpoint";
+  if (set_error != NULL) set_error(READ_ONLY_ERROR, text, 0);
+  return 1;
+}
+
+static struct {
+  int version;
+  void *release;
+  int (*notify)(void *, int, const struct query_event *);
+  unsigned long masks[EVENT_CLASSES];
+} xa_audit = {0x0401, NULL, refuse_xa, {[COMMAND_EVENTS] = START, [QUERY_EVENTS] = START | NESTED_START}};
+
 // MARK: IAM database authentication
 
 enum { TOKEN_BYTES_MAX = 8192, USER_BYTES_MAX = 1024, LOGIN_ACCEPTED = -1, LOGIN_REFUSED = 0 };
@@ -141,7 +220,7 @@ static int make_no_salt(const char *text, unsigned size, unsigned char *salt, un
 
 #define PLUGIN_NAME "AWSAuthenticationPlugin"
 #define PLUGIN_SUMMARY "IAM database authentication"
-enum { AUTHENTICATION_PLUGIN = 7, PERMISSIVE_LICENSE = 2, STABLE = 5 };
+enum { AUDIT_PLUGIN = 5, AUTHENTICATION_PLUGIN = 7, PERMISSIVE_LICENSE = 2, STABLE = 5 };
 
 struct method {
   int version;
@@ -184,8 +263,15 @@ struct mysql_plugin {
 };
 int _mysql_plugin_interface_version_ = 0x010B;
 int _mysql_sizeof_struct_st_plugin_ = sizeof(struct mysql_plugin);
-struct mysql_plugin _mysql_plugin_declarations_[2] = {
+struct mysql_plugin _mysql_plugin_declarations_[3] = {
   {AUTHENTICATION_PLUGIN, &mysql_method, PLUGIN_NAME, "Borealis", PLUGIN_SUMMARY, PERMISSIVE_LICENSE, {0}, 0x0100}};
+
+__attribute__((constructor)) static void declare_reader_plugin(void) {
+  statement_names = dlsym(RTLD_DEFAULT, "sql_statement_names");
+  if (getenv("BOREALIS_IS_READER") == NULL || statement_names == NULL) return;
+  _mysql_plugin_declarations_[1] = (struct mysql_plugin){
+    AUDIT_PLUGIN, &xa_audit, "borealis_reader", "Borealis", "Refuses XA", PERMISSIVE_LICENSE, {0}, 0x0100};
+}
 
 // MARK: The logins of PgBouncer
 

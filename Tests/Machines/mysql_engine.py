@@ -2,7 +2,9 @@
 """Uses a MySQL or MariaDB cluster as its users do. The scenarios run in the given order on one cluster."""
 
 import argparse
+import concurrent.futures
 import glob
+import itertools
 import os
 import random
 import re
@@ -11,12 +13,13 @@ import subprocess
 import sys
 import threading
 import time
+from pathlib import Path
 
 sys.dont_write_bytecode = True
 import pymysql
 import sqlalchemy
-from clients import Ledger, Refusal, login, session, sql
-from fleet import Fleet, Place, expect, family
+from clients import Ledger, MySQLSession, Refusal, login, session, sql
+from fleet import Fleet, Place, expect, family, send
 
 NUMBERS = "WITH RECURSIVE s(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM s WHERE i < 999)"
 JAVA = """
@@ -221,6 +224,120 @@ def readers(place: Place) -> None:
     expect("has a new server" in place.said("up"), f"the server on {before['host']} was not replaced")
 
 
+def repeated_ddl(place: Place) -> None:
+    """A reader never shows values of its own after DDL, and keeps its server for DDL that computes none."""
+    count = "SELECT count(*) FROM drawn"
+    sql(place, "CREATE TABLE drawn (n INT)")
+    # The reader stores these rows in the order of their commits, which is not the writer's order.
+    first, second = session(place), session(place)
+    first.run("BEGIN")
+    first.run("INSERT INTO drawn VALUES (1)")
+    second.run("INSERT INTO drawn VALUES (2)")
+    first.run("COMMIT")
+    fleet.until("the reader has the rows", lambda: value(place, count, "reader") == "2")
+    server = value(place, "SELECT @@server_id", "reader")
+    sql(place, "ALTER TABLE drawn ADD c INT DEFAULT 7 COMMENT 'the default (ignore)', ADD INDEX (c), FORCE")
+    fleet.until("the reader has the column", lambda: value(place, "SELECT sum(c) FROM drawn", "reader") == "14")
+    expect(value(place, "SELECT @@server_id", "reader") == server, "harmless DDL has replaced the reader")
+    changes = ["ADD id INT AUTO_INCREMENT PRIMARY KEY"]
+    if fleet.engine == "mariadb":
+        changes += ["ADD u CHAR(36) DEFAULT (UUID())"]
+    else:
+        expect("1674" in refusal(place, "ALTER TABLE drawn ADD u CHAR(36) DEFAULT (UUID())"), "UUID() was accepted")
+    for change in changes:
+        query = "SELECT * FROM drawn ORDER BY n"
+        before = sql(place, query)
+        sql(place, f"ALTER TABLE drawn {change}")
+        after = sql(place, query)
+
+        def has_changed(query: str = query, before: list = before, after: list = after) -> bool:
+            shown = sql(place, query, endpoint="reader")
+            expect(shown in (before, after), f"the reader shows {shown}, and the writer {after}")
+            return shown == after
+
+        fleet.until(f"the reader shows {change}", has_changed)
+    expect("could give other rows" in place.said("up"), "no event tells why the reader was replaced")
+    for statement in ("SET binlog_format = STATEMENT", "SET sql_log_bin = 0"):
+        expect("1227" in refusal(place, statement), f"{statement} has another error")
+
+
+def prepare(line: MySQLSession, name: str, number: int) -> None:
+    for statement in (f"XA START {name}", f"INSERT INTO branches VALUES ({number})", f"XA END {name}"):
+        line.run(statement)
+    line.run(f"XA PREPARE {name}")
+
+
+def xa(place: Place) -> None:
+    """A reader cannot end the writer's XA transactions, and one that starts among them gets them all."""
+    sql(place, "CREATE TABLE IF NOT EXISTS branches (n INT PRIMARY KEY)")
+    sql(place, "CREATE PROCEDURE finish() XA COMMIT 'held'")
+    line = session(place)
+    prepare(line, "'held'", 0)
+    # The transaction outlives its session.
+    line.close()
+    fleet.until("the reader has prepared it", lambda: sql(place, "XA RECOVER", endpoint="reader"))
+    for statement in ("XA COMMIT 'held'", "XA ROLLBACK 'held'", "CALL finish()"):
+        expect("1290" in refusal(place, statement, "reader"), f"{statement} has another error on a reader")
+    sql(place, "XA ROLLBACK 'held'")
+    is_over = threading.Event()
+
+    def write(first: int) -> None:
+        own = session(place)
+        for number in itertools.takewhile(lambda _: not is_over.is_set(), itertools.count(first, 3)):
+            prepare(own, f"'x{number}'", number)
+            own.run(f"XA COMMIT 'x{number}'")
+            if first == 1:
+                own.run(f"CREATE USER u{number}")
+
+    replacements = place.said("up").count("has a new server")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, first) for first in (1, 2, 3)]
+        try:
+            place.ask("add-reader", "--name", "late")
+        finally:
+            is_over.set()
+    for writer in writers:
+        writer.result()
+    settle(place)
+    for query in ("SELECT n FROM branches ORDER BY n", "SELECT user FROM mysql.user ORDER BY 1"):
+        fleet.until(query, lambda q=query: sql(place, q, endpoint="late") == sql(place, q))
+    if "opened during commits" not in "".join(map(Path.read_text, Path(place.directory).glob("*/*/late/log"))):
+        expect(place.said("up").count("has a new server") == replacements, "the new reader had to be replaced")
+    place.ask("remove", "late")
+
+
+def acknowledged(_: Place) -> None:
+    """Each kind of statement survives a kill that follows its answer at once."""
+    place = fleet.place("killed").up("--engine", fleet.engine, "--readers", "0", "--replication", "single")
+    sql(place, "CREATE TABLE branches (n INT PRIMARY KEY)", "CREATE USER clerk")
+    binary = "X'ff00c3', 'b', 7"
+    state = "SELECT COALESCE(GROUP_CONCAT(n), '') FROM branches"
+    # Each case has the last statement, the XA transaction to prepare before it, a query, and that query's first value.
+    cases = [(None, "'a'", "XA RECOVER", "1"), ("XA COMMIT 'a'", None, state, "1")]
+    cases += [(f"XA ROLLBACK {binary}", binary, "XA RECOVER", None)]
+    if fleet.engine == "mariadb":
+        sql(place, "CREATE SEQUENCE s NOCACHE")
+        cases += [("SELECT NEXTVAL(s)", None, "SELECT NEXTVAL(s)", "2")]
+        cases += [("ALTER SEQUENCE s RESTART WITH 100", None, "SELECT NEXTVAL(s)", "100")]
+    if options.all_statements:
+        cases += [("GRANT SELECT ON main.* TO clerk", None, "SELECT count(*) FROM mysql.db WHERE user = 'clerk'", "1")]
+        cases += [("DROP USER clerk", None, "SELECT count(*) FROM mysql.user WHERE user = 'clerk'", "0")]
+        cases += [("CREATE FUNCTION f() RETURNS INT RETURN 7", None, "SELECT f()", "7")]
+        cases += [("ALTER TABLE branches ADD c INT DEFAULT 5", None, "SELECT c FROM branches", "5")]
+        cases += [("TRUNCATE branches", None, state, "")]
+    for number, (statement, branch, query, wanted) in enumerate(cases, 1):
+        line, processes = session(place), family(place.running["up"].pid)
+        if branch:
+            prepare(line, branch, number)
+        if statement:
+            line.run(statement)
+        send(processes, signal.SIGKILL)
+        place.kill()
+        rows = sql(place.up(), query)
+        expect((rows[0][0] if rows else None) == wanted, f"after {statement or 'XA PREPARE'}, {query} gives {rows}")
+    place.stop()
+
+
 def kills(place: Place) -> None:
     """No acknowledged commit is lost, and no reader has shown a commit that the next writer lacks."""
     ledger, seen, is_over = Ledger(fleet, [place] * 4), set(), threading.Event()
@@ -355,11 +472,13 @@ def large(place: Place) -> None:
 
 
 SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
+SCENARIOS += [repeated_ddl, xa, acknowledged]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])
 parser.add_argument("scenarios", nargs="+", choices=[scenario.__name__ for scenario in SCENARIOS])
 parser.add_argument("--kills", type=int, default=2)
+parser.add_argument("--all-statements", action="store_true", help="also kill after DDL and account statements")
 parser.add_argument("--mebibytes", type=int, default=256)
 parser.add_argument("--replication", default="aurora")
 options = parser.parse_args()

@@ -58,7 +58,8 @@
 
     /// Checks that the same procedure detects a server that does not flush its binary log.
     static func aMissingFlushIsDetected(_ flavor: MySQLFlavor) async throws {
-      try await TestCluster.run(flavor, overrides: ["sync_binlog": "0"]) { cluster in
+      let overrides = ["sync_binlog": "0", "innodb_flush_log_at_trx_commit": "2"]
+      try await TestCluster.run(flavor, overrides: overrides) { cluster in
         let checks = try await FlushChecks(cluster)
         // A background flush of the redo log can block a commit too, so one round may not be enough.
         for round in 1...30 {

@@ -22,6 +22,8 @@
       var appliedUpTo = Instant.zero
     }
     let files: VolumeFileSystem
+    /// Keeps the server from repeating DDL that could give the view other rows than the writer has.
+    let alterations = AlterationGuard()
     /// The size of the private pages at which the view should be replaced.
     let limit: UInt64
     private let reader: VolumeReaderHost
@@ -29,14 +31,16 @@
     private let state = Guarded(State())
     private let signal = ThreadSignal()
 
-    /// Opens a view at the reader's current position, with its private pages on the disk that holds `directory`.
-    init(_ reader: VolumeReaderHost, in directory: String, limit wanted: ByteCount?) throws {
+    /// Opens a view at a new read point, with its private pages on the disk that holds `directory`.
+    init(_ reader: VolumeReaderHost, in directory: String, limit wanted: ByteCount?, at point: () -> ReadPointSpace)
+      throws
+    {
       var disk = statvfs()
       let free = statvfs(directory, &disk) == 0 ? UInt64(disk.f_bavail) * UInt64(disk.f_frsize) : 0
       reader.trackChanges()
       self.reader = reader
       overlay = OverlaySpace(
-        on: ReadPointSpace(reader), limit: ByteCount(max(256 << 20, free / 4)),
+        on: point(), limit: ByteCount(max(256 << 20, free / 4)),
         spill: try SpillFile(in: directory, pageSize: reader.pageSize))
       files = try VolumeFileSystem.mount(overlay)
       let preserver = try ViewPreserver(files, on: overlay)
@@ -45,6 +49,7 @@
     }
     func end() {
       state.withLock { $0.isEnded = true }
+      alterations.end()
       signal.raise()
     }
 

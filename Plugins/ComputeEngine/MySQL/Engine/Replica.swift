@@ -46,6 +46,7 @@
         throw ServerError(.notStarted, "reader \(server.instance)", "the writer has not reported an address")
       }
       let password = server.configuration.accounts.clusterPassword
+      view.alterations.watch(server)
       try server.runUnlogged(server.flavor.follow(address, password: password, authority: authority))
       // The writer will remove its binary logs, and the view would have to preserve them.
       if let current = try? server.admin.query("SHOW BINARY LOGS").last?[0] {
@@ -79,7 +80,7 @@
         viewFailure: view.failure, privateBytes: view.privateBytes, limit: view.limit, startSeconds: startSeconds)
       state.withLock { state in
         guard state.silentSince == nil else { return }
-        condition.replicationError = state.failure?.error
+        condition.replicationError = view.alterations.refusal ?? state.failure?.error
         guard !state.isWaitingForEvents else { return }
         condition.backlogSeconds =
           state.outstanding.first.map { Double(SystemClock.now.nanoseconds(since: $0.askedAt)) / 1e9 } ?? 0

@@ -48,8 +48,10 @@
         switch order.storage {
         case .writer(let volume):
           files = try VolumeFileSystem.exists(on: volume) ? .mount(volume) : .format(on: volume)
-        case .reader(let reader, _):
-          let new = try ReaderView(reader, in: path, limit: engine.options.viewLimit)
+        case .reader(let reader, let writer):
+          let new = try ReaderView(reader, in: path, limit: engine.options.viewLimit) {
+            order.settledReadPoint(of: reader, writer: writer)
+          }
           (view, files) = (new, new.files)
         }
         let data = DataDirectory(files: files, flavor: engine.options.flavor)
@@ -60,9 +62,11 @@
         let mount = try engine.mount(files, of: start.cluster, in: path, account.map { $0.mapping(to: $0.user) }, limit)
         {
           ($0.alwaysGrows, $0.scratch) = (data.isEssential, scratch)
+          view?.alterations.install(in: &$0, of: data)
         }
         (mounted, self.mount) = (mount, mount)
         server = try order.startServer(record, in: path, account)
+        try server.finishLoggedXATransactions()
         if let view {
           let seconds = Double(SystemClock.now.nanoseconds(since: begin)) / 1e9
           (replica, upkeep) = (try Replica(server, view, order, startSeconds: seconds), nil)

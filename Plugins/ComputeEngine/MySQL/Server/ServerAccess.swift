@@ -30,7 +30,7 @@
       return [
         "LD_PRELOAD=../server/plugins/\(AccessLibrary.name)", "BOREALIS_ALLOWED_NETWORKS=\(allowList)",
         "BOREALIS_LOGIN_PORT=\(port)",
-      ]
+      ] + (settings.isReader ? ["BOREALIS_IS_READER=1"] : [])
     }
     /// Prepares a plugin directory with the library and the server's own plugins, and returns the server's arguments.
     func preparePlugins() throws(ServerError) -> [String] {

@@ -12,8 +12,10 @@
 
     /// The values that are passed on the command line, where they override everything else.
     var fixed: [String: String] {
+      // MariaDB does not recover a prepared XA transaction from the binary log, so InnoDB has to flush it.
+      let redoFlush = isReader ? "0" : flavor == .mariadb ? "1" : "2"
       var all = [
-        "sync_binlog": isReader ? "0" : "1", "innodb_flush_log_at_trx_commit": isReader ? "0" : "2",
+        "sync_binlog": isReader ? "0" : "1", "innodb_flush_log_at_trx_commit": redoFlush,
         "innodb_doublewrite": "OFF", "innodb_flush_method": "O_DIRECT_NO_FSYNC", "innodb_use_native_aio": "OFF",
         "log_bin": "binlog", "binlog_format": "ROW", "max_binlog_size": "32M", "binlog_expire_logs_seconds": "0",
         "skip_name_resolve": "ON", "host_cache_size": "0", "log_output": "FILE", "general_log": "OFF",
@@ -37,6 +39,8 @@
       guard isReader else { return all }
       let reader = ["event_scheduler": "OFF", name("skip_replica_start"): "ON", "relay_log_space_limit": "256M"]
       all.merge(reader) { $1 }
+      // `AlterationGuard` notices the rebuild of a table by its new file.
+      all["innodb_file_per_table"] = "ON"
       for name in ["sync_relay_log", "sync_relay_log_info", "sync_master_info"] { all["loose_" + name] = "0" }
       return all
     }

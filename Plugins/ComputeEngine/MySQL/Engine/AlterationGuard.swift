@@ -1,0 +1,87 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisFileSystem
+  import BorealisSystem
+
+  /// Stops a reader before an `ALTER TABLE` that could give its rows other values than the writer's.
+  ///
+  /// The binary log has only the text of DDL, which a reader runs again. A server creates a file before it alters a
+  /// table, so the guard looks at the replicated statements whenever a new file is about to grow, and can refuse that.
+  final class AlterationGuard: Sendable {
+    private struct State: Sendable {
+      var connection: KeptConnection?
+      var refusal: String?
+    }
+    private let state = Guarded(State())
+
+    /// Why the guard has stopped replication, if it has.
+    var refusal: String? { state.withLock { $0.refusal } }
+
+    /// Makes a reader's mount ask the guard.
+    func install(in options: inout MountOptions, of data: DataDirectory) {
+      options.growingFreely = ByteCount(0)
+      options.refusesGrowth = { true }
+      options.alwaysGrows = { [self] inode in
+        ((try? data.files.attributes(of: inode).size) ?? 0) > 0 || data.isEssential(inode) || allowsNewFile()
+      }
+    }
+    /// Begins to watch a server that has recovered and does not replicate yet.
+    func watch(_ server: MySQLServer) { state.withLock { $0.connection = KeptConnection(server.target()) } }
+    func end() { state.withLock { $0.connection }?.close() }
+
+    private func allowsNewFile() -> Bool {
+      guard let connection = state.withLock({ $0.connection }) else { return true }
+      let reason: String
+      do throws(SQLError) {
+        let replicated = try connection.query("SHOW FULL PROCESSLIST").filter {
+          Self.text(of: $0["User"]) == "system user"
+        }
+        guard replicated.contains(where: { Self.mayDiffer(Self.text(of: $0["Info"])) }) else { return true }
+        reason = "the writer ran an ALTER TABLE that could give other rows if it were repeated"
+      } catch { reason = "its DDL could not be checked: \(error.message)" }
+      state.withLock { $0.refusal = $0.refusal ?? reason }
+      return false
+    }
+    private static func text(of value: SQLValue?) -> String {
+      if case .blob(let bytes) = value { String(decoding: bytes, as: UTF8.self) } else { value?.description ?? "" }
+    }
+
+    /// Returns whether a statement alters a table in a way that computes values or depends on the order of the rows.
+    static func mayDiffer(_ statement: String) -> Bool {
+      let words = words(of: statement)
+      guard words.contains("alter"), words.contains("table") else { return false }
+      return words.indices.contains { index in
+        let (before, after) = (index > 0 ? words[index - 1] : "", words[(index + 1)...].prefix(2))
+        switch words[index] {
+        case "ignore", "serial", "stored", "persistent", "versioning": return true
+        case "auto_increment": return after.first != "=" && after.first?.first?.isNumber != true
+        case "default": return before != "drop" && before != "=" && !isConstant(after)
+        default: return false
+        }
+      }
+    }
+    /// Returns whether the two words after `DEFAULT` begin a constant, the statement's time or a character set.
+    private static func isConstant(_ words: ArraySlice<Substring>) -> Bool {
+      let known: [Substring] = [
+        "'", "-", "+", ".", "null", "true", "false", "current_timestamp", "now", "character", "charset", "collate",
+      ]
+      guard let first = words.first else { return true }
+      return known.contains(first) || first.allSatisfy(\.isNumber) || first != "(" && words.last == "'"
+    }
+    /// Splits a statement into lowercase words and punctuation; a string or a quoted name becomes its first quote.
+    ///
+    /// The meaning of a backslash depends on the SQL mode, so nothing is skipped in a statement that has one.
+    private static func words(of statement: String) -> [Substring] {
+      let quoted = #/'[^']*'|"[^"]*"|`[^`]*`|/\*(?!m?!)(?s:.*?)\*/|(?:#|--(?=\s))[^\n]*|\d+|[\w$]+|\S/#
+      let pattern = statement.utf8.contains(UInt8(ascii: "\\")) ? #/\d+|[\w$]+|\S/# : quoted
+      return statement.lowercased().matches(of: pattern.matchingSemantics(.unicodeScalar)).compactMap { match in
+        let scalars = match.output.unicodeScalars
+        if scalars.first == "#" || scalars.count > 1 && "/-".unicodeScalars.contains(where: { $0 == scalars.first }) {
+          return nil
+        }
+        return "'\"`".unicodeScalars.contains { $0 == scalars.first } ? Substring(scalars.prefix(1)) : match.output
+      }
+    }
+  }
+#endif

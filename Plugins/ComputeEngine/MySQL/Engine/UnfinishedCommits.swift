@@ -1,0 +1,87 @@
+#if MySQL
+  import BorealisComputeEngine
+  import BorealisCore
+  import BorealisDatabaseServer
+  import BorealisFileSystem
+  import BorealisSystem
+  import BorealisVolumeHost
+
+  // MariaDB writes XA and account statements to the binary log before it stores their effect, and its recovery does
+  // not complete them. A server that starts between the two steps would have the statement's GTID without its effect.
+
+  extension ServerOrder {
+    /// The time for which the writer's commits may wait until this reader's storage has received the earlier ones.
+    private static let holdMilliseconds: UInt64 = 1000
+
+    /// Opens the read point of a new view; on MariaDB, one at which no statement is between the two steps.
+    func settledReadPoint(of reader: VolumeReaderHost, writer: EngineAddress?) -> ReadPointSpace {
+      guard engine.options.flavor == .mariadb, let writer else { return ReadPointSpace(reader) }
+      do {
+        let session = try MySQLSession(
+          MySQLTarget(
+            place: .network(writer, authority: engine.authorityFile(of: start.cluster)), user: Accounts.clusterUser,
+            password: try engine.accounts(of: start.cluster).clusterPassword, answerSeconds: 10), connectSeconds: 3)
+        // The writer goes on when this session ends, and `wait_timeout` ends it if this process hangs.
+        defer { session.close() }
+        try session.execute(
+          """
+          \(KeptConnection.preamble); SET wait_timeout = 3, lock_wait_timeout = 5; BACKUP STAGE START; \
+          BACKUP STAGE BLOCK_DDL; SET lock_wait_timeout = 1; BACKUP STAGE BLOCK_COMMIT; FLUSH LOCAL ENGINE LOGS; \
+          FLUSH LOCAL BINARY LOGS
+          """)
+        // A read point that has the new file of the binary log has everything before it.
+        let path = "/mariadb/\(try session.query("SHOW MASTER STATUS").first?[0] ?? .null)"
+        let deadline = SystemClock.now.advanced(byMilliseconds: Self.holdMilliseconds)
+        while SystemClock.now < deadline {
+          let point = ReadPointSpace(reader)
+          if (try? VolumeFileSystem.readOnly(on: point).attributes(at: path)) != nil { return point }
+          usleep(2000)
+        }
+        start.log("[Note] The view was opened during commits, because its storage lags behind the writer.")
+      } catch {
+        start.log("[Note] The view was opened during commits, because the writer could not hold them: \(error)")
+      }
+      return ReadPointSpace(reader)
+    }
+  }
+
+  extension MySQLServer {
+    /// How much of the binary log is searched; only its last moments can be missing in InnoDB.
+    private static let searchedBytes: Int64 = 32 << 20
+
+    /// Commits or rolls back each prepared XA transaction of MariaDB whose end is in the binary log; blocks.
+    func finishLoggedXATransactions() throws {
+      guard flavor == .mariadb else { return }
+      let session = try MySQLSession(target(), connectSeconds: 60)
+      try session.execute(KeptConnection.preamble + ", sql_log_bin = 0")
+      var open = Set(try session.query("XA RECOVER").map(Self.identifier))
+      var searched: Int64 = 0
+      for log in try session.query("SHOW BINARY LOGS").reversed() where !open.isEmpty && searched < Self.searchedBytes {
+        searched += try log.get(1)
+        var last: [String: String] = [:]
+        let query = "SHOW BINLOG EVENTS IN \(BoundStatement.quoted("\(log[0])"))"
+        // A crash can cut the last event of a file, which the server reports after the complete ones.
+        try? session.forEachRow(query, parameters: []) { events in
+          for event in events where event[2] == "Query" || event[2] == "XA_prepare" {
+            let words = "\(event[5])".split(separator: " ", maxSplits: 2).map(String.init)
+            if words.count == 3, words[0] == "XA", open.contains(words[2]) { last[words[2]] = words[1] }
+          }
+          return true
+        }
+        for (identifier, verb) in last.sorted(by: <) {
+          open.remove(identifier)
+          if verb == "COMMIT" || verb == "ROLLBACK" { try session.execute("XA \(verb) \(identifier)") }
+        }
+      }
+    }
+    /// Returns a row of `XA RECOVER` as the binary log spells it, such as `X'61',X'',1`.
+    private static func identifier(_ row: SQLRow) throws -> String {
+      let bytes: [UInt8] = if case .blob(let bytes) = row[3] { bytes } else { Array("\(row[3])".utf8) }
+      let length: Int = try row.get(1)
+      let parts = [bytes.prefix(length), bytes.dropFirst(length)].map {
+        "X\("\(SQLValue.blob(Array($0)))".dropFirst())"
+      }
+      return "\(parts[0]),\(parts[1]),\(row[0])"
+    }
+  }
+#endif
