@@ -165,6 +165,11 @@ enum FileMethods {
       arguments[0] = text.flatMap { borealis_sqlite_text($0) }
       return code
     }
+    if strcasecmp(name, "volume_lsn") == 0 {
+      // The writer's last commit may not be durable yet.
+      arguments[0] = borealis_sqlite_text("\(max(handle.vfs.origin.current, handle.file?.head.changed ?? .zero).value)")
+      return SQLITE_OK
+    }
     if strcasecmp(name, "locking_mode") == 0 {
       arguments[0] = borealis_sqlite_text("normal")
       return SQLITE_OK

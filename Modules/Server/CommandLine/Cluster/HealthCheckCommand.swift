@@ -15,10 +15,14 @@ struct HealthCheckCommand: ParsableCommand {
       The exit code is 0 (OK), 1 (WARNING), 2 (CRITICAL) or 3 (UNKNOWN), as for a Nagios plugin. The first line of \
       the output is a summary, and each further line gives one reason. The command does not resume a paused cluster.
 
+      With --compare-readers, the command also reads every table on the writer and on each reader. It locks a table \
+      that is being changed for a few seconds at most, until both instances have a snapshot of the same state.
+
       Examples:
         borealis check /srv/orders
         borealis check /srv/orders --max-backup-age 1m --min-free 20GB --json
         borealis check /srv/staging --ignore backup-disabled
+        borealis check /srv/orders --compare-readers
       """)
   @Argument(help: "The cluster directory.") var directory: String
   @Option(help: ArgumentHelp("The maximum age of the latest restorable point. Default: 5m.", valueName: "duration"))
@@ -36,7 +40,11 @@ struct HealthCheckCommand: ParsableCommand {
   var minFree: String?
   @Option(help: ArgumentHelp("The minimum number of hosts of a multi-host cluster. Default: 2.", valueName: "count"))
   var minHosts: Int?
-  @Option(help: ArgumentHelp("How long to wait for the cluster. Default: 8s.", valueName: "duration"))
+  @Flag(help: "Also compare the rows of every table on each reader with those on the writer.")
+  var compareReaders = false
+  @Option(
+    help: ArgumentHelp(
+      "How long to wait for the cluster. Default: 8s, and 1h for --compare-readers.", valueName: "duration"))
   var timeout: String?
   @Option(help: ArgumentHelp("A reason that does not affect the result. Can be repeated.", valueName: "reason"))
   var ignore: [String] = []
@@ -54,8 +62,14 @@ struct HealthCheckCommand: ParsableCommand {
     var (findings, ignorable, description) = ([HealthCheck.Finding](), Set<String>(), "")
     do throws(ControlError) {
       let (check, reasons) = (try limits(), try ignoredReasons())
-      switch HealthProbe(directory: directory, timeout: try span(timeout, "timeout") ?? .seconds(8)).observe() {
-      case .observed(let seen): (findings, ignorable, description) = (check.findings(in: seen), reasons, describe(seen))
+      let timeout = try span(timeout, "timeout")
+      switch HealthProbe(directory: directory, timeout: timeout ?? .seconds(8)).observe() {
+      case .observed(let seen):
+        (findings, ignorable, description) = (check.findings(in: seen), reasons, describe(seen))
+        if compareReaders {
+          findings += ReaderComparison.findings(in: directory, seen.status, timeout: timeout ?? .seconds(3600))
+          findings.sort { $0.severity > $1.severity }
+        }
       // Without a status nothing was checked, so this finding cannot be ignored.
       case .failed(let finding): findings = [finding]
       }
@@ -94,6 +108,10 @@ struct HealthCheckCommand: ParsableCommand {
     if let hosts = status.processes?.count(where: { $0.kind == "host" }), hosts > 0 {
       parts.append("\(hosts) host\(hosts == 1 ? "" : "s")")
     }
+    if compareReaders {
+      let readers = status.instances.count { $0.role == "reader" }
+      parts.append("\(readers) reader\(readers == 1 ? "" : "s") compared")
+    }
     if let regions = seen.global?.regions.count { parts.append("\(regions) Region\(regions == 1 ? "" : "s")") }
     if let latest = status.backup?.latest { parts.append("restorable to \(utc(latest))") }
     return parts.joined(separator: "; ")
@@ -129,7 +147,7 @@ struct HealthCheckCommand: ParsableCommand {
   }
   private func ignoredReasons() throws(ControlError) -> Set<String> {
     let names = ignore.flatMap { $0.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) } }
-    let known = HealthCheck.rules.map(\.reason)
+    let known = (HealthCheck.rules + [HealthCheck.readerDiffers, HealthCheck.readerNotCompared]).map(\.reason)
     if let unknown = names.first(where: { !known.contains($0) }) {
       throw ControlError("invalid value '\(unknown)' for --ignore: specify one of \(known.joined(separator: ", "))")
     }

@@ -1,0 +1,203 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisControl
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+import Foundation
+
+/// Compares the tables of each reader with those of the writer, for `borealis check --compare-readers`.
+///
+/// A table is first read without a lock. Only if that shows a difference is the table locked, for as long as it takes to
+/// open a snapshot of the same state on both instances. The rows are always read without the lock.
+package struct ReaderComparison {
+  private typealias Instance = ClusterStatus.Instance
+  /// A connection to an instance, which closes when it is released.
+  private struct Session {
+    let run: (_ sql: String, _ seconds: Int, _ onRow: ([SQLValue]) -> Void) throws -> Void
+    /// The time for which an answer is awaited.
+    var seconds = 60
+
+    @discardableResult
+    func query(_ sql: String) throws -> [[String]] {
+      var rows: [[String]] = []
+      try run(sql, seconds) { row in
+        rows.append(
+          row.map { if case .blob(let bytes) = $0 { String(decoding: bytes, as: UTF8.self) } else { "\($0)" } })
+      }
+      return rows
+    }
+    /// Returns a hash of a query's rows that does not depend on their order.
+    func digest(_ sql: String) throws -> Int {
+      var sum = 0
+      try run(sql, 0) { sum &+= $0.hashValue }
+      return sum
+    }
+  }
+  private typealias Pair = (writer: Session, reader: Session)
+
+  private let directory: String
+  private let status: ClusterStatus
+  private let writer: Instance
+  private let dialect: ComparisonDialect
+  /// The engine, if it is PostgreSQL; a connection of the cluster's process reaches only one of its databases.
+  private let postgreSQL: PostgreSQLEngine?
+  private let report: (HealthCheck.Finding) -> Void
+
+  /// Returns what differs and what could not be compared; blocks for at most the timeout.
+  package static func findings(in directory: String, _ status: ClusterStatus, timeout: Duration)
+    -> [HealthCheck.Finding]
+  {
+    let readers = status.instances.filter { $0.role == "reader" }
+    guard !readers.isEmpty else { return [] }
+    let (found, done) = (Guarded<[HealthCheck.Finding]>([]), ThreadSignal())
+    _ = WorkerThread("reader comparison") {
+      let report = { (finding: HealthCheck.Finding) in found.withLock { $0.append(finding) } }
+      for reader in readers {
+        do { try ReaderComparison(directory, status, report).compare(reader) } catch {
+          let message = "\(reader.identifier) could not be compared with the writer: \(error)"
+          report(HealthCheck.readerNotCompared.finding(message, subject: reader.identifier))
+        }
+      }
+      done.raise()
+    }
+    let isDone = done.wait(milliseconds: UInt64(min(timeout, .days(7)) / .milliseconds(1)))
+    let late = "the comparison did not finish within \(duration(timeout / .seconds(1))); specify a longer --timeout"
+    return found.withLock { $0 } + (isDone ? [] : [HealthCheck.readerNotCompared.finding(late)])
+  }
+
+  private init(_ directory: String, _ status: ClusterStatus, _ report: @escaping (HealthCheck.Finding) -> Void) throws {
+    guard let writer = status.instances.first(where: { $0.role == "writer" }) else {
+      throw ControlError("this cluster has no writer; in a global database, use the primary Region")
+    }
+    guard let file = try ClusterFile.load(from: directory) else {
+      throw ControlError("\(ClusterFile.path(in: directory)) is missing")
+    }
+    (self.directory, self.status, self.writer, self.report) = (directory, status, writer, report)
+    let engine = file.engineKind.name
+    postgreSQL = engine == "postgresql" ? try ServerEngine(file, in: directory)?.engine as? PostgreSQLEngine : nil
+    dialect =
+      switch engine {
+      case "postgresql": .postgreSQL
+      case "mysql", "mariadb": .mySQL(isMariaDB: engine == "mariadb")
+      default: .sqlite
+      }
+  }
+
+  private func compare(_ reader: Instance) throws {
+    if let other = [writer, reader].first(where: { $0.state != "available" && $0.state != "leaving" }) {
+      throw ControlError("the state of \(other.identifier) is \(other.state)")
+    }
+    for database in try adminClient(of: writer)?.databases() ?? [""] {
+      let tables = try dialect.tables(try open(writer, database).query)
+      var pair: Pair? = try currentPair(reader, database)
+      for table in tables {
+        let name = "table \(table)" + (database.isEmpty ? "" : " of database \(database)")
+        if let known = pair, (try? isEqual(table, known)) == true { continue }
+        pair = nil
+        do {
+          if try differs(table, reader, database) {
+            let message = "\(name) has other rows on \(reader.identifier) than on the writer; replace this reader"
+            report(HealthCheck.readerDiffers.finding(message, subject: reader.identifier))
+          }
+        } catch {
+          let message = "\(name) on \(reader.identifier) could not be compared with the writer: \(error)"
+          report(HealthCheck.readerNotCompared.finding(message, subject: reader.identifier))
+        }
+        pair = try currentPair(reader, database)
+      }
+    }
+  }
+
+  /// Compares a table at one point of history; a difference counts if it is seen twice.
+  private func differs(_ table: String, _ reader: Instance, _ database: String) throws -> Bool {
+    var (differences, failures) = (0, 0)
+    while differences < 2 {
+      do {
+        let pair = try currentPair(reader, database)
+        // A table that cannot be locked may have been dropped, or may not be changing.
+        if failures > 0, try !dialect.tables(pair.writer.query).contains(table) || (try? isEqual(table, pair)) == true {
+          return false
+        }
+        try takeSnapshots(of: table, pair, lock: try open(writer, database))
+        if try isEqual(table, pair) { return false }
+        differences += 1
+      } catch {
+        failures += 1
+        if failures == 4 { throw error }
+        Thread.sleep(forTimeInterval: 1)
+      }
+    }
+    var epoch = status.epoch
+    try ControlClient(directory: directory).ask(ControlRequest(.status), within: 60) {
+      if case .status(let now) = $0 { epoch = now.epoch }
+    }
+    guard epoch == status.epoch else { throw ControlError("the writer changed during the comparison") }
+    return true
+  }
+  /// Gives both sessions a snapshot with the same state of a table.
+  private func takeSnapshots(of table: String, _ pair: Pair, lock: consuming Session) throws {
+    var pair = pair
+    (pair.writer.seconds, pair.reader.seconds) = (ComparisonDialect.lockSeconds, ComparisonDialect.lockSeconds)
+    for statement in dialect.lock(table) { try lock.query(statement) }
+    try catchUp(pair, seconds: ComparisonDialect.lockSeconds)
+    for statement in dialect.snapshot(table) {
+      for session in [pair.writer, pair.reader] { try session.query(statement) }
+    }
+    // This fails if the lock was lost with its session.
+    try lock.query("ROLLBACK")
+  }
+  private func isEqual(_ table: String, _ pair: Pair) throws -> Bool {
+    let query = try dialect.contents(table, pair.writer.query)
+    return try pair.writer.digest(query) == pair.reader.digest(query)
+  }
+
+  /// Connects to the writer and to a reader that has caught up with it, and outlasts a replacement of that reader.
+  private func currentPair(_ reader: Instance, _ database: String) throws -> Pair {
+    let deadline = ContinuousClock.now + .seconds(60)
+    while true {
+      do {
+        let pair = (try open(writer, database), try open(reader, database))
+        try catchUp(pair, seconds: 15)
+        return pair
+      } catch {
+        guard .now < deadline else { throw error }
+        Thread.sleep(forTimeInterval: 1)
+      }
+    }
+  }
+  private func catchUp(_ pair: Pair, seconds: Int) throws {
+    let deadline = ContinuousClock.now + .seconds(seconds)
+    guard let position = try pair.writer.query(dialect.position).first?.first else {
+      throw ControlError("the writer did not report its position; check that it runs the same release")
+    }
+    while try !dialect.hasReached(position, pair.reader.query) {
+      guard .now < deadline else { throw ControlError("the reader did not catch up within \(seconds) s") }
+      Thread.sleep(forTimeInterval: 0.01)
+    }
+  }
+
+  private func open(_ instance: Instance, _ database: String) throws -> Session {
+    let session: Session
+    if let client = try adminClient(of: instance) {
+      session = Session { sql, _, onRow in for row in try client.values(sql, in: database) { onRow(row) } }
+    } else {
+      let client = try ControlClient(directory: directory)
+      try client.ask(ControlRequest("connect", ["endpoint": instance.identifier]), within: 60)
+      session = Session { sql, seconds, onRow in
+        try client.ask(ControlRequest("sql", ["sql": sql]), within: seconds) { reply in
+          if case .rows(let rows) = reply { for row in rows { onRow(row.map(\.sqlValue)) } }
+        }
+      }
+    }
+    for statement in dialect.setup { try session.query(statement) }
+    return session
+  }
+  private func adminClient(of instance: Instance) throws -> AdminClient? {
+    guard let postgreSQL else { return nil }
+    guard let address = EngineAddress(reported: instance.address) else {
+      throw ControlError("\(instance.identifier) has not reported an address")
+    }
+    return try AdminClient(postgreSQL, cluster: status.identifier, at: address)
+  }
+}
