@@ -48,10 +48,15 @@ import Testing
   }
   @Test func eachFaultHasItsReason() throws {
     let host = ProcessStatus(kind: "host", name: "a", release: "", highestFormatLevel: 1, droppedMessages: 0)
+    let endpoint = #"{"name": "reports", "kind": "reader", "members": [], "staticMembers": ["writer"]}"#
+    let empty = try JSONDecoder().decode(ClusterStatus.Endpoint.self, from: Data(endpoint.utf8))
     let faults: [(String, (inout Observation) -> Void)] = [
       ("no-writer", { $0.status.instances[0].state = "failed" }), ("no-writer", { $0.status.instances = [] }),
       ("reader-unavailable", { $0.status.instances[1].state = "changing" }),
       ("write-quorum-lost", { $0.status.redundancy?.hasWriteQuorum = false }),
+      ("table-growth-refused", { $0.status.underWay = ["b: shop-1 waits for free space for table growth: … (9 s)"] }),
+      ("", { $0.status.underWay = ["shop-2 waits for crash recovery to finish (9 s)"] }),
+      ("endpoint-empty", { $0.status.endpoints = [empty] }),
       ("copies-missing", { $0.status.redundancy?.availableCopies = 5 }),
       ("copies-unknown", { $0.status.redundancy = nil }),
       ("storage-node-down", { $0.status.nodes[0].isRunning = false }),

@@ -45,6 +45,33 @@ import Testing
     }
   }
 
+  private static let profile = "[reports]\naws_access_key_id = KEY\naws_secret_access_key = a=b:c\n"
+
+  @Test(arguments: [
+    "database_users = ann@corp.com, b#1", "database_users: ann@corp.com,b#1", "  DATABASE_USERS\t=ann@corp.com, b#1 \r",
+    "; A comment.\nregion = eu-west-1\ndatabase_users = ann@corp.com, b#1\n[empty] # A comment.",
+  ])
+  func aCredentialsFileLimitsItsKey(lines: String) throws {
+    let keys = try AccessKeys.keys(in: "\u{FEFF}" + Self.profile + lines)
+    #expect(keys == ["KEY": AccessKeys.Key(secret: "a=b:c", databaseUsers: ["ann@corp.com", "b#1"])])
+  }
+
+  @Test(arguments: [
+    "database-users = a", "database_user = a", "database_users a", "database users = a", "database_users = \"a\"",
+    "database_users = a, 'b'", "database_users = a # b", "database_users = a\n  b", "[more] database_users = a",
+    "[more]\ndatabase_users = a", "database_users = a\ndatabase_users = b", "[more\naws_access_key_id = OTHER",
+    "database_users = a\n[again]\naws_access_key_id = KEY\naws_secret_access_key = a=b:c",
+  ])
+  func aSlipInACredentialsFileInvalidatesAllKeys(lines: String) throws {
+    let directory = try TemporaryDirectory()
+    let keys = AccessKeys(path: directory.path + "/credentials")
+    try Files.write(Self.profile, to: keys.path, mode: 0o600)
+    #expect(keys.all.count == 1 && keys.problem == nil)
+    try Files.write(Self.profile + lines, to: keys.path, mode: 0o600)
+    let problem = try #require(keys.problem)
+    #expect(keys.all.isEmpty && problem.contains("is invalid in line") && !problem.contains("a=b:c"))
+  }
+
   @Test func aWriterCompletesARotationBeforeAnythingElse() {
     var rotation = PasswordRotation()
     func step(at now: UInt64, pending: Bool = false, new: Bool = false) -> PasswordRotation.Step? {
