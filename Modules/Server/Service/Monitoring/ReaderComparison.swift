@@ -8,8 +8,8 @@ import Foundation
 
 /// Compares the tables of each reader with those of the writer, for `borealis check --compare-readers`.
 ///
-/// A table is first read without a lock. Only if that shows a difference is the table locked, for as long as it takes to
-/// open a snapshot of the same state on both instances. The rows are always read without the lock.
+/// A table is first read without a lock. Only if that shows a difference is the table locked, for as long as it takes
+/// to open a snapshot of the same state on both instances. The rows are always read without the lock.
 package struct ReaderComparison {
   private typealias Instance = ClusterStatus.Instance
   /// A connection to an instance, which closes when it is released.

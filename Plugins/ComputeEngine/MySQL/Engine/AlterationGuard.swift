@@ -11,6 +11,7 @@
   final class AlterationGuard: Sendable {
     private struct State: Sendable {
       var connection: KeptConnection?
+      var log: @Sendable (String) -> Void = { _ in }
       var refusal: String?
     }
     private let state = Guarded(State())
@@ -27,7 +28,9 @@
       }
     }
     /// Begins to watch a server that has recovered and does not replicate yet.
-    func watch(_ server: MySQLServer) { state.withLock { $0.connection = KeptConnection(server.target()) } }
+    func watch(_ server: MySQLServer) {
+      state.withLock { ($0.connection, $0.log) = (KeptConnection(server.target()), server.configuration.onLog) }
+    }
     func end() { state.withLock { $0.connection }?.close() }
 
     private func allowsNewFile() -> Bool {
@@ -40,7 +43,10 @@
         guard replicated.contains(where: { Self.mayDiffer(Self.text(of: $0["Info"])) }) else { return true }
         reason = "the writer ran an ALTER TABLE that could give other rows if it were repeated"
       } catch { reason = "its DDL could not be checked: \(error.message)" }
-      state.withLock { $0.refusal = $0.refusal ?? reason }
+      let (log, isFirst) = state.withLock { ($0.log, exchange(&$0.refusal, with: reason) == nil) }
+      if isFirst {
+        log("[Warning] [Borealis] Replication stops, because \(reason). The server will misreport this as a full disk.")
+      }
       return false
     }
     private static func text(of value: SQLValue?) -> String {
