@@ -115,6 +115,15 @@ def upgrade(binary: str) -> None:
 
         expect("postgresql-17" in run(fails=True), "the missing package is not named")
         install(fleet, "17.10")
+        subscription = "CREATE SUBSCRIPTION feed CONNECTION 'host=/nonexistent' PUBLICATION p"
+        sql(place, f"{subscription} WITH (connect = false, slot_name = NONE)")
+        sql(place, "SET allow_in_place_tablespaces = on", "CREATE TABLESPACE inner_space LOCATION ''")
+        said = run(fails=True)
+        expect("subscription feed" in said and "tablespace inner_space" in said and "rehears" not in said, said)
+        sql(place, "DROP SUBSCRIPTION feed", "DROP TABLESPACE inner_space")
+        place.ask("parameters", "set", "trace_recovery_messages=notice")
+        expect("parameter trace_recovery_messages" in run(fails=True), "the parameter is not named")
+        place.ask("parameters", "reset", "trace_recovery_messages")
         sql(place, "CREATE TABLE obsolete (p regproc)")
         said = run(fails=True)
         expect("obsolete" in said and "was not touched" in said, said)
@@ -130,8 +139,16 @@ def upgrade(binary: str) -> None:
         fleet.unmount(fleet.work)
         start(place)
         equal((majors(place), checksum(place)), ({"17"}, before))
-        place.ask("backtrack", "--to", re.findall(r"snapshot:[\w-]+", said)[0], "--yes")
+        # The older version lacks this parameter.
+        place.ask("parameters", "set", "transaction_timeout=1h")
+        snapshot = re.findall(r"snapshot:[\w-]+", said)[0]
+        expect("4711" in place.ask("at", snapshot, "SELECT 4711"), "the past cannot be read")
+        place.ask("backtrack", "--to", snapshot, "--yes")
         equal((majors(place), checksum(place), checksum(place, "reader")), (old, before, before))
+        expect("transaction_timeout has no effect" in place.ask("check", fails=True), "the parameter is not reported")
+        place.ask("parameters", "set", "work_mem=5MB")
+        fleet.until("the server has reloaded", lambda: sql(place, "SHOW work_mem") == "5MB")
+        place.ask("parameters", "set", "transaction_timeout=2h", fails=True)
 
 
 def killed_upgrade(binary: str) -> None:

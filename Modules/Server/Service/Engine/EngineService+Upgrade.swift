@@ -55,6 +55,11 @@ extension EngineService {
 
   /// Returns the current major version, unless something speaks against the upgrade.
   private func checkUpgrade(to version: Int, _ postgreSQL: PostgreSQLEngine) async throws -> Int {
+    // The copy of a deployment is upgraded before the deployment is ready.
+    if await onThread({ [settings] in (try? BlueGreen.Record.load(from: settings.store.directory))?.isReady == true }) {
+      throw ManagementError(
+        .refused, "the cluster is part of a blue/green deployment; run `borealis blue-green finish` first")
+    }
     try await cluster.resume()
     let (from, obstacles) = try await withAdmin(postgreSQL) { (try $0.majorVersion(), try $0.obstaclesToUpgrade()) }
     guard from < version else {
@@ -65,6 +70,16 @@ extension EngineService {
     }
     guard obstacles.isEmpty else { throw ManagementError(.refused, obstacles.joined(separator: "\n")) }
     try await performInAllRegions(Step(kind: .findVersion, number: version))
+    let (parameters, places) = (postgreSQL.parameters.current, PostgreSQLInstallation.places)
+    let unsupported = try await onThread(throwing: {
+      try PostgreSQLInstallation.find(version: version).unsupported(among: parameters, in: places)
+    })
+    guard unsupported.isEmpty else {
+      let lines = unsupported.map {
+        "PostgreSQL \(version) does not accept the parameter \($0); remove it with `borealis parameters DIRECTORY reset \($0)`"
+      }
+      throw ManagementError(.refused, lines.joined(separator: "\n"))
+    }
     return from
   }
   private func withAdmin<T: Sendable>(

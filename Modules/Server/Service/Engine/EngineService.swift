@@ -89,6 +89,7 @@ final class EngineService: Sendable {
         else { continue }
         status.instances[i].pendingRestart = (status.instances[i].pendingRestart ?? []) + [Self.pendingClass]
       }
+      status.addDefinitionProblems((engine.engine as? PostgreSQLEngine)?.notesOnOmittedParameters ?? [])
       return status
     }
   }
@@ -153,5 +154,12 @@ final class EngineService: Sendable {
       let error = ManagementError(error)
       throw ManagementError(error.code, "\(place): \(error)")
     }
+  }
+}
+
+extension ClusterStatus {
+  /// Adds sentences that `borealis status` shows and that `borealis check` reports.
+  mutating func addDefinitionProblems(_ problems: [String]) {
+    if !problems.isEmpty { definitionProblems = (definitionProblems ?? []) + problems }
   }
 }

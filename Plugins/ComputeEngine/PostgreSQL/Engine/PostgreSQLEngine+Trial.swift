@@ -19,7 +19,12 @@ extension PostgreSQLEngine {
     var configuration = try trialConfiguration(in: path, of: cluster)
     if let bounds = running.first?.configuration.bounds { configuration.bounds = bounds }
     // The WAL of the empty database must not reach the user's archive.
-    configuration.parameters = parameters.filter { !["archive_command", "archive_library"].contains($0.key) }
+    var omitted = ["archive_command", "archive_library"]
+    // A parameter that the servers already leave out must not prevent the change of another one.
+    let current = self.parameters.current
+    let unchanged = parameters.filter { current[$0.key] == $0.value }
+    omitted += running.first?.installation.unsupported(among: unchanged, in: options.places) ?? []
+    configuration.parameters = parameters.filter { !omitted.contains($0.key) }
     let server: PostgreSQLServer
     do throws(PostgreSQLError) {
       server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds)

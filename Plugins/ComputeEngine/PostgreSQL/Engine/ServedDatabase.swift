@@ -56,6 +56,7 @@ final class ServedDatabase: Sendable {
       let isNew = try view.prepare(account?.named)
       // Somebody has changed the engine's name: an empty server would start beside the data.
       if isNew { try order.engine.checkVolume(view.files, of: order.cluster, isFreeFor: Self.folder) }
+      if isNew { try order.engine.checkParametersOfNewDatabase() }
       // What a reader writes is in its overlay, which has a limit of its own.
       let onWait = order.onWait
       let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)

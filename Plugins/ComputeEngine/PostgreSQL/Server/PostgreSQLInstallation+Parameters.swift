@@ -1,4 +1,5 @@
 import BorealisClusterModel
+import BorealisSystem
 
 extension PostgreSQLInstallation {
   /// Throws `.refusedParameter` if a user may not set a parameter to a value.
@@ -10,5 +11,64 @@ extension PostgreSQLInstallation {
   package func presetParameters(for capacity: InstanceCapacity) -> [String: String] {
     let table = ServerParameter.table(ServerSettings(version: version, capacity: capacity))
     return Dictionary(table.map { ($0.name, $0.value) }) { $1 }
+  }
+
+  /// The answers of `accepts`, by the program and its arguments.
+  private static let answers = Guarded<[[String]: Bool]>([:])
+
+  /// Returns whether this version accepts a parameter, or nil if it could not be asked; the first call blocks.
+  private func accepts(_ name: String, _ value: String) -> Bool? {
+    // The parameters of an extension are not checked until it is loaded.
+    guard !name.contains(".") else { return true }
+    // Every user can read a command line, so anything longer than a keyword or a number stays off it.
+    let isWord = value.count <= 32 && value.allSatisfy { $0.isLetter || $0.isNumber || "_-.,".contains($0) }
+    let arguments =
+      ["-C", name, "-D", "/", "-c", "config_file=/dev/null"] + (isWord ? ["-c", "\(name)=\(value)"] : [])
+    let key = [directory, fullVersion] + arguments
+    if let known = Self.answers.withLock({ $0[key] }) { return known }
+    var isAccepted = true
+    do throws(PostgreSQLError) {
+      _ = try ChildProcess.run(Program(path: program("postgres"), arguments: arguments), milliseconds: 20_000)
+    } catch {
+      guard error.detail.contains("FATAL:") else { return nil }
+      isAccepted = false
+    }
+    Self.answers.withLock { [isAccepted] in $0[key] = isAccepted }
+    return isAccepted
+  }
+  /// Returns the names of the parameters that this version rejects and another installed major version accepts; blocks.
+  ///
+  /// A backtrack or a restore across an upgrade changes the version and keeps the parameters. A misspelled name is not
+  /// included, because no version accepts it.
+  package func unsupported(among parameters: [String: String], in places: [String]) -> [String] {
+    let others = parameters.isEmpty ? [] : Self.all(in: places).filter { $0.version != version }
+    guard !others.isEmpty else { return [] }
+    return parameters.filter { name, value in
+      accepts(name, value) == false && others.contains { $0.accepts(name, value) == true }
+    }.keys.sorted()
+  }
+  /// Returns the parameters without those that are `unsupported`; blocks.
+  func supported(among parameters: [String: String], in places: [String]) -> [String: String] {
+    let omitted = unsupported(among: parameters, in: places)
+    return parameters.filter { !omitted.contains($0.key) }
+  }
+}
+
+extension PostgreSQLEngine {
+  /// Refuses the parameters that the servers of a new database would leave out; blocks.
+  func checkParametersOfNewDatabase() throws(PostgreSQLError) {
+    let installation = try PostgreSQLInstallation.find(version: options.majorVersion, in: options.places)
+    guard let name = installation.unsupported(among: parameters.current, in: options.places).first else { return }
+    throw PostgreSQLError(
+      .refusedParameter, name,
+      "PostgreSQL \(installation.version) does not accept this parameter or its value; remove it")
+  }
+  /// A sentence for each parameter without which the running servers have started; blocks.
+  package var notesOnOmittedParameters: [String] {
+    guard let installation = servers.first?.installation else { return [] }
+    return installation.unsupported(among: parameters.current, in: options.places).map {
+      "the parameter \($0) has no effect, because PostgreSQL \(installation.version) does not accept it; remove it with "
+        + "`borealis parameters DIRECTORY reset \($0)`"
+    }
   }
 }

@@ -16,9 +16,11 @@ extension PostgreSQLServer: RunningServer {
   }
   package func reload(parameters: [String: String], after loaded: [String: String]) throws(PostgreSQLError) -> [String]
   {
-    let requirements = configuration.requirements
-    let old = requirements.raise(try ServerParameter.table(settings, user: configuration.parameters))
-    let new = requirements.raise(try ServerParameter.table(settings, user: parameters))
+    func table(_ user: [String: String]) throws(PostgreSQLError) -> [ServerParameter] {
+      configuration.requirements.raise(
+        try ServerParameter.table(settings, user: installation.supported(among: user, in: configuration.places)))
+    }
+    let (old, new) = (try table(configuration.parameters), try table(parameters))
     var fixed = Set((old + new).filter { $0.place == .commandLine }.map(\.name))
     do throws(SQLError) {
       let session = try PQSession(ownTarget(for: .role))

@@ -78,7 +78,7 @@ package final class PostgreSQLServer: Sendable {
       settings.minima = try ControlData(of: data, by: installation, owner).minima
     }
     self.settings = settings
-    let parameters = try Self.parameters(configuration, settings, files)
+    let parameters = try Self.parameters(configuration, installation, settings, files)
     promised = parameters.filter { $0.place == .commandLine }
     ServerFiles.removeLeftovers(notedIn: files.directory)
     try files.write(parameters, hasLDAP: configuration.access.loginPort != nil && installation.hasLDAP)
@@ -121,10 +121,12 @@ package final class PostgreSQLServer: Sendable {
 
   /// Returns the parameters with which a server starts.
   private static func parameters(
-    _ configuration: ServerConfiguration, _ settings: ServerSettings, _ files: ServerFiles
+    _ configuration: ServerConfiguration, _ installation: PostgreSQLInstallation, _ settings: ServerSettings,
+    _ files: ServerFiles
   ) throws(PostgreSQLError) -> [ServerParameter] {
     var parameters = configuration.requirements.raise(
-      try ServerParameter.table(settings, user: configuration.parameters)
+      try ServerParameter.table(
+        settings, user: installation.supported(among: configuration.parameters, in: configuration.places))
     ) { configuration.onLog("borealis WARNING:  \($0)") }
     if settings.version < 15, !parameters.contains(where: { $0.name == "stats_temp_directory" }) {
       parameters.append(

@@ -58,6 +58,15 @@ package final class AdminClient {
       FROM pg_replication_slots
       WHERE NOT temporary AND (slot_type = 'physical' OR current_setting('server_version_num')::int < 170000)
       UNION ALL SELECT format('the prepared transaction %L must be committed or rolled back', gid) FROM pg_prepared_xacts
+      UNION ALL SELECT format('the subscription %I in database %I would lose its tables and its position; drop it, '
+          || 'and create it again after the upgrade', subname, datname)
+        FROM pg_subscription JOIN pg_database d ON d.oid = subdbid
+        WHERE current_setting('server_version_num')::int < 170000
+      UNION ALL SELECT format('the replication origin %I would be lost; drop it with pg_replication_origin_drop', roname)
+        FROM pg_replication_origin WHERE roname !~ '^pg_'
+      UNION ALL SELECT format('pg_upgrade cannot move the tablespace %I, which is inside the data directory; move its '
+          || 'contents with ALTER TABLE ALL IN TABLESPACE and ALTER INDEX ALL IN TABLESPACE, and drop it', spcname)
+        FROM pg_tablespace WHERE pg_tablespace_location(oid) ~ '^[^/]'
       """)
   }
   /// Collects the planner statistics of all databases, which `pg_upgrade` does not keep.

@@ -106,7 +106,8 @@ struct MajorUpgrade {
     try SystemFiles.write("local all all trust\n", to: work + "/pg_hba.conf", mode: 0o600, owner: owner)
     for installation in installations {
       let settings = ServerSettings(version: installation.version, capacity: InstanceClass.localLarge.capacity)
-      let parameters = try ServerParameter.table(settings, user: order.engine.parameters.current)
+      let user = installation.supported(among: order.engine.parameters.current, in: order.engine.options.places)
+      let parameters = try ServerParameter.table(settings, user: user)
         .filter { parameter in !Self.omitted.contains { parameter.name.hasPrefix($0) } }
       let lines = (parameters.map { ($0.name, $0.value) } + [("hba_file", work + "/pg_hba.conf")])
         .map { "\($0) = \(ServerFiles.quoted($1))\n" }
