@@ -19,6 +19,8 @@ struct PostgreSQLAdapter: ServerAdapter {
     options.parameters = settings.file.engineParameters
     (options.freeSpace, options.majorVersion) = (settings.freeSpace, settings.file.initialVersion)
     options.onLog = settings.onLog
+    options.isInDeployment = { [directory = Files.parent(of: settings.folder)] in BlueGreen.Record.exists(in: directory)
+    }
     return try PostgreSQLEngine(at: settings.folder, mounter: FUSEMounter(), options: options)
   }
   func makeLogFilter() -> @Sendable (InstanceIdentifier, String) -> Bool {

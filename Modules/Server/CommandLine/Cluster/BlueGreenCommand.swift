@@ -43,8 +43,8 @@ struct BlueGreenCommand: ParsableCommand {
   }
   struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Check that the standby follows production.",
-      discussion: "The exit code is 1 if a switch would be refused.")
+      abstract: "Check that the standby follows production, and compare the two.",
+      discussion: "The command reads all tables of both clusters. The exit code is 1 if a switch would be refused.")
     @Argument(help: directoryHelp) var directory: String
 
     func run() throws {
@@ -63,8 +63,9 @@ struct BlueGreenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       abstract: "Make the standby production, and production the standby.",
       discussion: """
-        All connections are closed, and clients reconnect to the same ports. If a switch was interrupted, the command \
-        only completes or undoes that one, and says which cluster is production.
+        The switch is refused unless both clusters have the same data, settings and access, which it checks while \
+        clients keep working. All connections are then closed, and clients reconnect to the same ports. If a switch \
+        was interrupted, the command only completes or undoes that one, and says which cluster is production.
         """)
     @Argument(help: directoryHelp) var directory: String
     @Option(help: ArgumentHelp("How long to wait for the standby to catch up.", valueName: "duration"))
@@ -89,7 +90,9 @@ struct BlueGreenCommand: ParsableCommand {
     @Argument(help: directoryHelp) var directory: String
 
     func run() throws {
-      let record = try deployment.finish(directory)
+      guard let record = try deployment.finish(directory) else {
+        return print("The remains of a deployment were removed from \(directory).")
+      }
       print("\(record.production) is an ordinary cluster again.")
       guard Files.exists(ClusterFile.path(in: record.standby)) else { return }
       print(

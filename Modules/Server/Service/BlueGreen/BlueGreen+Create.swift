@@ -7,7 +7,7 @@ import BorealisSystem
 
 extension BlueGreen {
   /// Keeps the copy from writing, for example in a scheduled job, until it has that default in its own data.
-  private static let readOnlyParameter = "default_transaction_read_only"
+  static let readOnlyParameter = "default_transaction_read_only"
 
   /// Creates green as a copy of blue, upgrades it, and has it follow blue.
   ///
@@ -24,6 +24,11 @@ extension BlueGreen {
     guard try Record.load(from: blue) == nil else {
       throw ControlError("\(blue) is already part of a deployment; run `borealis blue-green finish` first")
     }
+    guard production.file.storage == nil, production.file.nodes == nil else {
+      throw ControlError(
+        "nothing was created, because the volume of \(blue) is \(production.file.nodes == nil ? "in Ceph" : "on storage machines"), "
+          + "and the copy would be on one local disk; upgrade it in place with `borealis upgrade --engine-version`")
+    }
     try RestoreTarget.checkIsEmpty(record.standby)
     let obstacles = try production.server.obstacles(isSetUp: false)
     guard obstacles.isEmpty else {
@@ -35,13 +40,15 @@ extension BlueGreen {
     var hold: (source: BackupSource, name: String)?
     do {
       try production.server.publish()
+      record.definitions = [record.production: try production.server.digestOfDefinitions()]
       onProgress("creating replication slots, which waits for the transactions that are writing")
       try production.server.createSlots()
       onProgress("cloning \(blue)")
       hold = try clone(production, to: record.standby)
       try record.save()
       try start(record.standby)
-      try follow(production, from: record.standby, upgradingTo: target)
+      let digest = try follow(production, from: record.standby, upgradingTo: target)
+      record.definitions?[record.standby] = digest
       record.isReady = true
       try record.save()
       return record
@@ -59,11 +66,11 @@ extension BlueGreen {
   private func clone(_ blue: Side, to directory: String) throws -> (source: BackupSource, name: String) {
     let source = try BackupSource(blue.directory, named: nil, for: .latest)
     guard let definition = try source.definition() else { throw ControlError("\(blue.directory) has no definition") }
-    var file = definition.replacement()
-    (file.ports, file.proxy, file.key) = (nil, nil, try source.inheritedKey())
-    file.models = blue.file.models
+    var file = blue.file.resolvingPaths(in: blue.directory)
+    (file.ports, file.proxy, file.key, file.otherKeys) = (nil, nil, try source.inheritedKey(), nil)
+    (file.parameters, file.localParameters) = (blue.file.engineParameters, nil)
     var parameters = file.parameters ?? [:]
-    if parameters["archive_mode"] ?? "off" != "off" {
+    if blue.file.archivesWAL {
       onProgress("note: archive_mode is off in the new cluster; set it again after the switch")
       parameters["archive_mode"] = "off"
     }
@@ -75,7 +82,8 @@ extension BlueGreen {
     )
   }
 
-  private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws {
+  /// Upgrades and subscribes the copy, and returns the digest of its definitions.
+  private func follow(_ blue: Side, from directory: String, upgradingTo version: Int?) throws -> String {
     let position: String
     do {
       let green = try Side(directory)
@@ -91,8 +99,9 @@ extension BlueGreen {
       }
     }
     guard let port = blue.file.ports?["cluster"] else { throw ControlError("\(blue.directory) has no endpoints") }
-    try Side(directory).server.subscribe(
-      to: EngineAddress(host: blue.engine.engine.options.host, port: port), after: position)
+    let green = try Side(directory)
+    try green.server.subscribe(to: EngineAddress(host: blue.engine.engine.options.host, port: port), after: position)
+    return try green.server.digestOfDefinitions()
   }
 
   /// Stops and removes a cluster that this command has created.

@@ -42,9 +42,13 @@ extension BlueGreen {
     var isReady = false
     /// Set from the beginning of a switch until both clusters are in their roles.
     var unfinished: Switch?
+    /// The digest of each cluster's definitions at the creation, by directory; nil if an earlier release created it.
+    var definitions: [String: String]?
 
     init(production: String, standby: String) { (self.production, self.standby) = (production, standby) }
     private static func path(in directory: String) -> String { directory + "/blue-green.json" }
+    /// Returns whether a directory has the file, even one that cannot be read; blocks.
+    static func exists(in directory: String) -> Bool { Files.exists(path(in: directory)) }
 
     /// Returns the deployment that a directory is part of, or nil if there is none; blocks.
     package static func load(from directory: String) throws(ControlError) -> Record? {

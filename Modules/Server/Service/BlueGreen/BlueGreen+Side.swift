@@ -9,7 +9,7 @@ extension BlueGreen {
   /// One of the two clusters, which must be running; no other blue/green command can use it while this object lives.
   final class Side {
     let directory: String
-    let file: ClusterFile
+    private(set) var file: ClusterFile
     let engine: ServerEngine
     let server: BlueGreenServer
     private let lock: Int32
@@ -40,14 +40,27 @@ extension BlueGreen {
     private static func writerAddress(in directory: String) throws -> EngineAddress {
       // A statement resumes a paused cluster, and waits for a failover.
       _ = try ControlExecutor(directory: directory, endpoint: "cluster").run("SELECT 1") { _ in }
-      var address: EngineAddress?
-      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
-        guard case .status(let status) = reply else { return }
-        address = EngineAddress(reported: status.instances.first { $0.role == "writer" }?.address)
+      let writer = try instances(in: directory).first { $0.role == "writer" }
+      guard let address = EngineAddress(reported: writer?.address) else {
+        throw ControlError("the cluster in \(directory) has no writer; try again")
       }
-      guard let address else { throw ControlError("the cluster in \(directory) has no writer; try again") }
       return address
     }
+    private static func instances(in directory: String) throws -> [ClusterStatus.Instance] {
+      var instances: [ClusterStatus.Instance] = []
+      try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in
+        if case .status(let status) = reply { instances = status.instances }
+      }
+      return instances
+    }
+    /// Returns the changes that wait for a restart of an instance.
+    func pendingChanges() throws -> Set<String> {
+      Set(try Self.instances(in: directory).flatMap { $0.pendingRestart ?? [] })
+    }
+    /// Reads `cluster.json` again, which other commands may have changed.
+    func reload() throws { file = try ClusterFile.load(from: directory) ?? file }
+    var secrets: ServerSecrets { engine.engine.secrets(of: file.identifier) }
+
     @discardableResult
     func perform(_ operation: ManagementOperation, onProgress: (String) -> Void = { _ in }) throws -> [String: String] {
       try ControlClient(directory: directory).perform(operation, onProgress: onProgress)

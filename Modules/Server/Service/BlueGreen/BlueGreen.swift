@@ -53,23 +53,19 @@ package struct BlueGreen {
       let obstacle = "a switch was interrupted; run `borealis blue-green switch` again to put both clusters in order"
       return Status(record: record, versions: versions, lag: nil, obstacles: [obstacle])
     }
-    var obstacles = try obstacles(production, standby)
-    let begin = ContinuousClock.now
-    let follows = try obstacles.isEmpty && production.server.isFollowed(by: standby.server, within: .seconds(10))
-    if obstacles.isEmpty, !follows { obstacles.append(try lagMessage(production, standby)) }
-    return Status(record: record, versions: versions, lag: follows ? .now - begin : nil, obstacles: obstacles)
-  }
-  private func obstacles(_ production: Side, _ standby: Side) throws -> [String] {
-    guard try !production.server.backlog().isBroken else {
-      return [
-        "a replication slot is missing or has lost WAL, so the standby can never catch up; run `borealis blue-green "
-          + "finish`, and create a new deployment"
-      ]
-    }
-    return try production.server.obstacles(isSetUp: true)
-      + production.server.differences(from: standby.server).map {
-        "only one cluster has the \($0), which is not replicated; make the same change in both"
+    var obstacles = try obstacles(record, production, standby)
+    var lag: Duration?
+    if obstacles.isEmpty {
+      let begin = ContinuousClock.now
+      if try production.server.isFollowed(by: standby.server, within: .seconds(10)) {
+        lag = .now - begin
+        obstacles = try BlueGreenComparison(production.server, standby.server)
+          .differencesInRows(patience: .seconds(60), onProgress: onProgress)
+      } else {
+        obstacles = [try lagMessage(production, standby)]
       }
+    }
+    return Status(record: record, versions: versions, lag: lag, obstacles: obstacles)
   }
   private func lagMessage(_ production: Side, _ standby: Side) throws -> String {
     "the standby is \(ByteCount(try production.server.backlog().bytes)) of WAL behind; if it does not catch up, "
@@ -87,43 +83,65 @@ package struct BlueGreen {
       try settle(&record, production: old, standby: new)
       return (record, nil)
     }
-    try prepareSwitch(old, new, timeout: timeout)
+    let comparison = try prepareSwitch(record, old, new, timeout: timeout)
     record.unfinished = Record.Switch(production: Listeners(old.file), standby: Listeners(new.file))
     try record.save()
-    let begin = ContinuousClock.now
+    let begin: ContinuousClock.Instant
     do {
+      try new.perform(Listeners.closing)
+      begin = .now
       try old.perform(Listeners.closing)
       try old.server.setReadOnly(true)
       try old.server.disconnectClients()
       guard try old.server.isFollowed(by: new.server, within: Self.catchUpTimeout) else {
         throw ControlError(try lagMessage(old, new))
       }
-      // Clients may have made such a change since the first check.
-      if let obstacle = try obstacles(old, new).first { throw ControlError(obstacle) }
-      try old.server.copyPasswords(to: new.server)
+      try new.server.disconnectClients()
+      // No client can change either cluster now, but one may have done so since the comparison.
+      if let obstacle = try (comparison.breaches() + obstacles(record, old, new)).first { throw ControlError(obstacle) }
+      try comparison.stopWatching()
+      try copyAuthority(from: old, to: new)
+      try copyPasswords(from: old, to: new)
       try old.server.copySequences(to: new.server)
     } catch {
+      try? comparison.stopWatching()
       try settle(&record, production: old, standby: new)
       throw ControlError("the switch was undone, and \(record.production) is still production: \(error)")
     }
     (record.production, record.standby) = (record.standby, record.production)
     try record.save()
-    return (record, try settle(&record, production: new, standby: old) - begin)
+    let downtime = try settle(&record, production: new, standby: old) - begin
+    if old.file.archivesWAL, !new.file.archivesWAL {
+      onProgress("note: archive_mode is off in \(new.directory); set it again with `borealis parameters`")
+    }
+    return (record, downtime)
   }
-  /// Waits until the standby is less than a second behind.
-  private func prepareSwitch(_ production: Side, _ standby: Side, timeout: Duration) throws {
-    let found = try obstacles(production, standby)
-    guard found.isEmpty else { throw ControlError("nothing was switched:\n  " + found.joined(separator: "\n  ")) }
-    if let password = try? production.engine.password(), password != (try? standby.engine.password()) {
-      try production.server.copyPasswords(to: standby.server)
-      try standby.engine.engine.store(password: password, of: standby.file.identifier)
+  /// Compares the clusters while clients keep working, and returns when the standby is less than a second behind.
+  private func prepareSwitch(_ record: Record, _ production: Side, _ standby: Side, timeout: Duration) throws
+    -> BlueGreenComparison
+  {
+    func refuse(_ found: [String]) throws {
+      guard found.isEmpty else { throw ControlError("nothing was switched:\n  " + found.joined(separator: "\n  ")) }
     }
-    let deadline = ContinuousClock.now + timeout
-    while try !production.server.isFollowed(by: standby.server, within: .seconds(1)) {
-      let message = try lagMessage(production, standby)
-      guard .now < deadline else { throw ControlError("nothing was switched, because \(message)") }
-      onProgress("waiting: " + message.prefix { $0 != ";" })
+    func catchUp() throws {
+      let deadline = ContinuousClock.now + timeout
+      while try !production.server.isFollowed(by: standby.server, within: .seconds(1)) {
+        let message = try lagMessage(production, standby)
+        guard .now < deadline else { throw ControlError("nothing was switched, because \(message)") }
+        onProgress("waiting: " + message.prefix { $0 != ";" })
+      }
     }
+    try refuse(obstacles(record, production, standby))
+    try catchUp()
+    let comparison = try BlueGreenComparison(production.server, standby.server)
+    try comparison.startWatching()
+    try refuse(comparison.differencesInRows(patience: timeout, onProgress: onProgress))
+    // The WAL that these two calls read does not have to be read again while clients wait.
+    try refuse(comparison.breaches() + obstacles(record, production, standby))
+    try refuse(comparison.breaches())
+    try copyAuthority(from: production, to: standby)
+    try catchUp()
+    return comparison
   }
   /// Puts both clusters into their recorded roles, and returns when production began to accept clients.
   @discardableResult
@@ -152,8 +170,15 @@ package struct BlueGreen {
 
   // MARK: The end
 
-  /// Ends the replication and allows DDL in production again; a standby that runs stays read-only.
-  package func finish(_ directory: String) throws -> Record {
+  /// Ends the replication and allows DDL in production again; the standby stays read-only.
+  ///
+  /// Returns nil if the cluster belongs to no deployment and only had the remains of one.
+  package func finish(_ directory: String) throws -> Record? {
+    if !Record.exists(in: directory), let side = try? Side(directory), !Record.exists(in: directory),
+      try BlueGreenServer.removeRemains(side.server.client)
+    {
+      return nil
+    }
     let production = try Side(record(in: directory).production)
     var record = try record(in: directory)
     guard record.production == production.directory else { throw ControlError("the roles have changed; try again") }
@@ -167,6 +192,11 @@ package struct BlueGreen {
       }
     }
     try standby?.server.tearDown()
+    if standby == nil, var file = try? ClusterFile.load(from: record.standby) {
+      // Its next start removes the remains of the deployment, including the read-only default in its data.
+      file.set(ClusterFile.key(ofParameter: Self.readOnlyParameter), to: "on")
+      try file.save(in: record.standby)
+    }
     try production.server.tearDown()
     record.remove()
     return record

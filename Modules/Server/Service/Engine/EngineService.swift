@@ -35,6 +35,7 @@ final class EngineService: Sendable {
   /// Adds the versions to each status, and the operations to `hooks`.
   func start(with hooks: inout ManagementService.Hooks) {
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
+    BlueGreenWatch(settings, engine)?.start(with: &hooks)
     hooks.operations[EngineOperation.patchName] = { [self] arguments, _ in
       try DefinitionService.check(arguments, has: ["force", "patience"])
       let step = Step(

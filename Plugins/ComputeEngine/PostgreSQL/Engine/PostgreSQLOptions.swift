@@ -102,6 +102,8 @@ public struct PostgreSQLOptions: Sendable {
   public var serviceUser = "postgres" { didSet { hasServiceUser = true } }
   /// Whether `serviceUser` was assigned.
   package private(set) var hasServiceUser = false
+  /// Returns whether the cluster is part of a blue/green deployment; otherwise a new writer removes what one has left.
+  package var isInDeployment: @Sendable () -> Bool = { false }
   /// The time without progress after which a writer that is shutting down is killed.
   ///
   /// A shutdown that makes progress may take any time. A pause applies this timeout only when a client, a change or

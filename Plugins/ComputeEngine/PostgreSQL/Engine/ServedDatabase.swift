@@ -68,7 +68,9 @@ final class ServedDatabase: Sendable {
         hasStarted.isRaised
       }
       mounted = mount
+      let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)
       (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
+      if mayHaveRemains { order.removeRemainsOfDeployment(from: server) }
       door = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
       // Not before: what it replays must go on. And a reader has them of its writer.

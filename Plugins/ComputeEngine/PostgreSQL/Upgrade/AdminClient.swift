@@ -1,11 +1,18 @@
 import BorealisComputeEngine
 import BorealisSystem
+import CBorealisPQ
 
 /// Runs statements in any database of a server as the cluster's own role, from any process; all calls block.
 ///
 /// The sessions fire no triggers, and can write while the server's default is read-only.
 package final class AdminClient {
-  private var target: ConnectionTarget
+  /// Gives all sessions the same text for a value, and frees them from timeouts that their version has.
+  private static let setup = """
+    SET session_replication_role = replica; SET lock_timeout = '1min'; SET synchronous_commit = local;
+    SET TimeZone = UTC; SET IntervalStyle = postgres; SET lc_monetary = 'C'; SET quote_all_identifiers = off; SET jit = off;
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('transaction_timeout', 'idle_session_timeout')
+    """
+  private let target: ConnectionTarget
   private var sessions: [String: PQSession] = [:]
 
   package init(_ engine: PostgreSQLEngine, cluster: String, at address: EngineAddress) throws(ServerError) {
@@ -15,6 +22,11 @@ package final class AdminClient {
       security: engine.certificateAuthority(of: cluster).map { .verified(authority: $0) } ?? .plain,
       application: OwnConnection.role.rawValue)
   }
+  init(_ target: ConnectionTarget) { self.target = target }
+  /// Returns a client of the same server that has its own sessions.
+  func another() -> AdminClient { AdminClient(target) }
+  /// Whether a new connection succeeds, which includes the verification of the server's certificate.
+  package var canConnect: Bool { (try? another().run("SELECT")) != nil }
 
   /// The password with which another server of the same cluster can connect as this client does.
   var password: String { target.password ?? "" }
@@ -22,19 +34,33 @@ package final class AdminClient {
   /// Runs statements, by default in a database that always exists, and returns the rows of the last one.
   @discardableResult
   func run(_ sql: String, _ parameters: String..., in database: String? = nil) throws(SQLError) -> [SQLRow] {
-    let key = database ?? ""
-    if sessions[key]?.isLost != false {
-      var target = target
-      (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
-      let session = try PQSession(target, timeoutMilliseconds: 60_000)
-      _ = try session.execute("SET session_replication_role = replica; SET lock_timeout = '1min'", parameters: [])
-      sessions[key] = session
+    try session(in: database).query(sql, parameters: parameters.map(SQLValue.text))
+  }
+  private func session(in database: String?) throws(SQLError) -> PQSession {
+    if let session = sessions[database ?? ""], !session.isLost { return session }
+    var target = target
+    (target.database, target.otherDatabases) = database.map { ($0, []) } ?? ("postgres", ["template1"])
+    let session = try PQSession(target, timeoutMilliseconds: 60_000)
+    _ = try session.execute(Self.setup, parameters: [])
+    sessions[database ?? ""] = session
+    return session
+  }
+  /// Calls `body` while statements run, and then waits for them and ignores their outcome.
+  func during<T>(_ sql: String, in database: String, _ body: () throws(SQLError) -> T) throws(SQLError) -> T {
+    let session = try session(in: database)
+    guard PQsendQuery(session.connection, sql) == 1 else {
+      throw SQLError(.connectionLost, "the connection was lost; try again")
     }
-    return try sessions[key]?.query(sql, parameters: parameters.map(SQLValue.text)) ?? []
+    defer { while let result = PQgetResult(session.connection) { PQclear(result) } }
+    return try body()
   }
   /// Returns the first column of a query, which must be a text or NULL.
   func texts(_ sql: String, in database: String? = nil) throws(SQLError) -> [String] {
     try run(sql, in: database).compactMap { if case .text(let text) = $0[0] { text } else { nil } }
+  }
+  /// Ends the open transaction in a database, if there is one.
+  func rollBack(in database: String) throws(SQLError) {
+    if try session(in: database).isInTransaction { try run("ROLLBACK", in: database) }
   }
   /// Closes the connection to one database.
   func close(_ database: String) { sessions[database] = nil }
@@ -42,9 +68,10 @@ package final class AdminClient {
     "E'" + text.replacing("\\", with: "\\\\").replacing("'", with: "''") + "'"
   }
 
-  /// Returns the names of the databases that accept connections, without the templates.
+  /// Returns the names of the databases that accept connections, beginning with the one that `run` prefers.
   package func databases() throws(SQLError) -> [String] {
-    try texts("SELECT datname::text FROM pg_database WHERE datallowconn AND NOT datistemplate ORDER BY 1")
+    try texts(
+      "SELECT datname::text FROM pg_database WHERE datallowconn ORDER BY datname <> current_database(), datname")
   }
   /// Returns the major version of the server.
   package func majorVersion() throws(SQLError) -> Int {

@@ -8,66 +8,60 @@ import BorealisSystem
 /// subscriptions.
 package struct BlueGreenServer {
   /// The name of the schema, the publication and the subscription, and the prefix of the slots and the triggers.
-  private static let name = "borealis_blue_green"
+  static let name = "borealis_blue_green"
   private static let slot = "'\(name)_' || left(md5(current_database()), 16)"
-  private static let ownSlots = "pg_replication_slots WHERE starts_with(slot_name::text, '\(name)_')"
+  static let ownSlots = "pg_replication_slots WHERE starts_with(slot_name::text, '\(name)_')"
   private static let subscription = """
     pg_subscription WHERE subname = '\(name)'
       AND subdbid = (SELECT oid FROM pg_database WHERE datname = current_database())
     """
-  private static let userRelations = """
+  private static let databaseCount = "(SELECT count(*) FROM pg_database WHERE datallowconn AND NOT datistemplate)"
+  static let userRelations = """
     pg_class c JOIN pg_namespace n ON n.oid = relnamespace
     WHERE c.oid >= 16384 AND relpersistence <> 't' AND nspname <> 'information_schema'
     """
 
   package let client: AdminClient
-  private let databases: [String]
+  /// The databases that are replicated, which are all but a `template1` that holds no data.
+  let databases: [String]
 
-  package init(_ client: AdminClient) throws(SQLError) { (self.client, databases) = (client, try client.databases()) }
+  package init(_ client: AdminClient) throws(SQLError) {
+    var databases = try client.databases()
+    if let index = databases.firstIndex(of: "template1") {
+      // A connection to a template prevents CREATE DATABASE.
+      defer { client.close("template1") }
+      let data = "SELECT FROM \(Self.userRelations) AND relkind IN ('r', 'S', 'm') LIMIT 1"
+      if try client.run(data, in: "template1").isEmpty { databases.remove(at: index) }
+    }
+    (self.client, self.databases) = (client, databases)
+  }
 
   // MARK: Setup
 
-  /// Returns why logical replication could not carry all changes of this server.
-  package func obstacles(isSetUp: Bool) throws(SQLError) -> [String] {
-    var found = try client.texts(
-      """
-      SELECT 'wal_level must be logical; run `borealis parameters DIRECTORY set wal_level=logical` and `borealis patch '
-        || 'DIRECTORY`' WHERE current_setting('wal_level') <> 'logical'
-      UNION ALL SELECT format('%s must be at least %s; set it with `borealis parameters`, and run `borealis patch`',
-          name, \(databases.count) + spare)
-        FROM (VALUES ('max_logical_replication_workers', 0), ('max_replication_slots', 0), ('max_worker_processes', 1))
-          AS needs (name, spare) WHERE current_setting(name)::int < \(databases.count) + spare
-      UNION ALL SELECT format('the subscription %I would not be replicated; drop it', subname)
-        FROM pg_subscription WHERE subname <> '\(Self.name)'
-      UNION ALL SELECT format('the replication slot %I would stay behind; drop it', slot_name)
-        FROM pg_replication_slots WHERE NOT temporary AND NOT (\(isSetUp) AND starts_with(slot_name::text, '\(Self.name)_'))
-      UNION ALL SELECT format('the prepared transaction %L must be committed or rolled back', gid) FROM pg_prepared_xacts
-      """)
-    for database in databases {
-      found += try client.texts(
-        """
-        (SELECT format(CASE relpersistence WHEN 'u' THEN 'the table %s is unlogged; run ALTER TABLE %1$s SET LOGGED'
-            ELSE 'the table %s has no replica identity; give it a primary key, or run ALTER TABLE %1$s REPLICA IDENTITY FULL'
-            END, c.oid::regclass)
-          FROM \(Self.userRelations) AND relkind = 'r' AND (relpersistence = 'u' OR relreplident <> 'f' AND NOT EXISTS (
-            SELECT FROM pg_index WHERE indrelid = c.oid AND indimmediate
-              AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END)) ORDER BY 1 LIMIT 20)
-        UNION ALL SELECT 'large objects are not replicated; store them as bytea'
-          WHERE EXISTS (SELECT FROM pg_largeobject_metadata)
-        """, in: database
-      ).map { "in database \(database), \($0)" }
-    }
-    return found
-  }
   /// Publishes all tables, and refuses DDL other than that of temporary objects, because it would not be replicated.
+  ///
+  /// Only the end of a statement shows which objects it concerns, and an error there rolls it back. A statement that
+  /// commits several times or changes another server is refused at its start instead.
   package func publish() throws(SQLError) {
+    let triggers = [("start", "ddl_command_start"), ("ddl", "ddl_command_end"), ("drop", "sql_drop")].map {
+      """
+      CREATE EVENT TRIGGER \(Self.name)_\($0) ON \($1) EXECUTE FUNCTION \(Self.name).refuse_ddl();
+      ALTER EVENT TRIGGER \(Self.name)_\($0) ENABLE ALWAYS;
+      """
+    }
     let statements = """
       CREATE SCHEMA \(Self.name);
       CREATE TABLE \(Self.name).marker (id int PRIMARY KEY, token text);
       INSERT INTO \(Self.name).marker VALUES (1, '');
       CREATE FUNCTION \(Self.name).refuse_ddl() RETURNS event_trigger LANGUAGE plpgsql SET search_path = pg_catalog AS $$
       BEGIN
-        IF tg_event = 'sql_drop' THEN
+        IF current_setting('application_name') = '\(OwnConnection.role.rawValue)'
+          AND current_setting('session_replication_role') = 'replica' THEN
+          RETURN;
+        ELSIF tg_event = 'ddl_command_start' THEN
+          PERFORM WHERE tg_tag LIKE '% SUBSCRIPTION'
+            OR tg_tag IN ('CREATE INDEX', 'DROP INDEX', 'ALTER TABLE') AND current_query() ~* '[[:<:]]concurrently[[:>:]]';
+        ELSIF tg_event = 'sql_drop' THEN
           PERFORM FROM pg_event_trigger_dropped_objects() WHERE original AND NOT is_temporary;
         ELSE
           PERFORM FROM pg_event_trigger_ddl_commands() WHERE schema_name IS DISTINCT FROM 'pg_temp' AND tg_tag <> 'REINDEX';
@@ -77,8 +71,7 @@ package struct BlueGreenServer {
             USING ERRCODE = 'object_not_in_prerequisite_state', HINT = 'Run `borealis blue-green finish` first.';
         END IF;
       END $$;
-      CREATE EVENT TRIGGER \(Self.name)_ddl ON ddl_command_end EXECUTE FUNCTION \(Self.name).refuse_ddl();
-      CREATE EVENT TRIGGER \(Self.name)_drop ON sql_drop EXECUTE FUNCTION \(Self.name).refuse_ddl();
+      \(triggers.joined(separator: "\n"))
       CREATE PUBLICATION \(Self.name) FOR ALL TABLES
       """
     for database in databases { try client.run(statements, in: database) }
@@ -86,11 +79,12 @@ package struct BlueGreenServer {
   /// Removes everything that the deployment has added, except the read-only default.
   package func tearDown() throws(SQLError) {
     try unsubscribe()
-    try dropSlots()
-    for database in databases {
+    // The first database and the slots go last, because they show that something is left.
+    for database in databases.reversed() {
       try client.run(
         "DROP PUBLICATION IF EXISTS \(Self.name); DROP SCHEMA IF EXISTS \(Self.name) CASCADE", in: database)
     }
+    try dropSlots()
   }
 
   // MARK: Slots and subscriptions
@@ -165,14 +159,37 @@ package struct BlueGreenServer {
         count(*) FILTER (WHERE wal_status <> 'lost') FROM \(Self.ownSlots)
       """
     ).first
-    return (UInt64(clamping: try row?.get(0, as: Int.self) ?? 0), try row?.get(1, as: Int.self) ?? 0 == 0)
+    let slots = try row?.get(1, as: Int.self) ?? 0
+    return (UInt64(clamping: try row?.get(0, as: Int.self) ?? 0), slots < databases.count)
+  }
+  /// Returns how much WAL production has flushed and its standby has confirmed, or nil if a database is not followed.
+  package static func positions(ofProduction client: AdminClient) throws(SQLError) -> (flushed: Int, confirmed: Int)? {
+    let query = """
+      SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, (min(confirmed_flush_lsn) - '0/0')::bigint
+      FROM \(ownSlots) AND active HAVING count(*) >= greatest(1, \(databaseCount))
+      """
+    guard let row = try client.run(query).first else { return nil }
+    return (try row.get(0), try row.get(1))
+  }
+  /// Returns whether a standby applies changes in all databases; a worker that fails is restarted at once.
+  package static func isApplying(onStandby client: AdminClient) throws(SQLError) -> Bool {
+    try !client.run(
+      """
+      SELECT FROM pg_stat_subscription JOIN pg_stat_activity USING (pid)
+      WHERE subname = '\(name)' AND backend_start < now() - interval '3 seconds' AND received_lsn IS NOT NULL
+      HAVING count(DISTINCT subid) >= greatest(1, \(databaseCount))
+      """
+    ).isEmpty
   }
 
   // MARK: The switch
 
-  /// Commits a marker in each database, and returns whether `standby` has applied all of them within the timeout.
-  package func isFollowed(by standby: BlueGreenServer, within timeout: Duration) throws(SQLError) -> Bool {
+  /// Commits a marker in each database, or in one, and returns whether `standby` has applied them within the timeout.
+  package func isFollowed(by standby: BlueGreenServer, in database: String? = nil, within timeout: Duration)
+    throws(SQLError) -> Bool
+  {
     let (token, deadline) = (ServerDirectories.randomPassword(), ContinuousClock.now + timeout)
+    let databases = database.map { [$0] } ?? databases
     for database in databases { try client.run("UPDATE \(Self.name).marker SET token = $1", token, in: database) }
     for database in databases {
       while try standby.client.texts("SELECT token FROM \(Self.name).marker", in: database) != [token] {
@@ -182,20 +199,7 @@ package struct BlueGreenServer {
     }
     return true
   }
-  /// Returns the databases, roles and memberships that only one of two servers has; replication does not carry them.
-  package func differences(from other: BlueGreenServer) throws(SQLError) -> [String] {
-    let query = """
-      SELECT format('database %I', datname) FROM pg_database WHERE datallowconn AND NOT datistemplate
-      UNION ALL SELECT format('role %I (%s)', rolname, concat_ws(' ', CASE WHEN rolsuper THEN 'SUPERUSER' END,
-          CASE WHEN rolcreaterole THEN 'CREATEROLE' END, CASE WHEN rolcreatedb THEN 'CREATEDB' END,
-          CASE WHEN rolreplication THEN 'REPLICATION' END, CASE WHEN rolbypassrls THEN 'BYPASSRLS' END,
-          CASE WHEN rolcanlogin THEN 'LOGIN' ELSE 'NOLOGIN' END))
-        FROM pg_roles WHERE rolname !~ '^(pg|borealis)_'
-      UNION ALL SELECT format('membership of %s in %s', member::regrole, roleid::regrole) FROM pg_auth_members
-        WHERE member::regrole::text !~ '^pg_' AND roleid::regrole::text !~ '^borealis_'
-      """
-    return Set(try client.texts(query)).symmetricDifference(try other.client.texts(query)).sorted()
-  }
+  /// Gives the roles of `standby` the same passwords, including the previous ones that a rotation has left valid.
   package func copyPasswords(to standby: BlueGreenServer) throws(SQLError) {
     let query = """
       SELECT format('ALTER ROLE %I PASSWORD %L VALID UNTIL %L', rolname, rolpassword, coalesce(rolvaliduntil, 'infinity'))
@@ -203,6 +207,32 @@ package struct BlueGreenServer {
       """
     let known = Set(try standby.client.texts(query))
     for statement in try client.texts(query) where !known.contains(statement) { try standby.client.run(statement) }
+    try copyOverlaps(to: standby.client)
+  }
+  private func copyOverlaps(to standby: AdminClient) throws(SQLError) {
+    let (group, previous) = (PostgreSQLEngine.rotationGroup, PostgreSQLEngine.previousRoleName)
+    let removals = try standby.texts(
+      """
+      SELECT format('DROP ROLE %I', rolname) FROM pg_authid
+      WHERE rolname = '\(group)' OR starts_with(rolname::text, 'borealis_previous_') AND rolsuper
+      """)
+    for statement in removals { try standby.run(statement) }
+    let overlaps = try client.run(
+      """
+      SELECT own.rolname::text, kept.rolpassword, kept.rolvaliduntil::text FROM pg_authid own
+      JOIN pg_authid kept ON kept.rolname = \(previous) AND kept.rolsuper AND kept.rolvaliduntil > now()
+      """)
+    if !overlaps.isEmpty { try standby.run("CREATE ROLE \(group) NOLOGIN") }
+    // The name of the role that keeps a password depends on an OID, which may differ between the servers.
+    let creation = """
+      SELECT format('CREATE ROLE %I SUPERUSER NOLOGIN PASSWORD %L VALID UNTIL %L; GRANT \(group) TO %I', \(previous),
+        $2::text, $3::text, rolname) FROM pg_authid own WHERE rolname = $1
+      """
+    for overlap in overlaps {
+      for row in try standby.run(creation, overlap.get(0), overlap.get(1), overlap.get(2)) {
+        try standby.run(row.get(0, as: String.self))
+      }
+    }
   }
   package func copySequences(to standby: BlueGreenServer) throws(SQLError) {
     for database in databases {

@@ -1,0 +1,122 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+import Foundation
+
+// Everything but the rows in which the two clusters must agree. None of it takes longer with more rows.
+extension BlueGreen {
+  /// Returns what would keep a switch from succeeding, or would be lost in it.
+  func obstacles(_ record: Record, _ production: Side, _ standby: Side) throws -> [String] {
+    let advice = "run `borealis blue-green finish`, and create a new deployment"
+    let unreplicated = try production.server.obstacles(isSetUp: true)
+    guard unreplicated.isEmpty else { return unreplicated }
+    guard try !production.server.backlog().isBroken else {
+      return ["a replication slot is missing or has lost WAL, so the standby can never catch up; \(advice)"]
+    }
+    // The standby must be able to publish after the switch.
+    var found = try standby.server.obstacles(isSetUp: true).map { "on the standby: \($0)" }
+    found += try differencesInSettings(production, standby) + production.server.differences(from: standby.server)
+    guard found.isEmpty else { return found }
+    return try [production, standby].filter { side in
+      try record.definitions?[side.directory].map { try $0 != side.server.digestOfDefinitions() } ?? false
+    }.map { "DDL has bypassed the guard in \($0.directory), so the schemas may differ; \(advice)" }
+  }
+
+  private func differencesInSettings(_ production: Side, _ standby: Side) throws -> [String] {
+    for side in [production, standby] { try side.reload() }
+    let (own, other) = (
+      try production.file.comparableSettings(in: production.directory),
+      try standby.file.comparableSettings(in: standby.directory)
+    )
+    var found = Set(own.keys).union(other.keys).filter { own[$0] != other[$0] }.sorted().map {
+      "\($0) differs between the two clusters; make the same change in both"
+    }
+    found += try standby.pendingChanges().subtracting(production.pendingChanges()).sorted().map {
+      "the standby waits for a restart to apply \($0); run `borealis patch \(ShellWord.quoted(standby.directory))`"
+    }
+    let disks = (production: Self.countDisks(of: production.directory), standby: Self.countDisks(of: standby.directory))
+    if disks.standby < disks.production {
+      found.append(
+        "the storage nodes of production are on \(disks.production) disks, and those of the standby on "
+          + "\(disks.standby); stop the standby, and link the folders of its nodes to as many")
+    }
+    return found
+  }
+  /// Returns the number of file systems that hold a cluster's storage nodes, whose folders may be symbolic links.
+  private static func countDisks(of directory: String) -> Int {
+    func folders(_ prefix: String, in path: String) -> [String] {
+      Files.names(in: path).filter { $0.hasPrefix(prefix) }.map { "\(path)/\($0)" }
+    }
+    let devices = folders("zone-", in: directory).flatMap { folders("node-", in: $0) }.compactMap { node in
+      var status = stat()
+      return stat(node + "/log", &status) == 0 ? status.st_dev : nil
+    }
+    return Set(devices).count
+  }
+
+  // MARK: Secrets
+
+  /// Gives the standby the certificate authority that clients trust, and waits until its writer uses it.
+  func copyAuthority(from production: Side, to standby: Side) throws {
+    guard try copy(["ca.key", "ca.crt"], from: production, to: standby) else { return }
+    let deadline = ContinuousClock.now + .seconds(60)
+    while !standby.server.client.canConnect {
+      guard .now < deadline else {
+        throw ControlError("the standby has no certificate from the authority of production; its status shows why")
+      }
+      usleep(100_000)
+    }
+  }
+  /// Gives the standby the passwords of all roles, the superuser's password file and the schedule of its rotation.
+  func copyPasswords(from production: Side, to standby: Side) throws {
+    try production.server.copyPasswords(to: standby.server)
+    if let password = try? production.engine.password(), password != (try? standby.engine.password()) {
+      try standby.engine.engine.store(password: password, of: standby.file.identifier)
+    }
+    try copy([ServerSecrets.pendingName, ServerSecrets.rotationName], from: production, to: standby)
+  }
+  /// Copies files with secrets, and returns whether any differed.
+  @discardableResult
+  private func copy(_ names: [String], from production: Side, to standby: Side) throws -> Bool {
+    let changed = try names.filter { try production.secrets.text($0) != standby.secrets.text($0) }
+    for name in changed { try standby.secrets.write(production.secrets.text(name), as: name) }
+    return !changed.isEmpty
+  }
+}
+
+extension ClusterFile {
+  var archivesWAL: Bool { engineParameters["archive_mode"] ?? "off" != "off" }
+
+  /// Returns the file with the paths that must lead to the same place from another directory made absolute.
+  func resolvingPaths(in directory: String) -> ClusterFile {
+    var file = self
+    if let path = iamCredentials, !path.hasPrefix("/") { file.iamCredentials = "\(directory)/\(path)" }
+    if let path = backupTo, path.hasPrefix("../") { file.backupTo = RestoreTarget.resolved("\(directory)/\(path)") }
+    return file
+  }
+
+  /// Returns the settings in which the clusters of a deployment must agree, by the words that name them.
+  ///
+  /// The result has every key of the file that is not removed here, so it includes settings that are added later.
+  fileprivate func comparableSettings(in directory: String) throws -> [String: String] {
+    var file = resolvingPaths(in: directory)
+    // These move with the roles, say where the copy came from, or are compared in another form below.
+    (file.ports, file.proxy, file.backupSources, file.otherKeys, file.initialVersion) = (nil, nil, nil, nil, nil)
+    (file.parameters, file.localParameters, file.instances) = (nil, nil, [])
+    file.endpoints.sort { $0.name < $1.name }
+    file.allow?.sort()
+    let object = try JSONSerialization.jsonObject(with: JSONEncoder().encode(file)) as? [String: Any] ?? [:]
+    var settings: [String: String] = [:]
+    for (key, value) in object {
+      let data = try JSONSerialization.data(withJSONObject: [value], options: .sortedKeys)
+      settings["the setting \"\(key)\""] = String(decoding: data, as: UTF8.self)
+    }
+    // A failover changes the roles, and names are of no concern to clients.
+    settings["the setting \"instances\""] = instances.map { "\($0.size) \($0.tier)" }.sorted().joined(separator: ",")
+    // Two servers must not write to one archive.
+    for (name, value) in engineParameters where name != "archive_mode" { settings["the parameter \(name)"] = value }
+    return settings
+  }
+}

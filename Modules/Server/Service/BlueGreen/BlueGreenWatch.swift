@@ -1,0 +1,108 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisPostgreSQL
+import BorealisSystem
+
+/// Runs in each cluster of a deployment, to report a standby that does not follow and to refuse backtracks.
+final class BlueGreenWatch: Sendable {
+  private struct State: Sendable {
+    /// When the replication was last seen to work.
+    var confirmedAt = ContinuousClock.now
+    /// The position that production had at that time, which the standby has to reach next.
+    var target = 0
+    var problem: String?
+  }
+  /// The time between two checks, and the time without progress after which a problem is reported.
+  private static let (interval, patience) = (Duration.seconds(3), Duration.seconds(30))
+
+  private let cluster: Cluster
+  private let directory: String
+  private let engine: PostgreSQLEngine
+  private let state = Guarded(State())
+
+  init?(_ settings: DefinitionService, _ engine: ServerEngine) {
+    guard let engine = engine.engine as? PostgreSQLEngine else { return nil }
+    (cluster, directory, self.engine) = (settings.cluster, settings.store.directory, engine)
+  }
+
+  func start(with hooks: inout ManagementService.Hooks) {
+    let (onStatus, forward) = (hooks.onStatus, hooks.forward)
+    hooks.onStatus = { [self] in
+      var status = await onStatus($0)
+      // A problem ends with the deployment, and not at the next check.
+      if let problem = state.withLock({ $0.problem }), await isInDeployment { status.addDefinitionProblems([problem]) }
+      return status
+    }
+    hooks.forward = { [self] request async throws(ManagementError) in
+      if case .backtrack = request, await isInDeployment {
+        throw ManagementError(
+          .refused,
+          "a cluster of a blue/green deployment cannot be backtracked, because the standby would no longer match "
+            + "production; run `borealis blue-green finish` first, or clone that point instead")
+      }
+      return try await forward(request)
+    }
+    if let setListeners = hooks.operations[BlueGreen.Listeners.operationName] {
+      hooks.operations[BlueGreen.Listeners.operationName] = { [self] arguments, cluster in
+        let results = try await setListeners(arguments, cluster)
+        if !arguments.isEmpty { await discardClosedConnections() }
+        return results
+      }
+    }
+    Task { [weak self] in
+      while (try? await Task.sleep(for: Self.interval)) != nil, let self { await review() }
+    }
+  }
+  /// Uses up the pooled connections that a switch has ended, each of which would make a later command fail.
+  private func discardClosedConnections() async {
+    for _ in 0..<100 {
+      do throws(SQLError) {
+        _ = try await cluster.writer.rows("SELECT 1")
+        return
+      } catch {
+        guard error.code == .connectionLost || error.engineCode.hasSuffix("57P01") else { return }
+      }
+    }
+  }
+  private var isInDeployment: Bool {
+    get async { await onThread { [directory] in BlueGreen.Record.exists(in: directory) } }
+  }
+
+  private func review() async {
+    guard let record = await onThread({ [directory] in try? BlueGreen.Record.load(from: directory) }), record.isReady
+    else { return state.withLock { $0 = State() } }
+    // A paused cluster has no address, and is not resumed.
+    let address = await cluster.standing.writer?.address
+    if record.unfinished == nil {
+      guard let address else { return state.withLock { $0.confirmedAt = .now } }
+      if await onThread({ [self] in (try? hasProgressed(record, at: address)) == true }) {
+        return state.withLock { ($0.confirmedAt, $0.problem) = (.now, nil) }
+      }
+    }
+    let problem =
+      record.unfinished == nil
+      ? "the blue/green standby \(record.standby) does not follow production; `borealis blue-green status` and the "
+        + "standby's log show why"
+      : "a blue/green switch has not finished; run `borealis blue-green switch` again"
+    let isNews = state.withLock { state in
+      guard .now > state.confirmedAt + Self.patience else { return false }
+      defer { state.problem = problem }
+      return state.problem == nil
+    }
+    if isNews { cluster.post("blueGreenProblem", problem, level: .warning) }
+  }
+  /// Asks the writer whether the replication has worked since the last time that it did; blocks.
+  private func hasProgressed(_ record: BlueGreen.Record, at address: EngineAddress) throws -> Bool {
+    let client = try AdminClient(engine, cluster: cluster.identifier, at: address)
+    guard record.production == RestoreTarget.resolved(directory) else {
+      return try BlueGreenServer.isApplying(onStandby: client)
+    }
+    guard let positions = try BlueGreenServer.positions(ofProduction: client) else { return false }
+    return state.withLock { state in
+      guard positions.confirmed >= state.target else { return false }
+      state.target = positions.flushed
+      return true
+    }
+  }
+}

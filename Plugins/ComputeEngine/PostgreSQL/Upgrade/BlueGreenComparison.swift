@@ -1,0 +1,196 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+/// Proves that a standby has the rows of production, while clients keep writing; all calls block.
+///
+/// Replication keeps equal tables equal unless one of the servers is rewound or a client writes to the standby. After
+/// `startWatching()` and `differencesInRows`, it is therefore enough that `breaches()` finds neither, which takes no
+/// longer in a large database.
+package final class BlueGreenComparison {
+  private struct Table {
+    let name: String
+    let isMaterializedView: Bool
+  }
+  /// The number of tables in one transaction, which holds a lock on each.
+  private static let batchSize = 100
+  /// The longest time for which the writes to a table wait, and the part of it in which open transactions can end.
+  private static let (holdMilliseconds, drainTime) = (2000, Duration.milliseconds(300))
+  private static let slot = "'borealis_comparison_' || left(md5(current_database()), 16)"
+
+  private let production: BlueGreenServer
+  private let standby: BlueGreenServer
+  /// The sessions that keep the snapshots, and those that keep writers waiting.
+  private let readers: [AdminClient]
+  private let gate: AdminClient
+  /// The sessions that own the temporary slots of the standby, which any error in them would drop.
+  private let watcher: AdminClient
+  private let startTimes: [String]
+
+  package init(_ production: BlueGreenServer, _ standby: BlueGreenServer) throws(SQLError) {
+    (self.production, self.standby) = (production, standby)
+    readers = [production.client.another(), standby.client.another()]
+    (gate, watcher) = (production.client.another(), standby.client.another())
+    startTimes = try Self.startTimes(of: [production, standby])
+  }
+  private static func startTimes(of servers: [BlueGreenServer]) throws(SQLError) -> [String] {
+    var times: [String] = []
+    for server in servers { times += try server.client.texts("SELECT pg_postmaster_start_time()::text") }
+    return times
+  }
+
+  // MARK: Changes since the comparison
+
+  /// Begins to record the changes of the standby.
+  package func startWatching() throws(SQLError) {
+    for database in production.databases {
+      do throws(SQLError) {
+        try watcher.run("SELECT pg_create_logical_replication_slot(\(Self.slot), 'pgoutput', true)::text", in: database)
+      } catch {
+        guard error.state == "55P03" else { throw error }
+        throw SQLError(.busy, "nothing was switched, because a transaction is writing to the standby; roll it back")
+      }
+    }
+  }
+  /// Describes what has invalidated the comparison since `startWatching()` or the previous call.
+  package func breaches() throws(SQLError) -> [String] {
+    guard try Self.startTimes(of: [production, standby]) == startTimes else {
+      return ["a writer has restarted during the comparison; run the command again"]
+    }
+    // Only flushed WAL is decoded, and a client may have committed asynchronously.
+    try standby.client.run("SELECT pg_logical_emit_message(true, '\(BlueGreenServer.name)', '')::text")
+    // A replicated transaction has a message 'O' with its origin; the other letters are the four kinds of changes.
+    let query = """
+      SELECT FROM pg_logical_slot_get_binary_changes(\(Self.slot), NULL, NULL, 'proto_version', '1',
+        'publication_names', '\(BlueGreenServer.name)'), chr(get_byte(data, 0)) AS kind
+      GROUP BY xid::text HAVING bool_or(kind IN ('I', 'U', 'D', 'T')) AND NOT bool_or(kind = 'O') LIMIT 1
+      """
+    var found: [String] = []
+    for database in production.databases where try !watcher.run(query, in: database).isEmpty {
+      found.append("a client has written to the database \(database) of the standby during the comparison; stop it")
+    }
+    return found
+  }
+  /// Frees the slots of the standby.
+  package func stopWatching() throws(SQLError) {
+    for database in production.databases {
+      try watcher.run(
+        "SELECT pg_drop_replication_slot(slot_name)::text FROM pg_replication_slots WHERE slot_name = \(Self.slot)",
+        in: database)
+    }
+  }
+
+  // MARK: Rows
+
+  /// Describes the tables whose rows differ, or that could not be compared within `patience` each.
+  package func differencesInRows(patience: Duration, onProgress: (String) -> Void) throws(SQLError) -> [String] {
+    var found: [String] = []
+    for database in production.databases {
+      onProgress("comparing the rows of database \(database)")
+      defer { for client in readers + [gate] { client.close(database) } }
+      let tables = try tables(in: database)
+      for start in stride(from: 0, to: tables.count, by: Self.batchSize) where found.count < 20 {
+        let batch = Array(tables[start...].prefix(Self.batchSize))
+        // Most tables are not being written, and match without any lock.
+        let suspects = try takeSnapshots(in: database, within: patience) ? unequal(batch, in: database) : batch
+        for table in suspects where found.count < 20 {
+          guard let problem = try problem(with: table, in: database, patience: patience) else { continue }
+          found.append("in database \(database), \(problem)")
+        }
+      }
+    }
+    return found
+  }
+  private func tables(in database: String) throws(SQLError) -> [Table] {
+    try production.client.run(
+      """
+      SELECT c.oid::regclass::text, relkind::text FROM \(BlueGreenServer.userRelations)
+        AND relkind IN ('r', 'm') AND relispopulated AND nspname <> '\(BlueGreenServer.name)' ORDER BY 1
+      """, in: database
+    ).map { row throws(SQLError) in
+      Table(name: try row.get(0), isMaterializedView: try row.get(1, as: String.self) == "m")
+    }
+  }
+  /// Takes a snapshot of production, and one of the standby that includes its commits; false if the standby is late.
+  private func takeSnapshots(in database: String, within timeout: Duration) throws(SQLError) -> Bool {
+    let begin = "BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY; SELECT 1"
+    for reader in readers { try reader.rollBack(in: database) }
+    try readers[0].run(begin, in: database)
+    guard try production.isFollowed(by: standby, in: database, within: timeout) else { return false }
+    try readers[1].run(begin, in: database)
+    return true
+  }
+  /// Returns the tables whose rows differ between the two snapshots.
+  private func unequal(_ tables: [Table], in database: String) throws(SQLError) -> [Table] {
+    var found: [Table] = []
+    for table in tables {
+      let query = """
+        SELECT concat(count(*), ' ', sum(hashtextextended(ROW(t.*)::text COLLATE "C", 0))) FROM ONLY \(table.name) t
+        """
+      if try readers[0].texts(query, in: database) != readers[1].texts(query, in: database) { found.append(table) }
+    }
+    for reader in readers { try reader.rollBack(in: database) }
+    return found
+  }
+
+  /// Compares one table in snapshots between which it has not changed.
+  private func problem(with table: Table, in database: String, patience: Duration) throws(SQLError) -> String? {
+    let difference =
+      "the standby has other rows in \(table.name) than production; make them equal, or run `borealis blue-green "
+      + "finish` and create a new deployment"
+    // No statement can lock such a view, and the guard refuses to refresh it.
+    guard !table.isMaterializedView else { return difference }
+    let deadline = ContinuousClock.now + patience
+    repeat {
+      guard try production.isFollowed(by: standby, in: database, within: .seconds(1)),
+        let open = try takeSnapshotsHoldingWriters(of: table, in: database)
+      else { continue }
+      if try unequal([table], in: database).isEmpty { return nil }
+      // A transaction that was already writing may have committed between the snapshots.
+      if try Set(writers(of: table, in: database)).isSuperset(of: open) { return difference }
+    } while .now < deadline
+    return "the table \(table.name) could not be compared, because the standby is too far behind or long transactions "
+      + "keep changing the table; try again under less load"
+  }
+  /// Takes both snapshots while no transaction can begin to write to a table.
+  ///
+  /// A request for a lock keeps later writers waiting even before it is granted, so a long transaction is no obstacle.
+  /// The server ends the request by itself if this process is stopped.
+  ///
+  /// - Returns: The transactions that were already writing, or nil if the attempt took too long.
+  private func takeSnapshotsHoldingWriters(of table: Table, in database: String) throws(SQLError) -> [String]? {
+    // A short deadlock timeout makes autovacuum give way.
+    let setup =
+      "SET statement_timeout = \(Self.holdMilliseconds); SET deadlock_timeout = 10; SELECT pg_backend_pid()::text"
+    let pid = try gate.texts(setup, in: database).first ?? "0"
+    let block = """
+      BEGIN LOCK TABLE ONLY \(table.name) IN SHARE MODE; PERFORM pg_sleep(60);
+      EXCEPTION WHEN query_canceled OR deadlock_detected THEN NULL; END
+      """
+    func request() throws(SQLError) -> String? {
+      try production.client.texts(
+        "SELECT granted::text FROM pg_locks WHERE pid = \(pid) AND locktype = 'relation' AND mode = 'ShareLock'"
+      ).first
+    }
+    return try gate.during("DO \(AdminClient.literal(block))", in: database) { () throws(SQLError) -> [String]? in
+      defer { _ = try? production.client.run("SELECT pg_cancel_backend(\(pid))") }
+      let deadline = ContinuousClock.now + .milliseconds(Self.holdMilliseconds)
+      while try request() == nil {
+        guard .now < deadline else { return nil }
+        usleep(1000)
+      }
+      let drained = ContinuousClock.now + Self.drainTime
+      while try request() == "false", .now < drained { usleep(2000) }
+      let open = try writers(of: table, in: database)
+      guard try takeSnapshots(in: database, within: deadline - .now), try request() != nil else { return nil }
+      return open
+    }
+  }
+  private func writers(of table: Table, in database: String) throws(SQLError) -> [String] {
+    try production.client.texts(
+      """
+      SELECT virtualtransaction FROM pg_locks WHERE granted AND mode IN ('RowExclusiveLock', 'AccessExclusiveLock')
+        AND relation = \(AdminClient.literal(table.name))::regclass
+        AND database = (SELECT oid FROM pg_database WHERE datname = current_database())
+      """, in: database)
+  }
+}

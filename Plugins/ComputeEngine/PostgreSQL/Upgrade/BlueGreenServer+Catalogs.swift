@@ -1,0 +1,136 @@
+import BorealisComputeEngine
+import BorealisSystem
+
+// Replication carries only rows, and event triggers do not fire for roles, databases, settings or REASSIGN OWNED.
+//
+// The queries return a name and a description of each object. They contain only what `pg_upgrade` preserves, in a form
+// that is the same in all major versions.
+extension BlueGreenServer {
+  private static let userSchemas = "SELECT oid FROM pg_namespace WHERE nspname !~ '^pg_|^information_schema$'"
+  private static let userClasses = "SELECT oid FROM pg_class WHERE relnamespace IN (\(userSchemas))"
+
+  /// In SQL: the owner and the effective privileges, without MAINTAIN, which an upgrade to version 17 adds.
+  private static func access(_ list: String, _ kind: String, _ owner: String) -> String {
+    """
+    \(owner)::regrole, ARRAY(
+      SELECT DISTINCT concat_ws(' ', grantee::regrole, privilege_type, is_grantable) COLLATE "C"
+      FROM aclexplode(nullif(coalesce(\(list), acldefault((\(kind))::"char", \(owner))), '{}'))
+      WHERE privilege_type <> 'MAINTAIN' ORDER BY 1)
+    """
+  }
+  /// In SQL: the object is not one that PostgreSQL creates as a part of another, such as an array type.
+  private static func isIndependent(_ catalog: String, _ oid: String) -> String {
+    "NOT EXISTS (SELECT FROM pg_depend p WHERE p.classid = \(catalog) AND p.objid = \(oid) AND p.deptype = 'i')"
+  }
+
+  private static let sharedObjects = """
+    SELECT format('the database %I', datname), ROW(datconnlimit, datistemplate, datallowconn,
+        \(access("datacl", "'d'", "datdba")))::text FROM pg_database WHERE datname <> 'template0'
+    UNION ALL SELECT format('the tablespace %I', spcname), ROW(spcoptions, \(access("spcacl", "'t'", "spcowner")))::text
+      FROM pg_tablespace
+    UNION ALL SELECT format('the role %I', rolname), ROW(rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin,
+        rolreplication, rolbypassrls, rolconnlimit, shobj_description(oid, 'pg_authid'))::text
+      FROM pg_roles WHERE rolname !~ '^pg_|^borealis_(previous_|rotating$)'
+    UNION ALL SELECT format('the membership of %s in %s', member::regrole, roleid::regrole), ROW(bool_or(admin_option),
+        bool_or(coalesce((to_jsonb(m) ->> 'inherit_option')::bool, rolinherit)),
+        bool_or(coalesce((to_jsonb(m) ->> 'set_option')::bool, true)))::text
+      FROM pg_auth_members m JOIN pg_roles r ON r.oid = member
+      WHERE rolname !~ '^pg_' AND roleid::regrole::text <> '\(PostgreSQLEngine.rotationGroup)' GROUP BY member, roleid
+    UNION ALL SELECT concat('the setting ', lower(name), ' of role ' || nullif(setrole, 0)::regrole::text,
+        ' in database ' || quote_ident(datname)),
+        CASE WHEN name ~ 'search_path|tablespaces|libraries' THEN translate(value, ' "', '') ELSE value END
+      FROM pg_db_role_setting LEFT JOIN pg_database d ON d.oid = setdatabase, unnest(setconfig) AS entry,
+        split_part(entry, '=', 1) AS name, substr(entry, length(name) + 2) AS value
+    UNION ALL SELECT format('the setting %s of ALTER SYSTEM', lower(name)), setting FROM pg_file_settings
+      WHERE sourcefile LIKE '%/postgresql.auto.conf' AND name <> 'default_transaction_read_only'
+    """
+  private static let parameterPrivileges = """
+    SELECT format('the privilege %s of %s on the parameter %s', privilege_type, grantee::regrole, parname),
+      is_grantable::text FROM pg_parameter_acl, aclexplode(nullif(paracl, '{}'))
+    """
+  private static let databaseObjects = """
+    SELECT format('the schema %I', nspname), ROW(\(access("nspacl", "'n'", "nspowner")))::text
+      FROM pg_namespace WHERE oid IN (\(userSchemas))
+    UNION ALL SELECT format('the relation %s', c.oid::regclass), ROW(relkind, relrowsecurity, relforcerowsecurity,
+        relreplident, \(access("relacl", "CASE relkind WHEN 'S' THEN 's' ELSE 'r' END", "relowner")),
+        ARRAY(SELECT ROW(attname, format_type(atttypid, atttypmod), attnotnull, atthasdef, attidentity, attgenerated,
+            CASE WHEN attacl IS NOT NULL THEN ROW(\(access("attacl", "'c'", "relowner")))::text END)::text
+          FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum),
+        ARRAY(SELECT concat(inhparent::regclass, nullif(to_jsonb(h) ->> 'inhdetachpending', 'false'))
+          FROM pg_inherits h WHERE inhrelid = c.oid ORDER BY inhseqno))::text
+      FROM pg_class c WHERE relnamespace IN (\(userSchemas)) AND relkind NOT IN ('i', 'I')
+    UNION ALL SELECT format('the valid index %s', indexrelid::regclass), ROW(indrelid::regclass, indisunique, indnatts)::text
+      FROM pg_index WHERE indisvalid AND indrelid IN (\(userClasses))
+    UNION ALL SELECT format('the policy %I of %s', polname, polrelid::regclass), ROW(polcmd, polpermissive,
+        ARRAY(SELECT unnest(polroles)::regrole::text COLLATE "C" ORDER BY 1))::text
+      FROM pg_policy WHERE polrelid IN (\(userClasses))
+    UNION ALL SELECT format('the trigger %I of %s', tgname, tgrelid::regclass), ROW(tgfoid::regproc, tgenabled)::text
+      FROM pg_trigger WHERE NOT tgisinternal AND tgparentid = 0 AND tgrelid IN (\(userClasses))
+    UNION ALL SELECT format('the function %s', f.oid::regprocedure),
+        ROW(prosrc, prosecdef, \(access("proacl", "'f'", "proowner")))::text
+      FROM pg_proc f WHERE pronamespace IN (\(userSchemas)) AND \(isIndependent("f.tableoid", "f.oid"))
+    UNION ALL SELECT format('the type %s', t.oid::regtype), ROW(typtype, \(access("typacl", "'T'", "typowner")))::text
+      FROM pg_type t WHERE typnamespace IN (\(userSchemas)) AND \(isIndependent("t.tableoid", "t.oid"))
+    UNION ALL SELECT format('the extension %I', extname), extversion FROM pg_extension
+    UNION ALL SELECT format('the %s of %s on the %s %s', CASE deptype WHEN 'o' THEN 'ownership' ELSE 'privileges' END,
+        refobjid::regrole, o.type, o.identity), ''
+      FROM (SELECT * FROM pg_shdepend s WHERE dbid = (SELECT oid FROM pg_database WHERE datname = current_database())
+        AND deptype IN ('o', 'a') AND refobjid >= 16384 AND \(isIndependent("s.classid", "s.objid")) AND (objid < 16384
+          OR classid::regclass::text NOT IN ('pg_class', 'pg_proc', 'pg_type', 'pg_namespace', 'pg_extension')) OFFSET 0) s,
+        pg_identify_object(classid, objid, objsubid) o WHERE coalesce(o.schema, '') !~ '^pg_temp'
+    """
+
+  /// Returns a digest of each object by its name.
+  private func objects() throws(SQLError) -> [String: String] {
+    var found: [String: String] = [:]
+    func add(_ query: String, in database: String? = nil) throws(SQLError) {
+      for row in try client.run("SELECT name, md5(coalesce(text, '')) FROM (\(query)) o (name, text)", in: database) {
+        let name = try row.get(0, as: String.self) + (database.map { " in database \($0)" } ?? "")
+        found[name] = try row.get(1, as: String.self)
+      }
+    }
+    try add(Self.sharedObjects)
+    if try client.majorVersion() >= 15 { try add(Self.parameterPrivileges) }
+    for database in try client.databases() {
+      try add(Self.databaseObjects, in: database)
+      if !databases.contains(database) { client.close(database) }
+    }
+    return found
+  }
+  /// Describes the roles, settings, privileges and other objects that differ between this server and its standby.
+  package func differences(from standby: BlueGreenServer) throws(SQLError) -> [String] {
+    let (own, other) = (try objects(), try standby.objects())
+    return Set(own.keys).union(other.keys).filter { own[$0] != other[$0] }.sorted().prefix(20).map { name in
+      let fact =
+        own[name] == nil
+        ? "only the standby has \(name)" : other[name] == nil ? "only production has \(name)" : "\(name) differs"
+      return "\(fact), which is not replicated; make the same change in both clusters"
+    }
+  }
+
+  /// Returns a digest that changes with the definition of any view, policy, constraint, default, trigger or function.
+  ///
+  /// An upgrade rewrites expressions, so two servers cannot be compared with it. It shows instead that no DDL has
+  /// bypassed the guard of one server.
+  package func digestOfDefinitions() throws(SQLError) -> String {
+    let catalogs = [
+      "pg_rewrite x WHERE ev_class IN (\(Self.userClasses))", "pg_policy x WHERE polrelid IN (\(Self.userClasses))",
+      "pg_attrdef x WHERE adrelid IN (\(Self.userClasses))", "pg_sequence x WHERE seqrelid IN (\(Self.userClasses))",
+      "pg_trigger x WHERE tgrelid IN (\(Self.userClasses))", "pg_proc x WHERE pronamespace IN (\(Self.userSchemas))",
+      "pg_constraint x WHERE connamespace IN (\(Self.userSchemas))",
+      "pg_enum x WHERE enumtypid IN (SELECT oid FROM pg_type WHERE typnamespace IN (\(Self.userSchemas)))",
+      """
+      (SELECT oid, relpartbound, reloptions FROM pg_class
+        WHERE relnamespace IN (\(Self.userSchemas)) AND relkind NOT IN ('i', 'I')) x
+      """,
+    ]
+    // REASSIGN OWNED and REINDEX CONCURRENTLY are allowed, and change these columns.
+    let rows = catalogs.map { "SELECT to_jsonb(x) - '{proowner,proacl,conindid,tgconstrindid}'::text[] FROM \($0)" }
+    let query = """
+      SELECT coalesce(sum(hashtextextended(line::text, 0)), 0)::text FROM (\(rows.joined(separator: " UNION ALL "))) o (line)
+      """
+    var digests: [String] = []
+    for database in databases.sorted() { digests += try client.texts(query, in: database) }
+    return digests.joined(separator: " ")
+  }
+}

@@ -1,0 +1,39 @@
+import BorealisComputeEngine
+import BorealisFileSystem
+import BorealisSystem
+
+// A clone, a restore or a backtrack can give the data of a deployment to a cluster that belongs to none.
+extension BlueGreenServer {
+  /// Returns whether a stopped server's files show the slots of production or the read-only default of a standby.
+  ///
+  /// Other writers start without a query, so a failover takes no longer.
+  static func mayHaveRemains(on files: VolumeFileSystem) -> Bool {
+    let data = "/\(ServedDatabase.folder)"
+    let slots = (try? files.all(of: files.attributes(at: data + "/pg_replslot").inode)) ?? []
+    let settings = (try? files.read(files.file(at: data + "/postgresql.auto.conf"), at: 0, count: 1 << 16)) ?? []
+    return slots.contains { $0.name.bytes.starts(with: name.utf8) }
+      || String(decoding: settings, as: UTF8.self).contains("default_transaction_read_only")
+  }
+  /// Makes a server an ordinary one that takes writes, and returns false if it had nothing of a deployment.
+  @discardableResult
+  package static func removeRemains(_ client: AdminClient) throws(SQLError) -> Bool {
+    let hasSlots = try !client.run("SELECT FROM \(ownSlots)").isEmpty
+    guard try isPublished(nil, client) || hasSlots else { return false }
+    let server = try BlueGreenServer(client)
+    try server.tearDown()
+    try server.setReadOnly(false)
+    return true
+  }
+}
+
+extension ServerOrder {
+  /// Cleans up a new writer before clients are sent to it, unless its cluster is part of a deployment; blocks.
+  func removeRemainsOfDeployment(from server: PostgreSQLServer) {
+    guard !engine.options.isInDeployment() else { return }
+    do throws(SQLError) { try BlueGreenServer.removeRemains(AdminClient(server.ownTarget(for: .role))) } catch {
+      onLog(
+        "[\(getpid())] borealis WARNING:  the data is from a blue/green deployment, whose remains could not be removed; "
+          + "run `borealis blue-green finish`: \(error)")
+    }
+  }
+}
