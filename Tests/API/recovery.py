@@ -10,16 +10,21 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import boto3
+from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
 from lifecycle import moment, now, open_copy, restore_snapshot, take_snapshot
 from service import (
     MYSQL,
     POSTGRESQL,
+    REGION,
     SMALL,
     TIMEOUT,
     Login,
     Service,
     equal,
     expect,
+    free_port,
     refused,
     run_chosen,
     wait_until,
@@ -304,5 +309,53 @@ def lost_mysql(service: Service) -> None:
     equal(shop.sql(ROWS), "1")
 
 
+@contextlib.contextmanager
+def object_store(folder: Path, port: int) -> Iterator[dict[str, str]]:
+    """Runs MinIO with the bucket `backups`, and yields the environment of its clients."""
+    minio = shutil.which("minio", path=f"{Path(__file__).resolve().parents[2]}/.build-s3/bin:{os.environ['PATH']}")
+    expect(minio, "MinIO is not installed; run 'make setup-s3'")
+    key, secret, endpoint = "borealis-test", "secret-of-the-test", f"http://127.0.0.1:{port}"
+    settings = {"MINIO_ROOT_USER": key, "MINIO_ROOT_PASSWORD": secret, "MINIO_UPDATE": "off", "MINIO_BROWSER": "off"}
+    settings |= {"MINIO_SITE_REGION": REGION, "HOME": str(folder.parent)}
+    command = [str(minio), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(folder)]
+    config = Config(retries={"total_max_attempts": 1}, proxies={})
+    client = boto3.Session(key, secret, region_name=REGION).client("s3", endpoint_url=endpoint, config=config)
+
+    def has_bucket() -> bool:
+        with contextlib.suppress(BotoCoreError, ClientError):
+            return bool(client.list_buckets()["Buckets"] or client.create_bucket(Bucket="backups"))
+        return False
+
+    with subprocess.Popen(command, env=settings, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            wait_until("the bucket exists", has_bucket)
+            yield {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_ENDPOINT_URL": endpoint}
+        finally:
+            server.kill()
+
+
+def lost_with_s3(service: Service) -> None:
+    """Requests succeed while the object store is down, and are in the backup once it is back."""
+    folder, port = service.work / "minio", free_port()
+    service.stop()
+    service.options = (*SMALL, "--backup-to", "s3://backups/rds")
+    with object_store(folder, port) as environment:
+        service.environment |= environment
+        service.start()
+        shop = service.create("shop")
+        fill(shop)
+    tags = [{"Key": "team", "Value": "orders"}]
+    service.rds.add_tags_to_resource(ResourceName=service.cluster("shop")["DBClusterArn"], Tags=tags)
+    wait_until("an event reports the outage", lambda: "The catalog is not backed up" in str(service.events()))
+    with object_store(folder, port):
+        wait_until("the outage has ended", lambda: "The catalog is backed up again" in service.events())
+        await_backup(service, "shop")
+        lose(service, service.directory)
+        service.environment |= environment
+        start_again(service)
+        equal((service.wait("shop")["TagList"], shop.sql(ROWS)), (tags, "1"))
+        service.delete("shop")
+
+
 if __name__ == "__main__":
-    run_chosen(times, headless, lost_disk, lost_files, lost_regions, lost_mysql, setup=backed_up)
+    run_chosen(times, headless, lost_disk, lost_files, lost_regions, lost_mysql, lost_with_s3, setup=backed_up)

@@ -4,7 +4,7 @@ import Testing
 
 @testable import BorealisLifecycle
 
-/// The files in `Fixtures/format-1` were written by a real service, and must never be edited.
+/// The files in `Fixtures` were written by a real service, and must never be edited.
 struct FormatTests {
   private func fixture() throws -> String { try #require(Bundle.module.resourcePath) + "/Fixtures/format-1" }
 
@@ -17,6 +17,15 @@ struct FormatTests {
     #expect(catalog.snapshots.map(\.status) == [.available])
     #expect(catalog.globalClusters.first?.members.count == 2)
     #expect(catalog.retainedBackups.count == 1)
+  }
+
+  @Test func theBackupOfTheCatalogKeepsEveryValue() throws {
+    let folder = try #require(Bundle.module.resourcePath) + "/Fixtures/catalog-backup-1"
+    let text = try String(contentsOfFile: folder + "/catalog-copy.json", encoding: .utf8)
+    let copy: CatalogCopy = try StoredJSON.decode(text, at: "catalog-copy.json")
+    #expect(StoredJSON.encode(copy) == text)
+    #expect(try ServiceIdentity.load(from: folder) == copy.service)
+    #expect(try copy.contents(nil).catalog.clusters.map(\.identifier) == ["shop"])
   }
 
   @Test func theNetworkHasItsAddresses() throws {

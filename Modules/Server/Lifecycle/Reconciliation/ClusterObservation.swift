@@ -15,7 +15,7 @@ struct ClusterObservation: Sendable {
   var process: Process
   var file: ClusterFile?
   var network: ManagedNetwork?
-  /// Whether no process runs the cluster, and its directory has lost the file that it once had.
+  /// Whether no process runs the cluster, and its directory has lost its file or its volume.
   var isLost = false
   /// The instances that have been in the state `failed` for more than a minute.
   var failedInstances: Set<String> = []

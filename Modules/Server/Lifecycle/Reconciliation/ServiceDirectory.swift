@@ -134,7 +134,14 @@ final class ServiceDirectory: Sendable {
   var authority: String { path + "/ca.crt" }
   /// Returns whether the directory of a cluster no longer has the cluster that was created in it.
   func hasLostDirectory(_ cluster: ClusterRecord) -> Bool {
-    cluster.phase != .new && !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
+    guard cluster.phase != .new else { return false }
+    // A process that has outlived its directory may have written `cluster.json` again.
+    return !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
+      || cluster.phase == .created && !hasVolume(cluster)
+  }
+  /// Returns whether the directory of a cluster has storage nodes.
+  func hasVolume(_ cluster: ClusterRecord) -> Bool {
+    Files.names(in: directory(of: cluster.id)).contains { $0.hasPrefix("zone-") }
   }
   /// Returns the directories of the clusters that a catalog does not have.
   func unlistedClusters(_ catalog: Catalog) -> [String] {

@@ -6,10 +6,9 @@ import BorealisSystem
 // The replacement of a cluster's directory that was lost.
 extension StepRunner {
   func recover() throws {
-    let names = Files.names(in: directory)
     let isUnfinished = (try? RestoreTarget.checkNoneIsUnfinished(in: directory)) == nil
     // The storage nodes may have commits that the backup lacks.
-    guard isUnfinished || !names.contains(where: { $0.hasPrefix("zone-") }) else {
+    guard isUnfinished || !supervisor.layout.hasVolume(record) else {
       throw ControlError(
         "\(ClusterFile.path(in: directory)) is missing, but the directory still has data; put that file back, or move "
           + "the directory away, so that the service restores the cluster from its backup")
@@ -38,7 +37,7 @@ extension StepRunner {
   /// Leaves the choice to the user if a secondary has survived, because that usually has more commits than the backup.
   private func checkNoSecondaryHasData(in catalog: Catalog) throws(ControlError) {
     let members = catalog.globalCluster(of: record)?.members.compactMap(catalog.cluster(id:)) ?? []
-    guard let other = members.first(where: { $0.phase == .created && !supervisor.layout.hasLostDirectory($0) }) else {
+    guard let other = members.first(where: { $0.phase != .new && !supervisor.layout.hasLostDirectory($0) }) else {
       return
     }
     throw ControlError(

@@ -50,7 +50,7 @@ extension LifecycleService {
       var source = try catalog.restorable(source)
       let keeper = try point == .latest ? keeperOfLatestData(of: source, in: catalog) : source
       source.pendingPassword = keeper.pendingPassword
-      let origin = keeper.hasNoData ? nil : keeper.backup.origin(at: point, isCopied: isCopied)
+      let origin = point == .latest && keeper.hasNoData ? nil : keeper.backup.origin(at: point, isCopied: isCopied)
       return try addCluster(identifier, in: source.region, like: source, origin: origin, settings, to: &catalog)
     }
   }
