@@ -155,6 +155,15 @@ extension Simulation {
       liveness.waitingFor = "\(writer.peer) (epoch \(writer.epoch)) does not learn that epoch \(newest.epoch) is open"
       return false
     }
+    // The only writer may itself be obsolete, if it was paused while a successor opened the volume and crashed.
+    for member in configurations(of: newest).flatMap(\.members) {
+      let promised = nodes[Int(member.node.value) - 1].process?.machine.volumeEpoch ?? .zero
+      guard promised > newest.epoch else { continue }
+      liveness.waitingFor =
+        "\(newest.peer) (epoch \(newest.epoch)) does not learn that \(member.node) has promised "
+        + "epoch \(promised)"
+      return false
+    }
     return true
   }
 
