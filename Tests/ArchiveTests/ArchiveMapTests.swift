@@ -20,7 +20,8 @@ import Testing
     var deleted: Set<String> = []
     while let step = collection.next() {
       if case .delete(let name) = step, names.contains(name) { deleted.insert(name) }
-      if case .readPins = step, let held { collection.spare([("s", ArchivePin(held, time: 0, owner: "s"))], now: 0) }
+      guard case .readPins = step else { continue }
+      collection.spare(held.map { [("s", ArchivePin($0, time: 0, owner: "s"))] } ?? [], now: 0)
     }
     return deleted
   }

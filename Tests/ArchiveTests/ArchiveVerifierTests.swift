@@ -87,7 +87,7 @@ import Testing
       var collection = ArchiveCollection(
         of: ArchiveMap(History().sizes), upTo: Self.at(40), keeping: .window(since: start * Self.second, budget: .max),
         runs: [1], underWay: [], number: 1, unusable: [damaged.name])
-      while collection.next() != nil {}
+      while let step = collection.next() { if case .readPins = step { collection.spare([], now: 0) } }
       return collection.doomed
     }
     #expect(deleted(since: 30, damaged: Self.base(25)).isEmpty)

@@ -35,6 +35,8 @@ package struct ArchiveCollection: Sendable {
   package private(set) var doomed: Set<String>
   private var stage = Stage.firstLook
   private var steps: ArraySlice<Step> = [.readPins]
+  /// Whether the last step was `readPins` and the host has not called `spare` yet.
+  private var awaitsPins = false
 
   /// Plans a collection.
   ///
@@ -81,6 +83,7 @@ package struct ArchiveCollection: Sendable {
 
   /// What the host does next, once the step before is complete; nil at the end.
   package mutating func next() -> Step? {
+    ensure(!awaitsPins, "backup objects would be deleted without regard to snapshots and holds")
     while steps.isEmpty {
       switch stage {
       case .firstLook:
@@ -93,6 +96,7 @@ package struct ArchiveCollection: Sendable {
       case .deleting: return nil
       }
     }
+    if case .readPins = steps.first { awaitsPins = true }
     return steps.popFirst()
   }
   private mutating func announce() {
@@ -106,6 +110,8 @@ package struct ArchiveCollection: Sendable {
 
   /// Takes the snapshots and holds by their whole names: what they need stays, and holds that have expired go.
   package mutating func spare(_ pins: [(name: String, pin: ArchivePin)], now: UInt64) {
+    ensure(stage != .deleting, "snapshots and holds were read after the deletion had begun")
+    awaitsPins = false
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
     for position in Set(pins.filter { $0.pin.expires >= now }.map(\.pin.position)) {
       if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }

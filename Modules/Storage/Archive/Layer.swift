@@ -31,6 +31,7 @@ package struct LayerWriter: Sendable {
 
   /// Adds a change of the last page, or of a later one.
   package mutating func add(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
+    ensure(payload.count < 1 << 24, "a change is too large for its length field in a log file")
     begin(page)
     data.append(lsn)
     data.appendInteger(UInt32(payload.count) << 8 | UInt32(kind.rawValue))

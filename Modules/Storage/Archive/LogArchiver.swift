@@ -93,6 +93,7 @@ package struct LogArchiver: Sendable {
     return cut
   }
   private mutating func add(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer) {
+    ensure(record.previousInVolume == cut.layer.through.lsn, "the backup would skip or repeat a record of the log")
     // The catalog's first commit has no time.
     if record.isConsistencyPoint && record.timestamp > 0 || plantedBug == .cutTakenForCommit {
       let isSetBack = record.timestamp + Self.clockJitter < cut.layer.lastTime

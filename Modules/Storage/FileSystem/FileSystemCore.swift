@@ -108,6 +108,7 @@ struct FileSystemCore: Sendable {
   }
   /// Takes an object that is held off the list of doomed ones.
   mutating func spare(_ object: UInt64) throws(FileSystemError) {
+    ensure(held[object] != nil, "a large commit would show pages that may have been freed")
     if options.plantedBug != .garbageKept { try tree.remove(TreeKey.doomed(object)) }
     spared.append(object)
   }

@@ -136,6 +136,7 @@ struct TreeStore: Sendable {
     return page
   }
   mutating func free(_ index: UInt64) {
+    ensure(index > 0, "the superblock of the file system would be freed")
     put(TreePage(freeAt: index, next: edited.freeHead, pageSize: pageSize))
     edited.freeHead = index
     edited.freeCount += 1
@@ -163,6 +164,10 @@ struct TreeStore: Sendable {
   /// Nobody waits for it yet: a sync has it sent, together with everything else that was done before. Where the volume
   /// has no room now it throws `.wouldBlock`, and `refused` is what has to wait.
   mutating func commit(_ target: any WritablePageSpace) throws(FileSystemError) -> LSN {
+    ensure(
+      edited.pageCount >= superblock.pageCount && edited.inodesReserved >= superblock.inodesReserved
+        && edited.objectsReserved >= superblock.objectsReserved,
+      "the file system would allocate a page, an inode or an object twice")
     stageEdits()
     if edited != superblock {
       transaction.write(PageID(object: TreeStore.object, index: 0), at: 0, edited.encoded())

@@ -196,5 +196,6 @@ extension VolumeFileSystem {
       try slices.write(next, UnsafeRawBufferPointer(buffer))
       next = PageID(object: next.object, index: next.index + 1)
     }
+    ensure(next.index == shadow.pageCount, "the pages of a large commit do not match its map")
   }
 }

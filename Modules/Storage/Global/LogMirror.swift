@@ -72,6 +72,9 @@ struct LogMirror {
       position = GlobalPosition(position.term, lsn: commit.lsn, time: commit.time > 0 ? commit.time : position.time)
     }
     try volume.flush()
+    ensure(
+      position == state.position || position.lsn <= volume.lastRecord.value,
+      "a secondary Region would report a commit that is not in its log")
     state.position = position
     return isMirrored
   }

@@ -125,6 +125,7 @@ struct ReplicationSource {
   private mutating func appendLog(to changes: inout [UInt8], _ volume: some RegionVolume) {
     let log = log
     log.read { record, payload in
+      ensure(record.lsn > sent || limits.plantedBug != nil, "the log would be sent to a secondary Region out of order")
       if record.page.object.isShared {
         if record.lsn != expected { PageChanges.append(.next(record.lsn), to: &changes) }
         CompressedImage.expanding(kind: record.kind, payload: payload) {

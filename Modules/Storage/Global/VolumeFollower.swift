@@ -201,6 +201,7 @@ struct VolumeFollower {
 
   private func spool(_ changes: [UInt8], with state: RegionState?, _ volume: some RegionVolume) throws(VolumeError) {
     let size = volume.pageSize
+    ensure((spooled ?? 0) % UInt64(size) == 0, "replicated changes would overwrite a page of the spool")
     var transaction = MiniTransaction(pageSize: size)
     changes.withUnsafeBytes { raw in
       for start in stride(from: 0, to: raw.count, by: size) {

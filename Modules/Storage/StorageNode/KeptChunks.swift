@@ -70,6 +70,9 @@ struct KeptChunks: Sendable {
     chunks[Int(slot)].bytes -= place.length
     chunks[Int(slot)].pages -= 1
     (bytes, pages) = (bytes - place.length, pages - 1)
+    ensure(
+      chunks[Int(slot)].pages >= 0 && (chunks[Int(slot)].pages == 0) == (chunks[Int(slot)].bytes == 0),
+      "the count of the page versions in a chunk is wrong")
     guard chunks[Int(slot)].bytes == 0 else { return }
     chunks[Int(slot)] = Chunk()
     vacated.append(slot)

@@ -149,6 +149,7 @@ extension LogStore {
         isBlocked = true
         return nil
       }
+      ensure(slotSequence[Int(slot)] == 0, "a new chunk of the log would overwrite a slot that is in use")
       slotSequence[Int(slot)] = nextSequence
       active = Active(sequence: nextSequence, slot: slot, previousFlushes: lastFlushCount, isCold: cold != nil)
       nextSequence += 1
@@ -181,6 +182,9 @@ extension LogStore {
       sequence: active.sequence, number: active.flushes, offset: UInt32(active.used),
       recordBytes: UInt32(end - FlushBlock.headerSize), recordCount: UInt32(records), knownVDL: knownVDL,
       previousFlushes: active.previousFlushes)
+    ensure(
+      active.used + block.size + IndexBlock.size(active.written + records) <= chunkSize,
+      "a flush would overwrite the index of its chunk")
     block.store(to: &bytes, identity: identity)
     bytes.appendZeros(block.size - end)
     let completed = mine.last?.ticket ?? completedTicket
@@ -214,6 +218,7 @@ extension LogStore {
 
   /// Makes the active chunk a full one.
   mutating func closeActive() {
+    ensure(flight == nil, "a chunk of the log was closed during a flush")
     guard let old = active else { return }
     var open = spareIndex ?? OpenIndex()
     spareIndex = nil
@@ -235,9 +240,13 @@ extension LogStore {
     guard var block = flight else { preconditionFailure("no flush is in progress") }
     flight = nil
     block.succeeded = succeeded
+    ensure(block.completedTicket >= completedTicket, "flushes of the log ended out of order")
     completedTicket = block.completedTicket
     noteSync(covering: block.sealing, succeeded: succeeded)
     if succeeded, block.count > 0 {
+      ensure(
+        active.map { UInt64($0.slot) * UInt64(chunkSize) + UInt64($0.used) } == block.base,
+        "a flush was not written at the end of the log")
       // Only now: a failed block's place is written again, with the same number.
       active?.used += FlushBlock.size(block.end - FlushBlock.headerSize)
       active?.flushes += 1

@@ -106,6 +106,9 @@ extension LogStore {
   mutating func beginHollowing() -> [StorageOperation] {
     loads.releasing = loads.vacated.suffix(LoadSlots.releasesMax)
     loads.vacated.removeLast(loads.releasing.count)
+    ensure(
+      loads.releasing.allSatisfy { slotSequence[Int($0)] == 0 }, "the space of a chunk that is in use would be released"
+    )
     return loads.releasing.map { .release(.log, from: UInt64($0) * UInt64(chunkSize), length: UInt64(chunkSize)) }
   }
   /// It is tried once: what cannot be given back is used again.

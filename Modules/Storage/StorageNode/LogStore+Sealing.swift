@@ -55,6 +55,7 @@ extension LogStore {
   /// The journal entry of the chunk at `i`.
   func sealedEntry(_ i: Int) -> SealedChunk {
     let chunk = chunks[i]
+    ensure(chunk.phase == .durable, "a chunk would be sealed before its index is durable")
     return SealedChunk(
       sequence: chunk.sequence, slot: chunk.slot, usedBytes: UInt32(chunk.used), flushCount: chunk.flushes,
       recordCount: UInt32(chunk.recordCount), indexOffset: UInt32(indexOffset(chunk)), groups: chunk.groups)
@@ -76,6 +77,8 @@ extension LogStore {
   mutating func endRetire(_ sequence: UInt64, _ kept: KeptChunks) {
     guard let i = chunks.firstIndex(where: { $0.sequence == sequence }) else { return }
     let chunk = chunks.remove(at: i)
+    ensure(chunk.isSealed, "a chunk that is not sealed was retired")
+    ensure(slotSequence[Int(chunk.slot)] == sequence, "retiring a chunk would free the slot of another one")
     if kept.bytes(in: chunk.slot) > 0, configuration.plantedBug != .freeKeptChunk {
       keep(chunk.slot)
     } else if chunk.isCold {

@@ -40,6 +40,7 @@ extension LogStore {
   mutating func beginEmptying() -> [StorageOperation] {
     guard wantsEmptying else { return [] }
     emptying = slotsToEmpty
+    ensure(emptying.allSatisfy { slotSequence[Int($0)] == 0 }, "the space of a chunk that is in use would be released")
     freeSlots.removeAll { emptying.contains($0) }
     return emptying.map { .release(.log, from: UInt64($0) * UInt64(chunkSize), length: UInt64(chunkSize)) }
   }

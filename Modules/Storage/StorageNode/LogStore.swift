@@ -325,6 +325,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// Puts a slot among the free ones.
   mutating func giveSlot(_ slot: UInt32) {
     slotSequence[Int(slot)] = 0
+    ensure(!freeSlots.contains(slot), "a slot of the log was freed twice")
     let at = freeSlots.firstIndex { $0 < slot } ?? freeSlots.count
     freeSlots.insert(slot, at: at)
   }

@@ -75,6 +75,7 @@ struct NodeJournal: Sendable {
   /// Appends the entries as one frame, durable with the last operation.
   mutating func beginAppend(_ entries: [JournalEntry]) -> [StorageOperation] {
     var operations: [StorageOperation] = []
+    ensure(next == nil, "two appends to the journal are in progress at once")
     if isHeaderInDoubt { operations += [.truncate(other, to: 0), .sync(other)] }
     var body = JournalFrame.begin()
     for entry in entries { entry.encode(into: &body) }
@@ -102,6 +103,7 @@ struct NodeJournal: Sendable {
 
   /// The next step: begin with the facts, then pages piece by piece, then the header; at last empty the old file.
   mutating func beginCompactionStep(_ table: borrowing PageTable, pagesPerStep: Int) -> [StorageOperation] {
+    ensure(!isFrameInDoubt && !isHeaderInDoubt, "the journal would be compacted before a failed write is repaired")
     if hasOldFile, compaction == nil { return [.truncate(other, to: 0), .sync(other)] }
     var copy = compaction ?? Compaction()
     var operations: [StorageOperation] = []
@@ -142,6 +144,7 @@ struct NodeJournal: Sendable {
   /// Ends a job that holds what `beginAppend` gave.
   mutating func endAppend(succeeded: Bool) {
     defer { (next, nextCompaction) = (nil, nil) }
+    ensure(next != nil, "an append to the journal ended that had not begun")
     isFrameInDoubt = !succeeded
     if succeeded {
       if let next { (offset, frames) = next }

@@ -113,7 +113,10 @@ extension NodeStore {
       journal.endAppend(succeeded: succeeded)
       outcome.pages = pages.endJob(succeeded: succeeded)
       if succeeded {
-        for slot in pages.kept.vacated where log.isKept(slot) { log.vacate(slot) }
+        for slot in pages.kept.vacated where log.isKept(slot) {
+          ensure(pages.kept.pages(in: slot) == 0, "a chunk that still holds page versions would be freed")
+          log.vacate(slot)
+        }
         pages.kept.vacated.removeAll(keepingCapacity: true)
         for sequence in done.retired {
           journal.state.retire(sequence)

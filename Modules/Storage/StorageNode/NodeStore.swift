@@ -211,7 +211,13 @@ package struct NodeStore: ~Copyable, Sendable {
   package var hasFlush: Bool { log.hasFlush }
   /// Everything staged (as far as it fits in the chunk) as one flush block; nil when nothing is staged, a flush is
   /// under way, or the log has no free slot.
-  package mutating func nextFlush(knownVDL: LSN) -> [StorageOperation]? { log.beginFlush(knownVDL: knownVDL) }
+  package mutating func nextFlush(knownVDL: LSN) -> [StorageOperation]? {
+    let operations = log.beginFlush(knownVDL: knownVDL)
+    if let slot = log.active?.slot, configuration.plantedBug == nil {
+      ensure(pages.kept.pages(in: slot) == 0, "a flush would overwrite page versions that are stored in the log")
+    }
+    return operations
+  }
   /// Ends the flush.
   ///
   /// On success insert the records that you accept, *then* `recycle` the block, before the next

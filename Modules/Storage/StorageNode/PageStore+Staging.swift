@@ -126,10 +126,12 @@ extension PageStore {
 
   /// What to write and sync before the journal entries, and the entries.
   mutating func beginJob() -> (operations: [StorageOperation], entries: [JournalEntry]) {
+    ensure(flight == nil, "two jobs write pages at once")
     var operations = writes()
     var frees = stagedFrees
     var installs: [InstalledPage] = []
     for version in staged {
+      ensure(table.contents(version.installed.slot) == nil, "a page version would overwrite an installed one")
       installs.append(version.installed)
       frees += version.freed
     }
@@ -171,6 +173,7 @@ extension PageStore {
       for page in installs { if let place = page.record { kept.add(page.slot, at: place) } }
       // The lowest one last: it is taken first, so that the next job writes neighbours side by side.
       for slot in frees.sorted(by: >) {
+        ensure(table.contents(slot) != nil, "a page version was freed twice")
         let place = table.record(slot)
         if let place { kept.remove(at: place) }
         table.remove(slot)

@@ -164,6 +164,7 @@ struct PageTable: Sendable {
   /// - Parameter isHollow: nothing is going to be written there.
   mutating func allocate(isHollow: Bool = false) -> UInt32 {
     if let slot = (isHollow ? nil : freeSlots.popLast()) ?? hollowSlots.popLast() {
+      ensure(slots[Int(slot)].space == Self.free, "a page slot that is in use was on the free list")
       slots[Int(slot)] = Slot(space: Self.taken)
       return slot
     }
@@ -174,6 +175,8 @@ struct PageTable: Sendable {
   ///
   /// - Parameter isHollow: nothing was written there.
   mutating func giveBack(_ slot: UInt32, isHollow: Bool = false) {
+    ensure(
+      slots[Int(slot)].space == Self.taken, "a page slot that is free or holds a version would be put on the free list")
     guard !isHollow else {
       slots[Int(slot)] = Slot(index: 1)
       return hollowSlots.append(slot)

@@ -223,6 +223,7 @@ extension StorageNode {
       done += 1
     }
     staged.removeFirst(done)
+    ensure(staged.isEmpty == (stagedBytes == 0), "the count of the bytes that wait for a flush is wrong")
     // What was dropped must be taken again when it is repeated: nothing may be thought to be under way that is not.
     if !succeeded || isRefused {
       for i in segments.indices { segments[i].staged = segments[i].chain }
@@ -251,6 +252,10 @@ extension StorageNode {
     guard let writer = segments[i].writer,
       segments[i].writerEpoch == volumeEpoch || configuration.plantedBug == .acceptStaleEpoch
     else { return }
+    if configuration.plantedBug == nil {
+      ensure(isJournalDurable, "records would be acknowledged before the journal is durable")
+      ensure(scl <= segments[i].scl, "records would be acknowledged that are not durable")
+    }
     counters.acks += 1
     segments[i].acked = max(segments[i].acked, min(scl, segments[i].scl))
     send(.appendAck(scl: scl), to: writer, group: segments[i].group, into: &out)

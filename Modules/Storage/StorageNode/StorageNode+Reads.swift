@@ -132,6 +132,9 @@ extension StorageNode {
   private mutating func bring(
     _ i: Int, _ id: PageID, _ before: PageState, from: LSN, to readPoint: LSN
   ) -> PageState {
+    if case .present(let lsn) = before, configuration.plantedBug == nil {
+      ensure(lsn <= readPoint, "a page version from after the read point would be served")
+    }
     guard from < readPoint else { return before }
     entries.removeAll(keepingCapacity: true)
     do throws(StorageBackendError) {
@@ -140,6 +143,7 @@ extension StorageNode {
     } catch {
       return .damaged
     }
+    ensure(entries.last?.lsn ?? .zero <= readPoint, "a record from after the read point would be served")
     var state = before
     guard applyEntries(&state) else { return .damaged }
     if entries.count > 2 * configuration.changesPerVersion, let last = entries.last {
@@ -156,6 +160,9 @@ extension StorageNode {
     if entries.contains(where: { !shows($0) }) { entries = entries.filter { shows($0) } }
     guard let last = entries.last else { return true }
     var next = firstNeeded
+    ensure(
+      (next + 1..<entries.count).allSatisfy { entries[$0 - 1].lsn < entries[$0].lsn },
+      "the records of a page would be applied twice or out of order")
     while next < entries.count {
       let end = endOfRead(from: next)
       if end == next + 1 {

@@ -108,7 +108,10 @@ struct PageCache: ~Copyable, @unchecked Sendable {
     }
     frames[frame] = Frame(page: page, lsn: lsn, isUsed: true, isReferenced: true)
     var at = slot(of: page)
-    while slots[at] != 0 { at = (at + 1) & (slots.count - 1) }
+    while slots[at] != 0 {
+      ensure(frames[Int(slots[at] - 1)].page != page, "the cache would hold two versions of a page")
+      at = (at + 1) & (slots.count - 1)
+    }
     slots[at] = UInt32(frame + 1)
     count += 1
     return frame

@@ -202,6 +202,7 @@ struct PageReads: ~Copyable, Sendable {
     _ waiting: PendingPages.Page, lsn: LSN, _ image: UnsafeRawBufferPointer, at readPoint: LSN, head: LSN,
     into e: inout VolumeEffects
   ) {
+    ensure(lsn <= readPoint && readPoint <= head, "a page version that is not visible yet would be cached")
     var page = PageImage(lsn: lsn, bytes: [])
     if let frame = insert(waiting.page, lsn: lsn, head: head) {
       let target = cache.bytes(frame)

@@ -228,6 +228,10 @@ extension VolumeReader {
       formerCatalogs.purge(pages.readPoints)
       guard applyReady(now: now, into: &e) else { return }
       holeSince = nil
+      if configuration.plantedBug == nil {
+        ensure(lastAppliedIsConsistencyPoint, "a reader would show part of a mini-transaction")
+        ensure(appliedVDL <= knownVDL, "a reader would show changes that are not durable")
+      }
       e.vdl = appliedVDL
     }
     if appliedVDL >= knownVDL {
@@ -263,12 +267,14 @@ extension VolumeReader {
   }
   /// Applies one record; what is wrong with it, nil when nothing.
   private mutating func apply(_ header: RecordHeader, _ payload: UnsafeRawBufferPointer) -> String? {
+    ensure(header.previousInVolume == appliedVDL, "a reader would skip or repeat a record of the log")
     let number = Int(header.group.value)
     guard number < groups.count else { return "received a record for the unknown protection group \(header.group)" }
     do throws(DecodeError) {
       if header.page.object == .catalog {
         try catalog.apply(header, payload: payload)
       } else if let frame = pages.cache.find(header.page) {
+        ensure(pages.cache.lsn(frame) < header.lsn, "a reader would apply a record to a page that already contains it")
         try RecordPayload.apply(kind: header.kind, payload: payload, to: pages.cache.bytes(frame))
         pages.cache.setLSN(frame, header.lsn)
         counters.recordsApplied += 1

@@ -306,6 +306,10 @@ extension VolumeRecovery {
     var retention = Retention()
     for (id, group) in groups.prefix(geometry).enumerated() {
       guard let configuration = group.configuration else { return }
+      ensure(chain.tails[id] <= chain.vdl, "recovery would keep a record above VDL")
+      ensure(
+        isWritten(group.members { group.truncated.contains($0) }, configuration) || plantedBug != nil,
+        "the volume would open before its truncation is durable on a write quorum")
       var scls = [LSN](repeating: .zero, count: configuration.members.count)
       for (i, answer) in group.answers.enumerated() {
         if answer.retention.supersedes(retention) { retention = answer.retention }
@@ -314,6 +318,7 @@ extension VolumeRecovery {
       }
       opened.append(OpenedGroup(configuration: configuration, tail: chain.tails[id], scls: scls))
     }
+    ensure(list.epoch == epoch, "the volume would open with the truncation list of another epoch")
     var next = max(list.ranges.last?.through ?? .zero, chain.vdl).advanced(by: 1)
     if plantedBug == .reuseLSNAfterRecovery { next = chain.vdl.advanced(by: 1) }
     outcome = OpenedVolume(

@@ -382,6 +382,8 @@ extension VolumeWriter {
     if groups[group].open.count >= configuration.batchBytesMax { sendBatch(group, now: now, into: &e) }
     if groups[group].open.isEmpty { openBatch(group) }
     let lsn = nextLSN
+    ensure(lsn > lastRecord, "an LSN would be issued twice")
+    ensure(groups[group].lastIssued <= lastRecord, "the log of a protection group is ahead of the log of the volume")
     // An object that was discarded and is written again may lie in another group, which has no older version of the
     // page.
     let previousOfPage = previous <= groups[group].lastIssued ? previous : .zero
@@ -424,6 +426,9 @@ extension VolumeWriter {
       RecordHeader.sealAsConsistencyPoint(at: record.start, timestamp: timestamp, in: &groups[record.group].open)
       append(record, isConsistencyPoint: true)
     }
+    ensure(
+      lastRecord <= max(allocationBound, firstLSN) || configuration.plantedBug != nil,
+      "an LSN was issued above the allocation limit, where a recovery would not void it")
     if isAwaited {
       awaited = lastRecord
       for i in touched.indices { sendIfDue(touched[i], now: now, into: &e) }

@@ -40,6 +40,7 @@ extension VolumeWriter {
     for reader in readers { lowest = min(lowest, reader.lowest) }
     if let hold = tap.archive.hold { lowest = min(lowest, hold) }
     if let hold = tap.regions.hold { lowest = min(lowest, hold) }
+    ensure(lowest >= minReadPoint, "the storage nodes were allowed to collect a read point that is in use")
     guard lowest > minReadPoint else { return }
     minReadPoint = lowest
     catalog.purge(upTo: lowest)

@@ -7,7 +7,10 @@ extension VolumeWriter {
   /// `buffer` must hold a whole page. The version may be above VDL: the writer sees its own changes at once.
   public mutating func readCached(_ page: PageID, into buffer: UnsafeMutableRawBufferPointer) -> LSN? {
     guard isOpen, buffer.count >= configuration.pageSize else { return nil }
-    if let lsn = pages.readCached(page, into: buffer) { return lsn }
+    if let lsn = pages.readCached(page, into: buffer) {
+      ensure(lsn < nextLSN || configuration.plantedBug != nil, "the cache has a page with an LSN that was never issued")
+      return lsn
+    }
     guard catalog.isKnownZero(page) else { return nil }
     UnsafeMutableRawBufferPointer(rebasing: buffer[..<configuration.pageSize])
       .initializeMemory(as: UInt8.self, repeating: 0)

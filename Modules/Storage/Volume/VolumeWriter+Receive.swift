@@ -82,6 +82,8 @@ extension VolumeWriter {
     while coveredCount < outstanding.count {
       let record = outstanding[coveredCount]
       guard record.lsn <= groups[Int(record.group)].pgcl else { break }
+      ensure(record.lsn > vcl, "VCL would move backward")
+      ensure(record.lsn <= groups[Int(record.group)].lastSent, "a record that was never sent would count as durable")
       vcl = record.lsn
       if record.isConsistencyPoint || configuration.plantedBug == .vdlAtNonConsistencyPoint { durable = record.lsn }
       coveredCount += 1
@@ -96,6 +98,8 @@ extension VolumeWriter {
       outstanding.popFirst()
       coveredCount -= 1
     }
+    ensure(coveredCount >= 0 && durable <= vcl, "VDL has passed a record that has no write quorum")
+    ensure(outstanding.isEmpty == (bytesInFlight == 0), "the count of the bytes in flight is wrong")
     pages.forgetBlindWrites(upTo: durable)
     let woken = e.durable.count
     wake(upTo: durable, into: &e)
@@ -108,6 +112,7 @@ extension VolumeWriter {
     issueWaitingReads(now: now, into: &e)
   }
   private mutating func wake(upTo lsn: LSN, into e: inout VolumeEffects) {
+    ensure(lsn <= vdl || configuration.plantedBug != nil, "a commit would be acknowledged before it is durable")
     while let id = waiters.pop(upTo: lsn) {
       wakeCount += 1
       if configuration.plantedBug == .lostCommitWakeUp, wakeCount % 8 == 0 { continue }

@@ -106,9 +106,15 @@ struct WriterGroup: ReadableGroup, Sendable {
     guard reached > scls[member] else { return false }
     members[member].backoff = 0
     scls[member] = reached
-    guard reached > pgcl else { return false }
+    return reached > pgcl && raisePGCL()
+  }
+  /// Raises PGCL to the LSN up to which a write quorum is complete, and returns whether it has advanced.
+  private mutating func raisePGCL() -> Bool {
     let complete = quorum.completeLSN(scls)
     guard complete > pgcl else { return false }
+    var holders = MemberSet()
+    for i in scls.indices where scls[i] >= complete { holders.insert(MemberSet(member: i)) }
+    ensure(quorum.isWriteQuorum(holders), "records would count as durable without a write quorum")
     pgcl = complete
     return true
   }
@@ -133,10 +139,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     members = newMembers
     scls = newSCLs
     quorum = QuorumTable(new, plantedBug: plantedBug)
-    let complete = quorum.completeLSN(scls)
-    guard complete > pgcl else { return false }
-    pgcl = complete
-    return true
+    return raisePGCL()
   }
   /// Measures how long a member has needed for an acknowledgement that advances its SCL.
   mutating func noteProgress(member: Int, now: Instant) {
@@ -189,6 +192,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   /// The first of the queued batches is sent.
   mutating func noteSent(now: Instant) {
     let index = sentCount
+    ensure(batches[index].first > lastSent, "the batches of a protection group would be sent out of order")
     batches[index].sentAt = now
     bytesUnderWay += batches[index].bytes.count
     lastSent = batches[index].last
@@ -205,6 +209,7 @@ struct WriterGroup: ReadableGroup, Sendable {
   /// Forgets batches that VDL has passed; an archiver may want them.
   mutating func purge(vdl: LSN, into tap: inout LogTaps) {
     while let first = batches.first, first.last <= vdl {
+      ensure(first.last <= pgcl, "a batch would be forgotten before it has a write quorum")
       batches.popFirst()
       tap.keep(first.bytes)
       if covered > 0 { covered -= 1 } else { bytesUnderWay -= first.bytes.count }
