@@ -8,7 +8,7 @@ from pathlib import Path
 
 from workload import UPGRADE_SOURCE, connect, environment, equal, expect, installation, path_with_package, sites, value
 
-from service import DATABASE, PASSWORD, POSTGRESQL, USER, Service, refused, wait_until  # isort: skip
+from service import DATABASE, PASSWORD, USER, Service, refused, wait_until  # isort: skip
 
 ROLE = "arn:aws:iam::000000000000:role/proxy"
 

@@ -1,0 +1,242 @@
+"""Clusters that `borealis serve` runs, and that boto3 manages."""
+
+import datetime
+import json
+import shutil
+import subprocess
+import time
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+import sql_operations
+from botocore.exceptions import ClientError
+from deployment import CLIENT_ADDRESS, Deployment, Operation, Refused, registering
+from history import Point, require
+from sessions import DATABASE, Target, create_schema, read_state
+
+from service import MYSQL, POSTGRESQL, REGION, Service  # isort: skip
+
+OPERATIONS: dict[str, Operation] = dict(sql_operations.OPERATIONS)
+operation = registering(OPERATIONS)
+NETWORK, SMALL_CLASS = "10.88.0.0/16", "db.t4g.medium"
+SETTINGS = ("BackupRetentionPeriod", "StorageType", "StorageEncrypted", "IAMDatabaseAuthenticationEnabled", "Port")
+SETTINGS += ("HttpEndpointEnabled", "DBClusterParameterGroup", "DBSubnetGroup", "VpcSecurityGroups", "TagList")
+SETTINGS += ("CustomEndpoints", "Endpoint", "ReaderEndpoint", "MasterUsername")
+Description = dict[str, Any]
+
+
+@dataclass
+class Cluster:
+    """What the user has chosen for a cluster."""
+
+    name: str
+    region: str = REGION
+    instances: dict[str, str] = field(default_factory=dict)
+    settings: Description = field(default_factory=dict)
+
+    @property
+    def arn(self) -> str:
+        return f"arn:aws:rds:{self.region}:000000000000:cluster:{self.name}"
+
+
+class API(Deployment):
+    operations = OPERATIONS
+    master_user = "master"
+
+    def __init__(self, binary: str, layout: str, engine: str, variant: int) -> None:
+        super().__init__(binary, layout, engine, variant)
+        self.rds_engine = POSTGRESQL if self.is_postgresql else MYSQL
+        self.production = Cluster("orders")
+        self.secondary: Cluster | None = None
+        self.was_global, self.has_group, self.is_outsider_allowed = False, False, False
+        self.proxy_address = ""
+        self.clients: dict[str, Any] = {}
+        self.authority = str(self.work / "trusted.crt")
+
+    def create(self) -> None:
+        subprocess.run(["ip", "route", "add", "local", NETWORK, "dev", "lo"], check=True)
+        self.fleet.network.run("x", "ip -batch -", f"route add {NETWORK} via {CLIENT_ADDRESS}\n")
+        if self.engine == "mariadb":
+            # The service prefers MySQL, so this sequence does not see it.
+            for folder in Path("/opt").glob("mysql*"):
+                subprocess.run(["mount", "-t", "tmpfs", "none", folder], check=True)
+        options = ["--addresses", NETWORK, "--backup-to", self.fleet.backup]
+        options += [] if self.has_six_copies else ["--replication", "single"]
+        if self.is_encrypted:
+            self.tool("key", "create", self.work / "service.key")
+            options += ["--key", f"file:{self.work}/service.key"]
+        self.service = Service(self.binary, *options)
+        self.service.work.rmdir()
+        self.service.work, self.service.directory = self.work, self.work / "service"
+        self.start_service()
+        self.password = "first-Password-1"
+        self.create_parameter_groups()
+        self.rds(
+            "create_db_cluster",
+            DBClusterIdentifier=self.production.name,
+            Engine=self.rds_engine,
+            MasterUsername=self.master_user,
+            MasterUserPassword=self.password,
+            DatabaseName=DATABASE,
+            BackupRetentionPeriod=3,
+            BacktrackWindow=3600,
+            DBClusterParameterGroupName=self.group_name(),
+            StorageEncrypted=self.is_encrypted,
+            EnableIAMDatabaseAuthentication=self.has_tokens,
+            **{"EngineVersion": self.version} if self.version else {},
+        )
+        for _ in range(2):
+            self.add_instance(self.production)
+        self.adopt(self.production)
+        create_schema(self.master(), self.has_tokens)
+        self.writers.begin_epoch(read_state(self.writer()))
+
+    def start_service(self) -> None:
+        self.service.start()
+        self.clients = {}
+        shutil.copy(self.service.directory / "ca.crt", self.authority + ".new")
+        Path(self.authority + ".new").replace(self.authority)
+
+    def group_name(self, version: str | None = None) -> str:
+        return f"tuned{version or self.version}"
+
+    def create_parameter_groups(self, region: str = REGION) -> None:
+        """Creates a cluster parameter group for each installed version."""
+        for found in self.rds("describe_db_engine_versions", region, Engine=self.rds_engine)["DBEngineVersions"]:
+            family = found["DBParameterGroupFamily"]
+            name = self.group_name(family[-2:] if self.is_postgresql else "")
+            if name in [one["DBClusterParameterGroupName"] for one in self.groups(region)]:
+                continue
+            group = {"DBClusterParameterGroupName": name}
+            self.rds(
+                "create_db_cluster_parameter_group", region, **group, DBParameterGroupFamily=family, Description="-"
+            )
+            if self.is_postgresql:
+                value = {"ParameterName": "max_prepared_transactions", "ParameterValue": "8"}
+                parameters = [value | {"ApplyMethod": "pending-reboot"}]
+                self.rds("modify_db_cluster_parameter_group", region, **group, Parameters=parameters)
+
+    def groups(self, region: str) -> list[Description]:
+        return self.rds("describe_db_cluster_parameter_groups", region)["DBClusterParameterGroups"]
+
+    # Requests.
+
+    def call(self, service: str, name: str, region: str, /, **arguments: object) -> Description:
+        if (service, region) not in self.clients:
+            self.clients[service, region] = self.service.client(service, region)
+        if not name.startswith(("describe", "list")):
+            with (self.work / "commands.log").open("a") as log:
+                print(time.strftime("%T"), region, name, arguments, file=log)
+        try:
+            return getattr(self.clients[service, region], name)(**arguments)
+        except ClientError as error:
+            require(error.response["Error"]["Code"] != "InternalFailure", "no request fails internally", error)
+            raise Refused(str(error)) from None
+
+    def rds(self, name: str, region: str | None = None, /, **arguments: object) -> Description:
+        return self.call("rds", name, region or self.production.region, **arguments)
+
+    def on(self, cluster: Cluster, name: str, /, **arguments: object) -> Description:
+        return self.rds(name, cluster.region, DBClusterIdentifier=cluster.name, **arguments)
+
+    def add_instance(self, cluster: Cluster, size: str = SMALL_CLASS) -> None:
+        name = f"db{next(self.writers.numbers)}"
+        self.on(cluster, "create_db_instance", DBInstanceIdentifier=name, Engine=self.rds_engine, DBInstanceClass=size)
+        cluster.instances[name] = size
+
+    def delete_instance(self, cluster: Cluster, name: str) -> None:
+        self.rds("delete_db_instance", cluster.region, DBInstanceIdentifier=name)
+        del cluster.instances[name]
+
+    def delete(self, cluster: Cluster, **options: object) -> None:
+        for name in sorted(cluster.instances):
+            self.delete_instance(cluster, name)
+        self.on(cluster, "delete_db_cluster", **options or {"SkipFinalSnapshot": True}, DeleteAutomatedBackups=True)
+
+        def is_gone() -> None:
+            names = [
+                one["DBClusterIdentifier"] for one in self.rds("describe_db_clusters", cluster.region)["DBClusters"]
+            ]
+            require(cluster.name not in names, "a deleted cluster disappears", cluster.name)
+
+        self.eventually(is_gone)
+
+    # Observations.
+
+    def describe(self, cluster: Cluster) -> Description:
+        return self.on(cluster, "describe_db_clusters")["DBClusters"][0]
+
+    def instances(self, cluster: Cluster) -> list[Description]:
+        selection = [{"Name": "db-cluster-id", "Values": [cluster.name]}]
+        return self.rds("describe_db_instances", cluster.region, Filters=selection)["DBInstances"]
+
+    def check_status(self, cluster: Cluster, wanted: str = "available") -> Description:
+        found, instances = self.describe(cluster), self.instances(cluster)
+        statuses = [found["Status"], *(one["DBInstanceStatus"] for one in instances)]
+        if set(statuses) != {wanted}:
+            events = self.rds("describe_events", cluster.region, MaxRecords=1000)["Events"][-3:]
+            details = f"{cluster.name} has {statuses}; {[event['Message'] for event in events]}"
+            require(False, "the API reports a problem if and only if there is one", details)
+        classes = {one["DBInstanceIdentifier"]: one["DBInstanceClass"] for one in instances}
+        require(classes == cluster.instances, "settings are those chosen", f"{cluster.name} has {classes}")
+        return found
+
+    def settle(self, cluster: Cluster | None = None, status: str = "available") -> Description:
+        return self.eventually(lambda: self.check_status(cluster or self.production, status))
+
+    def adopt(self, cluster: Cluster) -> None:
+        """Takes the present settings of a new cluster as the user's choice."""
+        found = self.settle(cluster)
+        cluster.settings = {name: found.get(name) for name in SETTINGS}
+
+    def clusters(self) -> list[Cluster]:
+        return [self.production, *filter(None, [self.secondary])]
+
+    def target(self, cluster: Cluster, host: str | None = None, name: str = "cluster") -> Target:
+        address = f"{host or cluster.settings['Endpoint']}:{cluster.settings['Port']}"
+        return Target(self.engine, address, self.authority, name)
+
+    def targets(self) -> list[Target]:
+        proxies = [Target(self.engine, self.proxy_address, self.authority, "proxy")] * bool(self.proxy_address)
+        return [self.target(self.production), *proxies]
+
+    def readers(self) -> list[Target]:
+        found = []
+        for cluster in self.clusters():
+            members = self.check_status(cluster)["DBClusterMembers"]
+            writers = [one["DBInstanceIdentifier"] for one in members if one["IsClusterWriter"]]
+            for one in self.instances(cluster):
+                if one["DBInstanceIdentifier"] not in writers:
+                    found.append(self.target(cluster, one["Endpoint"]["Address"], one["DBInstanceIdentifier"]))
+        return found
+
+    def directory(self, cluster: Cluster) -> str:
+        resource = self.describe(cluster)["DbClusterResourceId"].split("-")[-1].lower()
+        found = [path for path in self.service.cluster_directories() if resource in path.name.lower()]
+        require(len(found) == 1, "a cluster has a directory", resource)
+        return str(found[0])
+
+    def directories(self) -> list[str]:
+        return [self.directory(self.production)]
+
+    def current_point(self) -> Point:
+        # boto3 drops the fractions of a second.
+        now = int(time.time()) + 1
+        time.sleep(now - time.time())
+        moment = datetime.datetime.fromtimestamp(now, datetime.timezone.utc)
+        return Point(moment.isoformat(), self.writers.epoch, now, now, self.version)
+
+    def check_settings(self) -> None:
+        for cluster in self.clusters():
+            found, wanted = self.check_status(cluster), cluster.settings
+            wrong = [f"{name} is {found.get(name)}" for name in wanted if found.get(name) != wanted[name]]
+            require(not wrong, "settings are those chosen", f"{cluster.name}: {'; '.join(wrong)}")
+        status = json.loads(self.tool("status", self.directory(self.production), "--json"))
+        found = (status.get("redundancy", {}).get("requiredCopies"), status.get("backup", {}).get("windowSeconds"))
+        wanted = (6 if self.has_six_copies else 1, self.production.settings["BackupRetentionPeriod"] * 86400)
+        require(found == wanted, "settings are those chosen", f"the copies and the retention are {found}")
+
+    def check_access(self) -> None:
+        super().check_access()
+        self.check_outsider(self.targets(), self.is_outsider_allowed)
