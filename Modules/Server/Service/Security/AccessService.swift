@@ -47,7 +47,11 @@ final class AccessService: Sendable {
   func update(_ file: ClusterFile, machines: [String]) throws {
     var rules = AccessRules()
     (rules.loginPort, rules.acceptsTokens) = (responder.port, file.iamCredentials != nil)
-    if let allow = file.allow { rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) }
+    if let allow = file.allow {
+      // A client on this machine reaches the proxy from the proxy's own address.
+      let proxy = [file.proxy?.host, file.proxy?.readerHost].compactMap { $0.flatMap(NetworkRange.init) }
+      rules.networks = try ClusterFile.networks(allow) + ownAddresses(file, machines) + proxy
+    }
     state.withLock { state in
       (state.file, state.machines) = (file, machines)
       let path = file.iamCredentials.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
