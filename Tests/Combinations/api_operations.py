@@ -438,7 +438,10 @@ def restore_or_clone(d: API, number: int) -> None:
         point = Point("the latest commit", d.writers.epoch, time.time(), 0, d.version)
         request |= {"UseLatestRestorableTime": True, "RestoreType": pick(("copy-on-write", "full-copy"), number // 6)}
     d.on(cluster, "restore_db_cluster_to_point_in_time", **request, **copy_options(d, point.version))
-    point.latest = point.latest or time.time()
+    if not point.latest:
+        reported = d.describe(cluster)["ClusterCreateTime"].timestamp()
+        require(reported <= time.time(), "a copy's time is not later than the answer", cluster.name)
+        point.earliest, point.latest = max(point.earliest, reported), reported + PRECISION
     if number % 5 == 0:
         restart_service(d, seconds=1)
     check_or_move(d, cluster, point, number)

@@ -187,6 +187,20 @@ def pause(d: CommandLine, number: int) -> None:
     d.should_be_paused = True
 
 
+@operation("instances", when=lambda d: is_whole(d) and not d.is_paused(), has_only_rows=True)
+def compare_readers(d: CommandLine, number: int) -> None:
+    """The product's own comparison gives no false alarm while clients write."""
+
+    def compare() -> None:
+        findings = d.findings(d.source().directory, "--compare-readers")
+        if any("reader-differs" in line for line in findings):
+            raise RuntimeError(f"The comparison has reported equal readers: {findings}")
+        require(not findings, "check reports a problem if and only if there is one", findings)
+
+    if not d.standby and d.are_credentials_valid:
+        d.eventually(compare)
+
+
 @operation("instances")
 def custom_endpoint(d: CommandLine, number: int) -> None:
     place = d.any_place(number)

@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import sql_operations
-from deployment import CLIENT_ADDRESS, OUTSIDE_ADDRESS, PATIENCE, Deployment, Operation, pick, registering
+from deployment import CLIENT_ADDRESS, OUTSIDE_ADDRESS, PATIENCE, Deployment, Operation, Refused, pick, registering
 from history import Point, require
 from sessions import Target, create_schema, is_admitted, query, read_state
 
@@ -176,7 +176,13 @@ class CommandLine(Deployment):
     # Observations.
 
     def ask(self, place: Place, command: str, *arguments: object, text: str = "") -> str:
-        return self.tool(*command.split(), place.directory, *arguments, text=text, prefix=place.prefix)
+        try:
+            return self.tool(*command.split(), place.directory, *arguments, text=text, prefix=place.prefix)
+        except Refused as failure:
+            # A change of access fails while a host cannot confirm it, and says that it applies nevertheless.
+            if self.lost and "the change is stored" in str(failure):
+                return str(failure)
+            raise
 
     def report(self, place: Place) -> dict[str, Any]:
         status = place.status()
@@ -298,6 +304,11 @@ class CommandLine(Deployment):
         rule = "check reports a problem if and only if there is one"
         for place in self.running():
             findings = self.findings(place.directory)
+            if self.layout != "hosts" and self.chosen[place]["endpoints"] == {"reports": "reader"}:
+                is_empty = len(self.chosen[place]["instances"]) == 1 and place is self.places[0]
+                others = [line for line in findings if "endpoint-empty" not in line]
+                require((others != findings) == is_empty, rule, findings or "an endpoint has no member")
+                findings = others
             if self.standby:
                 about_standby = [line for line in findings if re.search("blue.green|standby", line)]
                 require(about_standby or self.does_standby_follow(), rule, "the standby does not follow production")

@@ -184,9 +184,9 @@ class Deployment:
             raise Refused(f"borealis {' '.join(map(str, words))}: {said.strip()}")
         return said
 
-    def findings(self, directory: str) -> list[str]:
+    def findings(self, directory: str, *options: str) -> list[str]:
         try:
-            self.tool("check", directory, "--ignore", IGNORED_FINDINGS, "--timeout", "60s")
+            self.tool("check", directory, "--ignore", IGNORED_FINDINGS, "--timeout", "60s", *options)
         except Refused as refusal:
             return [line for line in str(refusal).splitlines()[1:] if not line.startswith("ignored")] or [str(refusal)]
         return []

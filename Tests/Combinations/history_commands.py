@@ -34,8 +34,9 @@ def past_point(d: CommandLine, number: int) -> Point:
 
 
 def change_version(d: CommandLine, version: str) -> None:
-    if version != NEW_VERSION:
-        d.parameters.pop("transaction_timeout", None)
+    if version != NEW_VERSION and d.parameters.pop("transaction_timeout", None):
+        # The servers run without this parameter, and `check` reports it until it is reset.
+        d.ask(d.source(), "parameters", "reset", "transaction_timeout")
     d.version = version
 
 
@@ -74,12 +75,7 @@ def query_the_past(d: CommandLine, number: int) -> None:
     d.ask(d.source(), "backups verify")
 
 
-def cannot_backtrack(d: CommandLine) -> bool:
-    """A Region cannot backtrack, and a parameter of a later version may prevent it."""
-    return d.layout == "regions" or "transaction_timeout" in d.parameters
-
-
-@operation("history", weight=2, when=lambda d: d.points, may_refuse=cannot_backtrack)
+@operation("history", weight=2, when=lambda d: d.points, may_refuse=lambda d: d.layout == "regions")
 def backtrack(d: CommandLine, number: int) -> None:
     point, began = past_point(d, number), time.time()
     d.ask(d.any_place(number) if d.layout == "hosts" else d.source(), "backtrack", "--to", point.name, "--yes")
@@ -139,12 +135,12 @@ def copy(d: CommandLine, command: str, number: int) -> None:
     d.has_tokens, d.has_six_copies = d.chosen[place]["tokens"], d.chosen[place]["copies"] == 6
 
 
-@operation("history", may_refuse=lambda d: "transaction_timeout" in d.parameters)
+@operation("history")
 def restore(d: CommandLine, number: int) -> None:
     copy(d, "restore", number)
 
 
-@operation("history", may_refuse=lambda d: "transaction_timeout" in d.parameters)
+@operation("history")
 def clone(d: CommandLine, number: int) -> None:
     copy(d, "clone", number)
 

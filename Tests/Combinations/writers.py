@@ -129,11 +129,13 @@ class Writers:
 
     def change_table(self, session: Session) -> None:
         """Creates a table, adds a column whose value the server computes, and drops an older table."""
-        name = f"t{next(self.numbers)}"
+        name = f"t{(number := next(self.numbers))}"
         table, cells = f"table {name}", f"cells {name}"
         self.commit(session, f"CREATE TABLE {name} (n INT PRIMARY KEY)", {table: "1"})
         self.commit(session, f"INSERT INTO {name} VALUES (1)", {cells: "1"})
-        default = {"sqlite": "'x'", "postgresql": "gen_random_uuid()"}.get(self.engine, "(UUID())")
+        # A reader of MySQL or MariaDB is replaced after such a value, so they get one less often.
+        computed = {"postgresql": "gen_random_uuid()", "sqlite": "'x'"}.get(self.engine, "(UUID())")
+        default = "'x'" if self.is_mysql and number % 8 else computed
         # An engine may refuse this statement, but its readers may not get another value than the writer.
         with contextlib.suppress(Refusal):
             self.commit(session, f"ALTER TABLE {name} ADD u VARCHAR(36) DEFAULT {default}", {table: "2", cells: ANY})
