@@ -169,7 +169,8 @@ def lose_directory(d: CommandLine, number: int) -> None:
             shutil.copytree(kept, place.directory / secrets)
         options = [key if word.startswith("file:") else word for word in d.first_options]
         d.start(place, *options)
-        d.eventually(lambda: require("restart" in d.ask(place, "status"), "settings come back from the backup", ""))
+        rule = "settings come back from the backup"
+        d.eventually(lambda: require("this directory is new" in d.ask(place, "events"), rule, place.name))
         d.stop(place)
         d.start(place)
     else:

@@ -136,9 +136,7 @@ struct ServerOrder: Sendable {
       configuration.account = account
       try complete(&configuration, storage, files, on: mount, isNew: isNew)
       configuration.access.isClosed = password.isNew && storage.role == .writer
-      let server = try PostgreSQLServer(configuration, startMilliseconds: options.startMilliseconds) {
-        !storage.hasEnded
-      }
+      let server = try launch(configuration, on: storage)
       engine.notes.note(version: server.installation.version, of: cluster)
       if isNew || password.isNew, case .writer = storage {
         try setPasswords(server, superuser: isNew || password.text.isEmpty ? nil : password.text)
@@ -147,6 +145,26 @@ struct ServerOrder: Sendable {
       }
       engine.parameters.add(server)
       return (server, configuration.certificates)
+    }
+  }
+  /// Starts a server, and again with a higher limit if its WAL has more prepared transactions than it may hold.
+  ///
+  /// Only recovery finds those that were prepared after the last checkpoint.
+  private func launch(_ configuration: ServerConfiguration, on storage: EngineStorage) throws(PostgreSQLError)
+    -> PostgreSQLServer
+  {
+    let timeout = engine.options.startMilliseconds
+    do {
+      return try PostgreSQLServer(configuration, startMilliseconds: timeout) { !storage.hasEnded }
+    } catch {
+      guard storage.role == .writer, error.detail.contains("maximum number of prepared transactions reached"),
+        let version = Int(configuration.dataFile("PG_VERSION").prefix(while: \.isNumber))
+      else { throw error }
+      let installation = try PostgreSQLInstallation.find(version: version, in: configuration.places)
+      let control = try ControlData(of: configuration.dataDirectory, by: installation, configuration.account?.user)
+      var raised = configuration
+      raised.requirements.preparedTransactions = control.minima["max_prepared_transactions"] ?? 0
+      return try PostgreSQLServer(raised, startMilliseconds: timeout) { !storage.hasEnded }
     }
   }
   /// Fills in what the options, the volume's files and the instance's role say of a server.

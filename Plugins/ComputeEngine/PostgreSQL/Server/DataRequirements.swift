@@ -8,7 +8,7 @@ import BorealisFileSystem
 package struct DataRequirements: Sendable {
   private var slots = 0
   private var logicalSlots = 0
-  private var preparedTransactions = 0
+  var preparedTransactions = 0
 
   /// The parameters that the data can constrain.
   package static let names = ["wal_level", "max_replication_slots", "max_prepared_transactions"]
