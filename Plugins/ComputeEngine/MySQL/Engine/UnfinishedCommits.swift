@@ -12,10 +12,19 @@
   extension ServerOrder {
     /// The time for which the writer's commits may wait until this reader's storage has received the earlier ones.
     private static let holdMilliseconds: UInt64 = 1000
+    /// A busy machine can miss that time once.
+    private static let attempts = 3
 
     /// Opens the read point of a new view; on MariaDB, one at which no statement is between the two steps.
     func settledReadPoint(of reader: VolumeReaderHost, writer: EngineAddress?) -> ReadPointSpace {
       guard engine.options.flavor == .mariadb, let writer else { return ReadPointSpace(reader) }
+      for _ in 0..<Self.attempts {
+        if let point = readPointWhileCommitsWait(of: reader, writer: writer) { return point }
+      }
+      start.log("[Warning] The view was opened during commits, so it can lack an account statement.")
+      return ReadPointSpace(reader)
+    }
+    private func readPointWhileCommitsWait(of reader: VolumeReaderHost, writer: EngineAddress) -> ReadPointSpace? {
       do {
         let session = try MySQLSession(
           MySQLTarget(
@@ -37,11 +46,11 @@
           if (try? VolumeFileSystem.readOnly(on: point).attributes(at: path)) != nil { return point }
           usleep(2000)
         }
-        start.log("[Note] The view was opened during commits, because its storage lags behind the writer.")
+        start.log("[Note] The storage of this reader lags behind the writer.")
       } catch {
-        start.log("[Note] The view was opened during commits, because the writer could not hold them: \(error)")
+        start.log("[Note] The writer could not hold its commits for this reader: \(error)")
       }
-      return ReadPointSpace(reader)
+      return nil
     }
   }
 
