@@ -741,6 +741,8 @@ for target in package.targets where target.type != .system {
   var flags: [String] = []
   if isTestBuild {
     flags += ["-whole-module-optimization", "-disable-batch-mode", "-num-threads", "2"]
+    // A separate job for the module file would check all declarations a second time.
+    flags.append("-no-emit-module-separately-wmo")
     if optimizedFolders.contains(where: { target.path?.hasPrefix($0) == true }) { flags.append("-O") }
   }
   if target.type == .test, let indexStore { flags += ["-index-store-path", indexStore] }
