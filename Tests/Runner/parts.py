@@ -57,7 +57,7 @@ PG_RARE_CASES = PG + (
 SLOW_PG = f"{SLOW_PG_ENGINE}|{SLOW_PG_READERS}|{PG_STOPS}|{PG_RARE_CASES}"
 PG_CLUSTERS = PG + r"PostgreSQLTests/(Cluster|Up|UpKill|LongFork)Tests"
 MYSQL_USE = 'Tests/Machines/mysql_engine.py "$BOREALIS"'
-MYSQL_BASICS = "clients privileges parameters dump readers kills"
+MYSQL_BASICS = "clients privileges parameters dump readers kills repeated_ddl xa"
 MYSQL_SERVERS = r"^MySQLTests\.ServerTests/"
 KEY_SERVICES = r"^SecurityTests\.KeyServiceTests"
 S3_SERVER = r"^BackupSinkTests\.S3ServerTests"
@@ -67,10 +67,13 @@ CEPH_FULL = r"^RADOSTests\.RADOSFullPoolTests"
 AWS_MYSQL = ("aws", "mysql", "mariadb")
 WITH_PROXY = ("aws", "pgbouncer", "postgresql17")
 WITH_CEPH = "Tests/Ceph/cluster.sh run"
+# The tests' packages are hardly compressed, which would take minutes.
 BUILD_PACKAGE = (
     'rm -rf "$folder"; Modules/Server/Debian/link.sh "$BUILD" "$folder/borealis"; '
-    'Modules/Server/Debian/make.sh "$folder/borealis" "$folder"'
+    'DPKG_DEB_COMPRESSOR_LEVEL=0 Modules/Server/Debian/make.sh "$folder/borealis" "$folder"'
 )
+SERVICE = ("Modules/Server/API/", "Modules/Server/Lifecycle/")
+MONITORING = ("Modules/Server/Console/", "Modules/Server/Service/Monitoring/", "Modules/ControlPlane/Metrics/")
 
 
 def targets(*names: str) -> str:
@@ -95,6 +98,16 @@ def scripts(folder: str, /, **scenarios: str) -> str:
 
 
 security, operations, features = (partial(scripts, folder) for folder in ("Security", "Operations", "Features"))
+
+
+def combinations(name: str, tier: Tier, seconds: int, options: str) -> Part:
+    """A run of the combination test on the installed package."""
+    command = (
+        f'folder=$BUILD/{name}-package; {BUILD_PACKAGE}; Tests/Package/installed.sh "$folder"/borealis_*.deb '
+        f".build-aws/bin/python3 Tests/Combinations/run.py /usr/bin/borealis {options}"
+    )
+    needs = (*WITH_PROXY, "mysql", "mariadb", "etcd", "package")
+    return Part(name, tier, seconds, 1500 + 3 * seconds, command, alone=True, needs=needs, needs_root=True)
 
 
 def campaign(name: str, option: str, seeds: int, seconds: int, sources: tuple[str, ...]) -> list[Part]:
@@ -139,19 +152,20 @@ PARTS = [
     Part("etcd", QUICK, 15, 600, tests=targets("Etcd"), width=4, alone=True,
          needs=("etcd",)),
     Part("postgresql-clusters", QUICK, 140, 1500, tests=PG_CLUSTERS, skip=SLOW_PG, width=4),
-    Part("postgresql-engine", QUICK, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
+    Part("postgresql-engine", CI, 180, 1500, tests=PG, skip=f"{SLOW_PG}|{PG_CLUSTERS}", width=4),
     Part("postgresql-stops", CI, 50, 1500, tests=PG_STOPS),
-    Part("postgresql-rare-cases", CI, 70, 1500, tests=PG_RARE_CASES),
+    Part("postgresql-rare-cases", LONG, 70, 1500, tests=PG_RARE_CASES, sources=POSTGRESQL),
     Part("postgresql-isolation", CI, 40, 900, 'Tests/isolation.py "$BOREALIS"', needs_root=True),
     Part("postgresql-engine-long", LONG, 140, 1500, tests=SLOW_PG_ENGINE, sources=POSTGRESQL),
     Part("postgresql-readers-long", LONG, 200, 1800, tests=SLOW_PG_READERS, sources=POSTGRESQL),
     Part("mysql-units", QUICK, 5, 600, tests=targets("MySQL"), skip=MYSQL_SERVERS, width=1),
     Part("mysql-smoke", QUICK, 25, 900, 'env PATH="$PATH:/opt/mysql-8.4/bin:$PWD/.build-mysql-8.4/bin"',
          tests=MYSQL_SERVERS + "SmokeTests", needs=("mariadb",)),
-    Part("mysql-engine", CI, 150, 1800, with_mysql("8.4"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
-         needs=("mysql",)),
+    Part("mysql-engine", LONG, 150, 1800, with_mysql("8.4"), tests=MYSQL_SERVERS + "MySQL(Behavior|Flush)Tests",
+         needs=("mysql",), sources=MYSQL),
     Part("mariadb-engine", CI, 90, 1800, tests=MYSQL_SERVERS + "MariaDB(Behavior|Flush)Tests", needs=("mariadb",)),
-    Part("mariadb-conformance", CI, 130, 1800, tests=MYSQL_SERVERS + "MariaDBConformanceTests", needs=("mariadb",)),
+    Part("mariadb-conformance", LONG, 130, 1800, tests=MYSQL_SERVERS + "MariaDBConformanceTests", needs=("mariadb",),
+         sources=MYSQL),
     Part("mysql-conformance", LONG, 280, 2400, with_mysql("8.4"), tests=MYSQL_SERVERS + "MySQLConformanceTests",
          needs=("mysql",), sources=MYSQL),
     Part("ceph", QUICK, 35, 900, WITH_CEPH, tests=CEPH_QUICK, width=6, needs=("ceph",)),
@@ -175,8 +189,14 @@ PARTS = [
          sources=(*BACKUP, "Modules/Server/CommandLine/Backups/", "Tests/Time/")),
     Part("mysql-use", CI, 110, 1500, f"{with_mysql('8.4')} {MYSQL_USE} mysql {MYSQL_BASICS}",
          needs=("mysql", "mysql-clients")),
-    Part("mariadb-use", CI, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} migration history serverless",
+    Part("mariadb-use", CI, 90, 1500, f"{MYSQL_USE} mariadb {MYSQL_BASICS} acknowledged migration history serverless",
          needs=("mariadb", "mysql-clients")),
+    Part("compare-readers", CI, 50, 900,
+         f'{with_mysql("8.4")} Tests/Machines/compare.py "$BOREALIS" sqlite postgresql mysql mariadb',
+         needs=("mysql", "mariadb", "mysql-clients")),
+    Part("compare-hosts", LONG, 90, 1200,
+         'Tests/Machines/compare.py "$BOREALIS" sqlite postgresql mariadb --hosts --rounds 1', alone=True,
+         needs=("mariadb", "mysql-clients", "etcd")),
     Part("s3-settings", CI, 30, 900, 'Tests/Destinations/run.py "$BOREALIS" credentials stores'),
     Part("late-mounts", CI, 20, 900, 'unshare --mount Tests/Destinations/run.py "$BOREALIS" backup_disk data_disk',
          needs_root=True),
@@ -198,14 +218,14 @@ PARTS = [
          needs=("etcd",),
          sources=(*HOSTS, "Tests/Machines/")),
     Part("check", CI, 90, 1200, 'Tests/Machines/check.py "$BOREALIS"', alone=True, needs=("etcd",)),
-    Part("status", CI, 60, 1200, 'Tests/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("status", LONG, 60, 1200, 'Tests/Machines/status.py "$BOREALIS"', alone=True, needs=("etcd",), sources=HOSTS),
     Part("firewall", LONG, 60, 900, 'Tests/Machines/status.py "$BOREALIS" firewall', alone=True,
          needs=("etcd", "nftables"), needs_root=True,
          sources=("Plugins/Frontends/Router/", "Tests/Machines/status.py")),
     Part("rolled-back-disks", CI, 40, 900, 'Tests/Machines/copies.py "$BOREALIS" rolled_back lost_commits', alone=True),
     Part("access", CI, 60, 900, 'Tests/Machines/access.py "$BOREALIS"', needs=("etcd",), needs_root=True),
-    Part("changes", CI, 60, 1200, 'Tests/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
-         needs=("etcd",)),
+    Part("changes", LONG, 60, 1200, 'Tests/Machines/changes.py "$BOREALIS" setup replace grow', alone=True,
+         needs=("etcd",), sources=(*HOSTS, "Modules/Server/CommandLine/Machines/")),
     Part("changes-long", LONG, 120, 1800, 'Tests/Machines/changes.py "$BOREALIS" certificates postgresql own_name',
          alone=True, needs=("etcd",), needs_root=True,
          sources=("Modules/Server/CommandLine/Machines/", "Modules/Server/Service/", "Plugins/Transport/",
@@ -218,7 +238,8 @@ PARTS = [
     Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),
-    Part("maintenance", CI, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",)),
+    Part("maintenance", LONG, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",),
+         sources=("Modules/Server/Service/Maintenance/", "Modules/Server/CommandLine/Machines/", "Tests/Upgrade/")),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),
@@ -226,34 +247,46 @@ PARTS = [
          'for kind in volume sqlite postgresql time capacity fleet global encryption; do '
          '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
-    Part("examples", QUICK, 130, 900,
+    Part("examples", CI, 130, 900,
          'for one in $(dirname Examples/*/*.swift | uniq | grep -v SemanticSearch); do echo "== $one"; '
          '"$BUILD/$(basename "$one")"; done',
          needs=("pgbouncer",)),
+
+    # Random sequences of all operations.
+    Part("combinations-driver", QUICK, 5, 600, ".build-aws/bin/python3 -m unittest discover -s Tests/Combinations",
+         needs=("aws",)),
+    combinations("combinations", CI, 200, '--seed "$SEED" --operations 60 --length 10'),
+    combinations("combinations-regressions", LONG, 400, "--regressions"),
+    combinations("combinations-long", LONG, 4000, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
     # `borealis serve`, with the real AWS clients.
     Part("aws-smoke", QUICK, 35, 900, aws("lifecycle.py", "smoke authentication refusals listing manual"),
          needs=("aws",)),
     Part("aws-postgresql", CI, 170, 1800, aws("lifecycle.py", "postgresql history scaling regions isolation"),
          needs=("aws",)),
-    Part("aws-mysql", CI, 130, 1800, aws("lifecycle.py", "commands mysql"), needs=AWS_MYSQL),
+    Part("aws-mysql", LONG, 130, 1800, aws("lifecycle.py", "commands mysql"), needs=AWS_MYSQL, sources=SERVICE),
+    Part("aws-recovery", CI, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
+    Part("aws-recovery-long", LONG, 100, 1800, aws("recovery.py", "lost_regions lost_mysql lost_with_s3"),
+         needs=(*AWS_MYSQL, "minio"), sources=SERVICE),
     Part("aws-crashes", CI, 110, 1800, aws("crashes.py"), needs=("aws",)),
     Part("aws-data", CI, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
-    Part("aws-metrics", CI, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL),
+    Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL,
+         sources=(*MONITORING, "Modules/Server/API/CloudWatch/")),
     Part("aws-terraform", LONG, 700, 2400, aws("terraform.py"), needs=("aws", "opentofu"),
          sources=("Modules/Server/API/", "Modules/Server/Lifecycle/", "Examples/Terraform/", "Tests/API/terraform.py")),
 
     # The proxy, patches, upgrades and instance sizes.
     Part("proxy-smoke", QUICK, 15, 900, operations(connection_proxy="session_state"), needs=("aws", "pgbouncer")),
     Part("proxy", CI, 90, 1500,
-         operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients",
-                    api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
+         operations(connection_proxy="drivers failovers supervision tokens allow_list pause many_clients "
+                    "revocations reloads", api="proxies"), needs=(*WITH_PROXY, "pgjdbc"), needs_root=True),
     Part("engine-versions", CI, 170, 1800,
-         operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="switches"),
+         operations(engine_versions="patch refused_patch mysql_patch upgrade", blue_green="placement"),
          needs=(*WITH_PROXY, "mariadb")),
+    Part("blue-green", CI, 120, 1800, operations(blue_green="switches agreement"), needs=WITH_PROXY),
     Part("engine-versions-long", LONG, 280, 2400,
-         operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions", api="engine_versions",
-                    connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd"),
+         operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions remains passwords",
+                    api="engine_versions", connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd"),
          sources=("Modules/Server/Service/Engine/", "Modules/Server/Service/BlueGreen/", "Tests/Operations/",
                   "Plugins/ComputeEngine/PostgreSQL/Upgrade/", "Plugins/Frontends/Router/Proxy/")),
     Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True,
@@ -279,8 +312,9 @@ PARTS = [
     Part("security-units", QUICK, 15, 900, tests=targets("Security"), skip=KEY_SERVICES, width=2),
     Part("encryption", CI, 110, 1500, security(encryption="formats postgresql wrong_keys rotation", audit="requests"),
          needs=("aws", "pgaudit")),
-    Part("logins", CI, 70, 1500, security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list"),
-         needs=("aws",), needs_root=True),
+    Part("logins", CI, 70, 1500,
+         security(logins="postgresql_tokens postgresql_rotations postgresql_allow_list postgresql_rewinds"),
+         needs=("aws", "pgbouncer"), needs_root=True),
     Part("key-providers", LONG, 15, 900, aws("sites.py", folder="Security").removesuffix(' "$BOREALIS" '),
          tests=KEY_SERVICES, needs=("aws", "key-services"), sources=KEYS),
     Part("encryption-long", LONG, 300, 2400, security(encryption="sqlite mariadb mysql copies services machines"),
@@ -289,7 +323,7 @@ PARTS = [
          sources=KEYS),
     Part("logins-long", LONG, 600, 3600,
          f"export BOREALIS_ROTATIONS=20; {security(logins='', audit='postgresql mariadb')}", alone=True,
-         needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit"), needs_root=True, sources=ACCESS),
+         needs=(*AWS_MYSQL, "etcd", "pgaudit", "mariadb-audit", "pgbouncer"), needs_root=True, sources=ACCESS),
     Part("aws-security", LONG, 130, 1800,
          f"{security(api='encryption postgresql mysql')}; unshare --net {security(api='security_groups')}",
          needs=AWS_MYSQL, needs_root=True, sources=(*ACCESS, "Modules/Server/API/", "Modules/Server/Lifecycle/")),
@@ -297,11 +331,12 @@ PARTS = [
     # Monitoring, with a real browser and a real Prometheus.
     Part("console-smoke", QUICK, 20, 900, aws("console.py", "access user_text", "Monitoring"),
          needs=("aws", "chromium")),
-    Part("console", CI, 130, 1800,
+    Part("console", LONG, 130, 1800,
          aws("console.py", "topology sqlite_history postgresql_history mariadb_history service", "Monitoring"),
-         needs=("aws", "chromium", "mariadb")),
+         needs=("aws", "chromium", "mariadb"), sources=MONITORING),
     Part("prometheus", CI, 50, 1500, aws("prometheus.py", "", "Monitoring"), needs=("aws", "prometheus")),
-    Part("insights", CI, 110, 1800, aws("insights.py", "", "Monitoring"), needs=AWS_MYSQL),
+    Part("insights", LONG, 110, 1800, aws("insights.py", "", "Monitoring"), needs=AWS_MYSQL,
+         sources=(*MONITORING, "Modules/Server/API/Insights/")),
 
     # The manual, and the tests themselves.
     Part("manual", QUICK, 30, 900,
@@ -312,12 +347,16 @@ PARTS = [
     Part("runner", QUICK, 5, 600, "python3 -m unittest discover -s Tests/Runner"),
 
     # Earlier releases, and the package.
-    Part("released-clusters", QUICK, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
+    Part("released-clusters", CI, 45, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-335734a'),
+    Part("released-last-clusters", CI, 45, 900,
+         aws("run.sh", "clusters-1341bc83", "Released"),
+         needs=("aws", "mysql"), needs_root=True),
     Part("released-cli", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" cli'),
-    Part("released-api", QUICK, 20, 600, 'Tests/Released/api.py "$BUILD"', computes=True),
+    Part("released-api", QUICK, 20, 600, 'Tests/Released/api.py "$BUILD"; Tests/Released/commands.py "$BOREALIS"',
+         computes=True),
     Part("released-older-clusters", CI, 35, 900, 'Tests/Released/run.sh "$BOREALIS" clusters-52eb01a backups'),
     Part("released-programs", CI, 60, 1200, 'Tests/Released/api_test.py; Tests/Released/programs.py "$BUILD"'),
-    Part("package", CI, 210, 1500,
+    Part("package", CI, 70, 1500,
          f'folder=$BUILD/package; {BUILD_PACKAGE}; Tests/Package/first-hour.sh "$folder"/borealis_*.deb',
          needs=("package", "etcd"), needs_root=True),
     Part("released-client", LONG, 600, 3600, "Tests/Released/client.sh build; Tests/Released/client.sh run",
@@ -332,7 +371,8 @@ PARTS = [
          needs=("mysql80",)),
     Part("mysql-use-long", LONG, 2400, 7200,
          f"for engine in mysql mariadb; do {with_mysql('8.4')} {MYSQL_USE} $engine migration history serverless "
-         "full_disk large kills --kills 200; done", needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
+         "full_disk large kills acknowledged --kills 200 --all-statements; done",
+         needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mysql-machines", LONG, 600, 3600,
          'for engine in mysql mariadb; do /usr/bin/python3 Tests/Machines/run.py "$BOREALIS" planned servers '
          'machine_lost --engine $engine; /usr/bin/python3 Tests/Machines/regions.py "$BOREALIS" --engine $engine '
