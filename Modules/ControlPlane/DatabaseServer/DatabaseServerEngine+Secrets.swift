@@ -7,6 +7,8 @@ package final class LiveNames: Sendable {
   fileprivate let names = Guarded<[String]>([])
   /// Everything that the certificates depended on when they were last brought up to date.
   fileprivate let checked = Guarded<[String]>([])
+  /// The processes of the servers that have a new certificate and have not read it yet.
+  fileprivate let outdated = Guarded<Set<Int32>>([])
 
   package init() {}
 }
@@ -56,10 +58,17 @@ extension DatabaseServerEngine {
     }
     let before = inputs()
     guard before != liveNames.checked.withLock({ $0 }) else { return }
+    liveNames.outdated.withLock { $0.formIntersection(servers.map(\.pid)) }
     for server in servers {
       let old = server.certificates.flatMap { SystemFiles.version(of: $0.certificate) }
       let new = try certificates(of: cluster, server.instance, at: server.address, server.account)
-      if SystemFiles.version(of: new.certificate) != old { server.reloadCertificate() }
+      if SystemFiles.version(of: new.certificate) != old { liveNames.outdated.withLock { _ = $0.insert(server.pid) } }
+    }
+    for server in servers where liveNames.outdated.withLock({ $0.remove(server.pid) != nil }) {
+      do { try server.reloadCertificate() } catch {
+        liveNames.outdated.withLock { _ = $0.insert(server.pid) }
+        throw error
+      }
     }
     liveNames.checked.withLock { $0 = before }
   }

@@ -69,7 +69,7 @@ package protocol RunningServer: AnyObject, Sendable {
   /// Applies other access rules to new connections; blocks.
   func apply(_ rules: AccessRules) throws(ServerError)
   /// Makes the server read its certificate again, without affecting open connections.
-  func reloadCertificate()
+  func reloadCertificate() throws(ServerError)
 }
 
 extension DatabaseServerEngine {

@@ -17,7 +17,11 @@
       try? MySQLInstallation.find(flavor, series: configuration.installation.series, in: configuration.places)
         .fullVersion
     }
-    func reloadCertificate() { _ = try? admin.query(flavor.reloadCertificate) }
+    func reloadCertificate() throws(ServerError) {
+      do { try admin.query(flavor.reloadCertificate) } catch {
+        throw ServerError(.program, "server of \(instance)", "could not load its new certificate: \(error.message)")
+      }
+    }
 
     func reload(parameters: [String: String], after loaded: [String: String]) throws(ServerError) -> [String] {
       let settings = configuration.settings

@@ -55,6 +55,8 @@
       ]
       if settings.flavor == .mysql {
         all["innodb_temp_tablespaces_dir"] = files
+        // MySQL reloads only a certificate that it can verify.
+        all["ssl_ca"] = certificates?.authority
       } else {
         // Sequence numbers must not mix with those of an external source, or of another history.
         all["gtid_domain_id"] = "\(serverID)"
