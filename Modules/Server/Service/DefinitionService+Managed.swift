@@ -16,7 +16,10 @@ extension DefinitionService {
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
-      let (name, overlap) = (arguments["name"] ?? "", arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0)
+      // The rotation was already accepted, so a server that cannot have two passwords gets only the new one.
+      let canOverlap = await onThread { engine.adapter.whyLoginsCannotBeChecked(engine) == nil }
+      let name = arguments["name"] ?? ""
+      let overlap = canOverlap ? arguments["overlap"].map { Int(UInt16($0) ?? 0) } ?? 0 : 0
       try await inTurn { [cluster] in
         let isRotated = await passwords.rotation != nil || overlap > 0
         let user = MasterUser(
