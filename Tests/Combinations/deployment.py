@@ -210,7 +210,9 @@ class Deployment:
                     # A host gives up while etcd or the storage nodes are slow to start, and its unit starts it again.
                     place.launch(service, *place.commands[service])
                 elif process.poll() is not None:
-                    raise Violation("no service ends", f"{service} of {place.name}: {place.said(service)[-1500:]}")
+                    raise Violation(
+                        "no service ends", f"{service} of {place.name}, {process.poll()}: {place.said(service)[-1500:]}"
+                    )
 
     def writer(self) -> Target:
         return self.targets()[0]

@@ -5,6 +5,7 @@ import re
 import shutil
 import time
 from pathlib import Path
+from typing import Any
 
 from command_line import CommandLine, operation, reported_time
 from deployment import NEW_VERSION, pick
@@ -155,7 +156,15 @@ def detach_clone(d: CommandLine, number: int) -> None:
 def lose_directory(d: CommandLine, number: int) -> None:
     """Loses the directory of a cluster or a host, and recovers as the manual says."""
     place = d.any_place(number)
-    status, key = d.report(place), d.chosen[place]["key"]
+    key = d.chosen[place]["key"]
+
+    def archived() -> dict[str, Any]:
+        """The model knows the commits of this step, of which the backup may lack the last seconds."""
+        backup = d.report(place).get("backup", {})
+        require(backup.get("latest", 0) / 1e9 > d.writers.epoch.began, "the backup keeps up", backup)
+        return backup
+
+    backup = d.eventually(archived) if d.layout == "single" else {}
     began = time.time()
     place.kill(*["host"] * (d.layout == "hosts"))
     if d.layout == "nodes":
@@ -175,15 +184,18 @@ def lose_directory(d: CommandLine, number: int) -> None:
         d.start(place)
     else:
         (d.work / "password").write_text(d.password + "\n")
-        options = ["--backup", status["backup"]["history"], *["--source-key", key] * bool(key)]
+        options = ["--backup", backup["history"], *["--source-key", key] * bool(key)]
         options += ["--password-file", d.work / "password"] * d.is_server
         said = d.tool("restore", d.fleet.backup, place.directory, "--replace", *options)
         # The backup has everything up to the time that the status has last called restorable.
         reported = reported_time(said)
-        earliest = max(status["backup"]["latest"] / 1e9, reported)
-        d.writers.rewind(Point("the backup", d.writers.epoch_at(earliest), earliest, reported + PRECISION), began)
+        earliest = max(backup["latest"] / 1e9, reported)
+        d.writers.rewind(Point("the backup", d.writers.epoch, earliest, reported + PRECISION), began)
         d.points, d.is_clone = [], False
-        d.start(place)
+        # A backup must not decide where data is sent, so the user configures the models again.
+        models = d.chosen[place]["features"]["models"] or {}
+        require(not models or "models" in said, "a restore reports what differs", said)
+        d.start(place, *[f"--model={name}={model}" for name, model in models.items()])
 
 
 # Blue/green deployments.

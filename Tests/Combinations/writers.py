@@ -19,7 +19,7 @@ class Writers:
         self.engine, self.is_mysql = engine, engine in ("mysql", "mariadb")
         self.numbers = itertools.count(1)
         self.state: State = {}
-        self.epochs = [Epoch({})]
+        self.epoch = Epoch({})
         self.lock = threading.Lock()
         self.stopping = threading.Event()
         self.threads: list[threading.Thread] = []
@@ -28,16 +28,8 @@ class Writers:
         self.errors: dict[str, str] = {}
         self.victims: dict[str, list[str]] = {"table": [], "role": []}
 
-    @property
-    def epoch(self) -> Epoch:
-        return self.epochs[-1]
-
-    def epoch_at(self, moment: float) -> Epoch:
-        return [epoch for epoch in self.epochs if epoch.began <= moment][-1]
-
     def begin_epoch(self, state: State) -> None:
-        self.state = state
-        self.epochs.append(Epoch.after(state))
+        self.state, self.epoch = state, Epoch.after(state)
         self.victims = {
             kind: [key.split()[1] for key in state if key.startswith(kind + " ") and key != "table t0"]
             for kind in self.victims
@@ -45,7 +37,7 @@ class Writers:
 
     def rewind(self, point: Point, began: float) -> None:
         with self.lock:
-            self.epochs.append(self.epoch.rewound(point, began))
+            self.epoch = self.epoch.rewound(point, began)
 
     def start(self, targets: list[Target], has_only_rows: bool) -> None:
         """Starts a client that inserts rows at each address, and one client of each other kind."""
