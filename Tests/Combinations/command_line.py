@@ -73,12 +73,9 @@ class CommandLine(Deployment):
         return f"file:{path}"
 
     def options(self, key: str | None) -> list[str]:
-        """The options that define a cluster, as they are the same in all layouts."""
+        """The options of every new directory. Access rules are not among them, because they must be inherited."""
         options = ["--backup-window", "3d", "--tier", "io-optimized"] + (["--key", key] if key else [])
         options += ["--backup-spool"] if self.has_features and self.layout == "regions" else []
-        options += ["--allow", CLIENT_ADDRESS] if self.has_features and self.is_server else []
-        if self.has_tokens:
-            options += ["--iam-credentials", str(self.credentials)]
         if self.has_features and self.engine in ("sqlite", "postgresql"):
             options += ["--parallel-query", "--model", "small=openai:http://127.0.0.1:9/v1,model=small"]
             options += [] if self.is_server else ["--multiple-writers", "--audit-sql"]
@@ -88,6 +85,8 @@ class CommandLine(Deployment):
         self.credentials.write_text(CREDENTIALS + RESTRICTION)
         key = self.new_key() if self.is_encrypted else None
         self.first_options = self.options(key) + (["--engine-version", self.version] if self.version else [])
+        access = ["--allow", CLIENT_ADDRESS] * (self.has_features and self.is_server)
+        access += ["--iam-credentials", str(self.credentials)] * self.has_tokens
         if self.layout in ("nodes", "hosts"):
             self.fleet.join()
             self.machines = self.fleet.machines
@@ -95,7 +94,7 @@ class CommandLine(Deployment):
             self.places = list(self.machines)
             for machine in self.machines:
                 machine.start("etcd", "node", "control")
-                machine.start("host", options=self.first_options)
+                machine.start("host", options=self.first_options + access)
         else:
             self.first_options += ["--name", "orders", "--engine", self.engine, "--backup-to", self.fleet.backup]
             self.first_options += ["--port", "5432"] * self.is_server
@@ -105,7 +104,7 @@ class CommandLine(Deployment):
                 nodes = ",".join(f"{machine.address}:7400" for machine in self.machines)
                 self.first_options += ["--nodes", nodes, "--bundle", f"{self.work}/keys/shop.pem"]
             self.places = [self.region("a") if self.layout == "regions" else self.fleet.place("orders")]
-            self.start(self.places[0], *self.first_options, *self.region_options(self.places[0]))
+            self.start(self.places[0], *self.first_options, *access, *self.region_options(self.places[0]))
         for place in self.places:
             self.adopt(place)
         self.trust(self.places[0])
