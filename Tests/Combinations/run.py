@@ -44,11 +44,15 @@ class Outcome:
         return " ".join([self.setup, *self.steps])
 
 
-def setup_of(seed: int) -> str:
-    """Any 42 consecutive seeds combine every layout with every engine."""
-    layout, engine = LAYOUTS[seed % len(LAYOUTS)], ENGINES[seed % len(ENGINES)]
-    engine = "postgresql" if (layout, engine) == ("api", "sqlite") else engine
-    return f"{layout}/{engine}/{random.Random(seed).randrange(32)}"
+def setup_of(seed: int, pattern: str) -> str:
+    """Fills in the stars of a pattern. Any 42 consecutive seeds combine every layout with every engine."""
+    drawn = (LAYOUTS[seed % len(LAYOUTS)], ENGINES[seed % len(ENGINES)], random.Random(seed).randrange(32))
+    given = pattern.split("/")
+    layout, engine, variant = (one if text == "*" else text for one, text in zip(drawn, given, strict=True))
+    # The API has no SQLite.
+    if (layout, engine) == ("api", "sqlite"):
+        layout, engine = ("api", "postgresql") if given[1] == "*" else ("single", "sqlite")
+    return f"{layout}/{engine}/{variant}"
 
 
 def execute(binary: str, setup: str, words: list[str], is_verbose: bool = False) -> Outcome:
@@ -108,7 +112,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=int(time.time()), help="the first seed (default: the time)")
     parser.add_argument("--operations", type=int, default=60, help="stop after about this many (default: 60)")
     parser.add_argument("--length", type=int, default=20, help="the steps of a sequence (default: 20)")
-    parser.add_argument("--setup", help="use this setup for all seeds")
+    parser.add_argument("--setup", default="*/*/*", help="the setup, of which the seed chooses each star")
     parser.add_argument("--jobs", type=int, default=2, help="the sequences that run at a time (default: 2)")
     parser.add_argument("--shorten", type=float, default=300, help="seconds to spend on a failure (default: 300)")
     parser.add_argument("--keep-going", action="store_true", help="start further sequences after a failure")
@@ -137,7 +141,7 @@ def main() -> None:
                 return
             seed = next(seeds)
             planned[0] += options.length
-            yield f"seed {seed}", options.setup or setup_of(seed), ["random", str(seed), str(options.length)]
+            yield f"seed {seed}", setup_of(seed, options.setup), ["random", str(seed), str(options.length)]
 
     queue = work()
 
