@@ -187,7 +187,7 @@ def pause(d: CommandLine, number: int) -> None:
     d.should_be_paused = True
 
 
-@operation("instances", when=lambda d: is_whole(d) and not d.is_paused(), has_only_rows=True)
+@operation("instances", when=lambda d: is_whole(d) and not d.should_be_paused, has_only_rows=True)
 def compare_readers(d: CommandLine, number: int) -> None:
     """The product's own comparison gives no false alarm while clients write."""
 
