@@ -70,7 +70,8 @@ def alerts(binary: str) -> None:
         # Every reason of `borealis check` is served, with a severity that a rule selects.
         reasons = cluster.attempt("check", cluster.directory, "--ignore", "?").stdout.split("one of ")[1]
         served = dict(re.findall(r'reason="(.*?)",severity="(.*?)"', scrape(port)))
-        equal(set(served), set(reasons.strip().split(", ")))
+        # A scrape does not compare readers, so it may not report that they are equal.
+        equal(set(served), set(reasons.strip().split(", ")) - {"reader-differs", "reader-not-compared"})
         equal(set(served.values()), set(re.findall(r'borealis_check_findings\{severity="(.*?)"\}', rules)))
 
         # The rules are unchanged, except that the test does not wait for minutes.
