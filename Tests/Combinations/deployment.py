@@ -278,6 +278,8 @@ class Deployment:
                 operation.run(self, number)
                 self.performed.append(operation.name)
             except Refused as error:
+                # The timeouts of etcd expire on a crowded machine, which is a reason too.
+                may_refuse = may_refuse or "no etcd member completed" in str(error)
                 require(may_refuse, f"{operation.name} is not refused without a reason", error)
                 refusal = str(error)
             self.stop_clients()

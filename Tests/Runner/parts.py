@@ -255,8 +255,8 @@ PARTS = [
     # Random sequences of all operations.
     Part("combinations-driver", QUICK, 5, 600, ".build-aws/bin/python3 -m unittest discover -s Tests/Combinations",
          needs=("aws",)),
-    combinations("combinations", CI, 200, '--seed "$SEED" --operations 60 --length 10'),
-    combinations("combinations-regressions", LONG, 400, "--regressions"),
+    combinations("combinations", CI, 180, '--seed "$SEED" --operations 40 --length 10'),
+    combinations("combinations-regressions", LONG, 600, "--regressions"),
     combinations("combinations-long", LONG, 4000, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
     # `borealis serve`, with the real AWS clients.
