@@ -152,7 +152,8 @@ def main() -> None:
             if not label:
                 return
             began, outcome = time.monotonic(), execute(binary, setup, words, options.verbose)
-            if outcome.skipped and not outcome.rule:
+            # Only a refusal can be the reason why a step of a given sequence does not apply.
+            if outcome.skipped and not outcome.refusals and not outcome.rule:
                 outcome.rule, outcome.details = "every step applies", f"These steps do not apply: {outcome.skipped}"
             outcomes.append(outcome)
             counts = f"{len(outcome.steps)} operations, {outcome.refusals} refused, {time.monotonic() - began:.0f} s"

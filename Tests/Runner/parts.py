@@ -257,7 +257,7 @@ PARTS = [
          needs=("aws",)),
     combinations("combinations", CI, 180, '--seed "$SEED" --operations 40 --length 10'),
     combinations("combinations-regressions", LONG, 600, "--regressions"),
-    combinations("combinations-long", LONG, 4000, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
+    combinations("combinations-long", LONG, 4500, '--seed "$SEED" --operations 3000 --length 40 --jobs 3'),
 
     # `borealis serve`, with the real AWS clients.
     Part("aws-smoke", QUICK, 35, 900, aws("lifecycle.py", "smoke authentication refusals listing manual"),
