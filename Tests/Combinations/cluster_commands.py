@@ -192,13 +192,12 @@ def compare_readers(d: CommandLine, number: int) -> None:
     """The product's own comparison gives no false alarm while clients write."""
 
     def compare() -> None:
-        findings = d.findings(d.source().directory, "--compare-readers")
+        findings = [line for line in d.findings(d.source().directory, "--compare-readers") if " reader-" in line]
         if any("reader-differs" in line for line in findings):
             raise RuntimeError(f"The comparison has reported equal readers: {findings}")
         require(not findings, "check reports a problem if and only if there is one", findings)
 
-    if not d.standby and d.are_credentials_valid:
-        d.eventually(compare)
+    d.eventually(compare)
 
 
 @operation("instances")
