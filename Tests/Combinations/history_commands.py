@@ -184,7 +184,9 @@ def lose_directory(d: CommandLine, number: int) -> None:
         d.start(place)
     else:
         (d.work / "password").write_text(d.password + "\n")
-        options = ["--backup", backup["history"], *["--source-key", key] * bool(key)]
+        # A copy that depends on its source's backup also needs the former key, which the user was told to keep.
+        keys = [*sorted({f"file:{path}" for path in d.work.glob("*.key")} - {key}), key] if key else []
+        options = ["--backup", backup["history"], *(f"--source-key={one}" for one in keys)]
         options += ["--password-file", d.work / "password"] * d.is_server
         said = d.tool("restore", d.fleet.backup, place.directory, "--replace", *options)
         # The backup has everything up to the time that the status has last called restorable.

@@ -75,6 +75,7 @@ struct KeyCommand: ParsableCommand {
         """
         The data keys of the cluster and of its current backup are now wrapped by \(key).
         Keep the former key for as long as you keep earlier copies of the directory or of snapshots.
+        A clone or a restored cluster also needs it until `borealis status` no longer names its source's backup.
         """)
       if let behind = results["behind"], !behind.isEmpty {
         tell("warning: these still need the former key at their next start, and change to the new one then: \(behind)")
