@@ -1,5 +1,5 @@
 """Three machines on this one, set up as a user does: `borealis certs`, `borealis join`, and the command lines of the units."""
-import json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, time
+import contextlib, glob, json, os, random, re, shutil, signal, socket, subprocess, sys, tempfile, time
 
 UNITS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../Modules/Server/Debian")
 SERVICES = ["etcd", "node", "host", "control"]
@@ -19,11 +19,10 @@ def family(pid):
     """A process and its descendants."""
     found = [pid]
     for one in found:
-        try:
-            for task in os.listdir(f"/proc/{one}/task"):
-                found += map(int, open(f"/proc/{one}/task/{task}/children").read().split())
-        except OSError:
-            pass
+        for path in glob.glob(f"/proc/{one}/task/*/children"):
+            # A thread that has just ended must not hide the children of the others.
+            with contextlib.suppress(OSError), open(path) as children:
+                found += map(int, children.read().split())
     return found
 
 

@@ -2,6 +2,7 @@
 """Uses a MySQL or MariaDB cluster as its users do. The scenarios run in the given order on one cluster."""
 
 import argparse
+import contextlib
 import concurrent.futures
 import glob
 import itertools
@@ -338,6 +339,14 @@ def acknowledged(_: Place) -> None:
     place.stop()
 
 
+def writer_process(place: Place) -> int | None:
+    for pid in family(place.running["up"].pid):
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/cmdline") as arguments:
+            if "--read_only=OFF" in arguments.read():
+                return pid
+    return None
+
+
 def kills(place: Place) -> None:
     """No acknowledged commit is lost, and no reader has shown a commit that the next writer lacks."""
     ledger, seen, is_over = Ledger(fleet, [place] * 4), set(), threading.Event()
@@ -360,10 +369,7 @@ def kills(place: Place) -> None:
         if kind == "planned":
             place.ask("failover")
         elif kind == "server":
-            processes = family(place.running["up"].pid)
-            os.kill(
-                next(p for p in processes if "--read_only=OFF" in open(f"/proc/{p}/cmdline").read()), signal.SIGKILL
-            )
+            os.kill(fleet.until("the writer's server is found", lambda: writer_process(place)), signal.SIGKILL)
         else:
             place.kill()
             place.up()
@@ -480,7 +486,7 @@ parser.add_argument("scenarios", nargs="+", choices=[scenario.__name__ for scena
 parser.add_argument("--kills", type=int, default=2)
 parser.add_argument("--all-statements", action="store_true", help="also kill after DDL and account statements")
 parser.add_argument("--mebibytes", type=int, default=256)
-parser.add_argument("--replication", default="aurora")
+parser.add_argument("--replication", default="full-and-tail")
 options = parser.parse_args()
 signal.signal(signal.SIGTERM, lambda *_: sys.exit("it was told to end"))
 with Fleet(os.path.abspath(options.borealis), options.engine) as fleet:
