@@ -34,6 +34,7 @@ enum RegressionSeeds {
     2108,  // The simulator: the survivors lacked the nodes of a group that the writer placed around lost ones.
     262_078_456_208_770,  // A source kept its log for the backup, and never reached the baseline that a copy needed.
     58_344_301_994_406,  // The checker expected commits from a paused writer that a crashed successor had fenced.
+    1_087_224_013_035_996_754,  // The only copy of a new group was placed on a lost node, and nobody failed over.
   ]
 
   /// Seeds that failed with other policies or faults than they draw.

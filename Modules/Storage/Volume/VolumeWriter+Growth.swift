@@ -116,7 +116,9 @@ extension VolumeWriter {
     growth.isLateTold = true
     let silent = proposal.members.map(\.node).filter { !growth.answered.contains($0) }
     let names = silent.map(\.description).joined(separator: ", ")
-    e.events.append(.growthStalled(proposal.group, reason: "no response from \(names)"))
+    // Only a new volume epoch can safely place the group elsewhere: a recovery could otherwise find either placement.
+    let reason = "no response from \(names); start these nodes, or fail over to place the new group on others"
+    e.events.append(.growthStalled(proposal.group, reason: reason))
   }
   /// Nanoseconds after which people hear that too few nodes of a new group answer.
   private static var growthPatience: UInt64 { 10_000_000_000 }

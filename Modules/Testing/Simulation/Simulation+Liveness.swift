@@ -99,7 +99,15 @@ extension Simulation {
       }
     case .repairing:
       if isRepaired() { beginCommitting() }
-    case .committing: if commitLast() { enter(.waiting) }
+    case .committing:
+      if commitLast() {
+        enter(.waiting)
+      } else if isGrowthImpossible {
+        story.note(now, "the operator fails over, because the volume cannot grow")
+        metadata.isAvailable = true
+        for writer in writers { end(writer) }
+        enter(.opening)
+      }
     case .waiting:
       if isDurable() {
         controlPlane.tried(

@@ -91,6 +91,17 @@ extension Simulation {
     }
   }
 
+  /// Whether the writer has placed a new group on nodes of which too many are lost, which only a failover corrects.
+  var isGrowthImpossible: Bool {
+    guard let writer = newestWriter, let next = writer.writer?.machine.configurations.count,
+      let proposal = quorums.configurations.last(where: { Int($0.group.value) == next })
+    else { return false }
+    return proposal.proposedBy == writer.epoch && !proposal.isWriteQuorum(remaining(of: proposal))
+  }
+  private func remaining(of configuration: GroupConfiguration) -> MemberSet {
+    MemberSet.first(configuration.members.count).filter(configuration.members) { !fleet[$0.node].isLost }
+  }
+
   /// The survivors have opened the volume and committed: the others come back.
   func bringBackOthers() {
     liveness.isMinimal = false
