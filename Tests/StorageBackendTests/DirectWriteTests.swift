@@ -41,6 +41,20 @@ import Testing
     #expect(try backend.bytes(.log, at: 0, count: model.count) == model)
   }
 
+  @Test func aLongWriteReplacesCachedBytesAndCountsAsDiskUse() throws {
+    let place = try TemporaryDirectory()
+    let backend = try FileStorageBackend(directory: place.path)
+    try backend.put(.log, at: 8192 + 100, [9, 9, 9])
+    let bytes = (0..<(2 << 20) + 1024).map { UInt8(truncatingIfNeeded: $0 / 511) }
+    try backend.put(.log, at: 8192, bytes)
+    try backend.sync(.log)
+    #expect(try backend.bytes(.log, at: 8192, count: bytes.count) == bytes)
+    #expect(try #require(backend.allocatedBytes) >= bytes.count)
+    try backend.release(.log, from: 0, length: .mebibytes(2))
+    try backend.sync(.log)
+    #expect(try #require(backend.allocatedBytes) < 1 << 20)
+  }
+
   /// One at the end of the reserved space, and one beyond it.
   @Test func theEndOfTheFileMoves() throws {
     let place = try TemporaryDirectory()

@@ -154,3 +154,8 @@ private final class PlaintextLane: LogLane {
   func returned(_: StorageJob) { if let original = job.withLock({ $0.take() }) { lane.returned(original) } }
   func goOn() { lane.goOn() }
 }
+
+extension EncryptedStorageBackend: LocalFilesBackend {
+  package var allocatedBytes: UInt64? { (base as? any LocalFilesBackend)?.allocatedBytes }
+  package func expectLogReads(_ isExpected: Bool) { (base as? any LocalFilesBackend)?.expectLogReads(isExpected) }
+}

@@ -40,7 +40,7 @@ final class DataFile: Sendable {
 
   /// Blocks that were written before: another write there changes bytes and nothing else.
   ///
-  /// Changed by what holds `growth`; their metadata are durable once `changes` are. It need not name all of them.
+  /// Their metadata are durable once `changes` are. It need not name all of them.
   private let written: Mutex<ByteRanges>
 
   /// For the log: how a commit's flush is written; nil: as all else.
@@ -93,16 +93,33 @@ final class DataFile: Sendable {
     let end = try end(of: offset, UInt64(bytes.count), "write")
     if end <= settledEnd.load(ordering: .relaxed) {
       if let direct, try writeDirectly(direct, at: offset, bytes) { return }
+      if try writeLarge(at: offset, bytes) { return }
       defer { noteChange() }
       return try calling("write") { () throws(SystemFailure) in try descriptor.write(at: offset, bytes) }
     }
-    defer { noteChange() }
-    try growing("write") { () throws(SystemFailure) in
-      try descriptor.write(at: offset, bytes)
-      written.withLock { if offset == 0 || $0.contains(offset - 1) { $0.insert(offset..<end) } }
+    try growth.withLock { (_: inout sending Void) throws(StorageBackendError) in
+      noteCut()
+      if try !writeLarge(at: offset, bytes) {
+        defer { noteChange() }
+        try calling("write") { () throws(SystemFailure) in try descriptor.write(at: offset, bytes) }
+        written.withLock { if offset == 0 || $0.contains(offset - 1) { $0.insert(offset..<end) } }
+      }
       settledEnd.max(end, ordering: .relaxed)
     }
   }
+
+  /// A long write that is durable at once; false where it must be written as all else.
+  private func writeLarge(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(StorageBackendError) -> Bool {
+    guard let direct else { return false }
+    do throws(SystemFailure) {
+      guard try direct.writeLarge(at: offset, bytes) == .written else { return false }
+    } catch { throw directWriteFailed(error) }
+    let range = offset..<(offset + UInt64(bytes.count))
+    // Commits overwrite prepared space, and are read again when they are coalesced. Loads and packs take new space.
+    if isWritten(range) { direct.note(offset, bytes.count) } else { written.withLock { $0.insert(range) } }
+    return true
+  }
+  func expectReads(_ isExpected: Bool) { direct?.fetchesBack.store(isExpected, ordering: .relaxed) }
 
   /// A write that is durable at once; false where it must be written as all else.
   private func writeDirectly(
@@ -167,13 +184,27 @@ final class DataFile: Sendable {
       // written, which makes each flush of a commit carry a change of metadata; zeros flushed now spare it that. In
       // steps, so that the flush of a commit that comes in between has little to carry for us.
       if file == .log || !isAllocated {
-        try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in
-          try flushData(reserving)
+        if try !writeZerosDirectly(from: old, to: end) {
+          try reserving.writeZeros(from: old, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in
+            try flushData(reserving)
+          }
         }
         written.withLock { $0.insert(old..<end) }
       }
       if try descriptor.size() < end { try descriptor.truncate(to: end) }
       settledEnd.store(end, ordering: .relaxed)
+    }
+  }
+
+  private func writeZerosDirectly(from start: UInt64, to end: UInt64) throws(SystemFailure) -> Bool {
+    guard let direct, direct.isAligned(start, Int(clamping: end - start)) else { return false }
+    do throws(SystemFailure) {
+      try direct.descriptor.writeZeros(from: start, to: end, step: DataFile.zeroStep) { () throws(SystemFailure) in }
+      return true
+    } catch {
+      if direct.refuses(error) { return false }
+      if error.code != .noSpace { rememberFailure(error) }
+      throw error
     }
   }
 

@@ -2,7 +2,7 @@ import BorealisCore
 import BorealisSystem
 import Synchronization
 
-/// Small writes that are durable when they return: around the page cache (O_DIRECT), each with its flush (O_DSYNC).
+/// Writes that are durable when they return: around the page cache (O_DIRECT), each with its flush (O_DSYNC).
 ///
 /// O_DSYNC promises of one write what fdatasync promises of all before it: the bytes, and whatever is needed to find
 /// them, are on the device when the call returns, through a flush of the device's cache where it has one. Around the
@@ -12,7 +12,7 @@ import Synchronization
 /// A failure leaves nothing in the page cache that a later flush could lose in silence; but the device may have failed
 /// to flush, so that the caller must treat it as a failed flush.
 final class DirectWrites: @unchecked Sendable {
-  // @unchecked: `buffer` is touched by `write` only, which holds `turn`.
+  // @unchecked: `buffer` is used only under `turn`, and `largeBuffer` only under `largeTurn`.
 
   /// What was written so is fetched into the page cache when it has come to this much, in one read that nobody waits
   /// for: it is read soon, record by record, when the log is folded into pages.
@@ -20,8 +20,10 @@ final class DirectWrites: @unchecked Sendable {
   /// The page cache is emptied in steps of this, before the first write into each.
   private static let emptiedLength: UInt64 = 1 << 20
 
-  /// The longest write: beyond it the page cache is no slower, and reading back is faster.
+  /// The longest write of a commit; longer ones use `writeLarge`.
   static let lengthMax = 64 << 10
+  /// The size of the pieces of those.
+  private static let largeLength = 1 << 20
   /// Offsets and lengths must be multiples of this; a device that asks for more refuses, and is left alone from then
   /// on.
   static let sector: UInt64 = 512
@@ -45,6 +47,10 @@ final class DirectWrites: @unchecked Sendable {
   ///
   /// Relaxed: it guards nothing.
   private let emptied: Atomic<UInt64> = Atomic(.max)
+  private let largeBuffer = UnsafeMutableRawBufferPointer.allocate(byteCount: largeLength, alignment: 4096)
+  private let largeTurn = Mutex(())
+  /// Whether what is written is fetched back into the page cache.
+  let fetchesBack = Atomic(true)
   private let isRefused = Atomic(false)
   private let isClosed = Atomic(false)
 
@@ -69,6 +75,7 @@ final class DirectWrites: @unchecked Sendable {
   deinit {
     close()
     buffer.deallocate()
+    largeBuffer.deallocate()
   }
   func close() {
     if isClosed.exchange(true, ordering: .acquiringAndReleasing) { return }
@@ -107,10 +114,29 @@ final class DirectWrites: @unchecked Sendable {
     }
     return outcome ?? .declined
   }
-  /// Whether a piece can be written in this way.
+  /// Writes more than `lengthMax` bytes, which would cost several times as much CPU time through the page cache.
+  func writeLarge(at offset: UInt64, _ bytes: UnsafeRawBufferPointer) throws(SystemFailure) -> Outcome {
+    guard bytes.count > DirectWrites.lengthMax, isAligned(offset, bytes.count) else { return .declined }
+    for start in stride(from: 0, to: bytes.count, by: DirectWrites.largeLength) {
+      let piece = UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(DirectWrites.largeLength))
+      do throws(SystemFailure) {
+        try largeTurn.withLock { (_: inout sending Void) throws(SystemFailure) in
+          largeBuffer.copyMemory(from: piece)
+          try descriptor.write(at: offset + UInt64(start), .init(rebasing: largeBuffer[..<piece.count]))
+        }
+      } catch {
+        guard refuses(error) else { throw error }
+        return .declined
+      }
+    }
+    return .written
+  }
+  /// Whether a piece can be written with `write`.
   func takes(_ offset: UInt64, _ length: Int) -> Bool {
-    length > 0 && length <= DirectWrites.lengthMax && offset % DirectWrites.sector == 0
-      && UInt64(length) % DirectWrites.sector == 0 && !isRefused.load(ordering: .relaxed)
+    length > 0 && length <= DirectWrites.lengthMax && isAligned(offset, length)
+  }
+  func isAligned(_ offset: UInt64, _ length: Int) -> Bool {
+    (offset | UInt64(length)) % DirectWrites.sector == 0 && !isRefused.load(ordering: .relaxed)
   }
   /// Whether a failure says that the device asks for larger sectors, or that it cannot be done here at all.
   ///
@@ -132,7 +158,7 @@ final class DirectWrites: @unchecked Sendable {
         descriptor.number, off_t(start), off_t(DirectWrites.emptiedLength), Int32(POSIX_FADV_DONTNEED))
     #endif
   }
-  /// A piece was written through a queue.
+  /// A piece was written through a queue, or with `writeLarge`.
   func note(_ offset: UInt64, _ length: Int) {
     turn.withLock { recent in note(offset, UInt64(length), in: &recent) }
   }
@@ -142,9 +168,11 @@ final class DirectWrites: @unchecked Sendable {
     let end = recent.upperBound - recent.upperBound % 4096
     guard end >= recent.lowerBound + DirectWrites.fetchLength else { return }
     #if os(Linux)
-      // A wish: where it is not granted, reading is slower.
-      _ = posix_fadvise(
-        descriptor.number, off_t(recent.lowerBound), off_t(end - recent.lowerBound), Int32(POSIX_FADV_WILLNEED))
+      if fetchesBack.load(ordering: .relaxed) {
+        // A wish: where it is not granted, reading is slower.
+        _ = posix_fadvise(
+          descriptor.number, off_t(recent.lowerBound), off_t(end - recent.lowerBound), Int32(POSIX_FADV_WILLNEED))
+      }
     #endif
     recent = end..<recent.upperBound
   }

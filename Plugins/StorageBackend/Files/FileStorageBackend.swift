@@ -5,8 +5,8 @@ import BorealisSystem
 /// A storage backend that uses the files `log`, `pages`, `journal-a`, `journal-b` and `lock` in a directory.
 ///
 /// Writes go through the page cache, so they survive a process crash immediately, and a power loss after `sync`
-/// (fdatasync). Where the system allows it, small sector-aligned writes to the log's reserved space, which is what
-/// commits produce, bypass the cache and are durable on return; `begin` queues them for a shared thread (see
+/// (fdatasync). Where the system allows it, sector-aligned writes to the log bypass the cache and are durable on
+/// return; `begin` queues the small ones, which commits produce, for a shared thread (see
 /// `FileStorageOptions.LogWrites`). Reserved space is allocated, and for the log also zero-filled. Released ranges
 /// become holes. An exclusive `flock` on `lock` excludes other users until the process exits.
 ///
@@ -211,6 +211,15 @@ public final class FileStorageBackend: StorageBackend {
   private func begin(_ operation: String, _ file: StorageFile) throws(StorageBackendError) {
     if !use.enter() { throw StorageBackendError(.closed, operation: operation, file: file) }
   }
+}
+
+extension FileStorageBackend: LocalFilesBackend {
+  package var allocatedBytes: UInt64? {
+    guard use.enter() else { return nil }
+    defer { use.leave() }
+    return files.compactMap(\.descriptor.allocatedBytes).reduce(0, +)
+  }
+  package func expectLogReads(_ isExpected: Bool) { files[Int(StorageFile.log.rawValue)].expectReads(isExpected) }
 }
 
 /// Why opening failed.

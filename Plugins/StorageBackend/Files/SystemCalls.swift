@@ -62,6 +62,11 @@ struct Descriptor: Sendable {
     try retrying { fstat(number, &status) }
     return UInt64(status.st_size)
   }
+  /// The disk space that the file takes; nil if it cannot be determined.
+  var allocatedBytes: UInt64? {
+    var status = stat()
+    return fstat(number, &status) == 0 ? UInt64(clamping: status.st_blocks) * 512 : nil
+  }
   /// What its file system has left for this user; nil where it does not tell.
   var freeBytes: UInt64? {
     var system = statvfs()
