@@ -16,18 +16,23 @@ package struct ArchivedCommit: Hashable, Sendable {
 
 /// Writes a layer; the pages are added in ascending order.
 package struct LayerWriter: Sendable {
+  /// The changes; with a compressor, only those of the frame that is being filled.
   private var data: [UInt8] = []
   private var index: [UInt8] = []
   private var open: (page: PageID, start: Int)?
-  private var frameEnds: [Int] = []
   private let pageSize: Int
+  private let compressor: Zstandard?
+  /// The finished frames, their table, and the size of their changes.
+  private var frames: (stored: [UInt8], table: [UInt8], count: UInt32, size: Int) = ([], [], 0, 0)
 
-  package init(pageSize: Int, capacity: Int = 0) {
+  /// Starts a layer, in version 2 if `compresses` is true and the library is installed.
+  package init(pageSize: Int, capacity: Int = 0, compresses: Bool = false) {
     self.pageSize = pageSize
-    data.reserveCapacity(capacity)
+    compressor = compresses ? Zstandard.installed : nil
+    if compressor == nil { data.reserveCapacity(capacity) } else { frames.stored.reserveCapacity(capacity) }
   }
-  /// Bytes so far.
-  package var size: Int { data.count + index.count }
+  /// Bytes so far, before compression.
+  package var size: Int { frames.size + data.count + index.count }
 
   /// Adds a change of the last page, or of a later one.
   package mutating func add(_ page: PageID, lsn: LSN, kind: RecordKind, payload: UnsafeRawBufferPointer) {
@@ -51,21 +56,29 @@ package struct LayerWriter: Sendable {
   private mutating func endPage() {
     guard let (page, start) = open else { return }
     index.append(page)
-    index.appendInteger(UInt32(start))
+    index.appendInteger(UInt32(frames.size + start))
     index.appendInteger(UInt32(data.count - start))
     index.appendInteger(data[start...].withUnsafeBytes { CRC32C.checksum($0) })
-    if data.count - (frameEnds.last ?? 0) >= LayerFrame.targetSize { frameEnds.append(data.count) }
+    if data.count >= LayerFrame.targetSize { endFrame() }
+  }
+  private mutating func endFrame() {
+    guard let compressor, !data.isEmpty else { return }
+    frames.stored += compressor.compressed(data[...]) ?? data
+    (frames.count, frames.size) = (frames.count + 1, frames.size + data.count)
+    frames.table.appendInteger(UInt32(frames.size))
+    frames.table.appendInteger(UInt32(frames.stored.count))
+    data.removeAll(keepingCapacity: true)
   }
 
-  /// Returns the whole object, in version 2 if `compresses` is true and the library is installed.
-  package consuming func finish(commits: [ArchivedCommit], compresses: Bool = false) -> [UInt8] {
+  /// Returns the whole object.
+  package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
     endPage()
-    var version: UInt32 = 1
-    if compresses, let library = Zstandard.installed {
-      if data.count > frameEnds.last ?? 0 { frameEnds.append(data.count) }
-      let (stored, table) = LayerFrame.compress(data, endingAt: frameEnds, with: library)
-      (data, version) = (stored, 2)
-      index += table
+    endFrame()
+    let version: UInt32 = compressor == nil ? 1 : 2
+    if compressor != nil {
+      data = exchange(&frames.stored, with: [])
+      index += frames.table
+      index.appendInteger(frames.count)
     }
     var table: [UInt8] = []
     for commit in commits {
@@ -263,11 +276,12 @@ package struct WholeLayer: Sendable {
   /// One layer with all that `layers` have, which follow each other in the log.
   package static func join(_ layers: [WholeLayer], compresses: Bool = false) -> [UInt8] {
     let entries = layers.indices.flatMap { n in (0..<layers[n].index.count).map { (n, layers[n].index[$0]) } }
-    var writer = LayerWriter(pageSize: layers[0].pageSize, capacity: layers.reduce(0) { $0 + $1.bytes.count })
+    let capacity = layers.reduce(0) { $0 + $1.bytes.count }
+    var writer = LayerWriter(pageSize: layers[0].pageSize, capacity: capacity, compresses: compresses)
     for (n, entry) in entries.sorted(by: { ($0.1.page, $0.0) < ($1.1.page, $1.0) }) {
       writer.add(entry.page, changes: layers[n].bytes[entry.range])
     }
-    return writer.finish(commits: layers.flatMap(\.commits), compresses: compresses)
+    return writer.finish(commits: layers.flatMap(\.commits))
   }
 }
 

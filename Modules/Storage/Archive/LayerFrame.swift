@@ -23,23 +23,6 @@ package struct LayerFrame: Sendable {
     return changes
   }
 
-  /// Compresses changes that are divided at `ends`, and returns them with their frame table.
-  static func compress(_ changes: [UInt8], endingAt ends: [Int], with library: Zstandard) -> (
-    stored: [UInt8], table: [UInt8]
-  ) {
-    var (stored, table): ([UInt8], [UInt8]) = ([], [])
-    for (start, end) in zip([0] + ends, ends) {
-      if let frame = library.compressed(changes[start..<end]) {
-        stored += frame
-      } else {
-        stored += changes[start..<end]
-      }
-      table.appendInteger(UInt32(end))
-      table.appendInteger(UInt32(stored.count))
-    }
-    table.appendInteger(UInt32(ends.count))
-    return (stored, table)
-  }
   /// Removes the frame table from the end of an index, and returns its frames, which must fill `storedSize` bytes.
   static func takeTable(from index: inout [UInt8], storedSize: Int) throws(DecodeError) -> [LayerFrame] {
     let count = Int(try Array(index.suffix(4)).reading("layer.frames") { r throws(DecodeError) in try r.u32() })

@@ -25,13 +25,13 @@ package struct LogArchiver: Sendable {
     package var isEmpty: Bool { layer.through.lsn == layer.after.lsn }
     /// The layer's bytes; sorting takes milliseconds.
     package func encoded(pageSize: Int, compresses: Bool = false) -> [UInt8] {
-      var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFoot.size)
+      var writer = LayerWriter(pageSize: pageSize, capacity: size + LayerFoot.size, compresses: compresses)
       payloads.withUnsafeBytes { raw in
         for record in records.sorted(by: { ($0.page, $0.lsn) < ($1.page, $1.lsn) }) {
           writer.add(record.page, lsn: record.lsn, kind: record.kind, payload: .init(rebasing: raw[record.payload]))
         }
       }
-      return writer.finish(commits: commits, compresses: compresses)
+      return writer.finish(commits: commits)
     }
   }
   /// Bytes of a layer, about.
@@ -41,6 +41,8 @@ package struct LogArchiver: Sendable {
 
   private var log: DurableLog
   private var cut: Cut
+  /// An empty buffer for the payloads of the next cut.
+  private var spare: [UInt8] = []
   private var isClockSetBack = false
   package var plantedBug: PlantedBug? {
     get { log.plantedBug }
@@ -89,8 +91,20 @@ package struct LogArchiver: Sendable {
     defer {
       cut = Cut(layer: LogLayer(after: end, through: end, firstTime: time, lastTime: time))
       isClockSetBack = false
+      swap(&cut.payloads, &spare)
     }
     return cut
+  }
+  /// Takes back the memory of a large cut for a later one, because new memory costs a page fault for every 4 KiB.
+  package mutating func recycle(_ used: consuming Cut) {
+    spare = used.payloads.count >= Self.layerBytes / 8 ? used.payloads : []
+    _ = consume used
+    spare.removeAll(keepingCapacity: true)
+  }
+  /// Frees that memory while the volume is idle.
+  package mutating func releaseMemory() {
+    spare = []
+    if cut.payloads.isEmpty { cut.payloads = [] }
   }
   private mutating func add(_ record: RecordHeader, _ payload: UnsafeRawBufferPointer) {
     ensure(record.previousInVolume == cut.layer.through.lsn, "the backup would skip or repeat a record of the log")

@@ -79,7 +79,7 @@ extension PageSource {
   fileprivate func part(from first: PageID, _ compresses: Bool) throws(BackupError) -> (
     bytes: [UInt8], last: PageID?, next: PageID?
   ) {
-    var writer = LayerWriter(pageSize: pageSize)
+    var writer = LayerWriter(pageSize: pageSize, compresses: compresses)
     var (last, next, looked): (PageID?, PageID?, Int) = (nil, first, 0)
     // Whoever waits for this thread can be cancelled between two parts, also where all pages are absent.
     while let from = next, writer.size < LogArchiver.layerBytes / 2, looked < 1 << 16 {
@@ -93,6 +93,6 @@ extension PageSource {
         last = page
       }
     }
-    return (writer.finish(commits: [], compresses: compresses), last, next)
+    return (writer.finish(commits: []), last, next)
   }
 }

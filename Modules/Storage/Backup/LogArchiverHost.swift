@@ -384,6 +384,7 @@ package actor LogArchiverHost {
         guard try await store(cut, in: current) else { return }
         due = now.advanced(byNanoseconds: settings.interval.nanoseconds)
         noteArchived(upTo: cut.layer.through.lsn >= vdl ? seenAt : cut.layer.lastTime)
+        machine.recycle(cut)
         continue
       }
       guard !isHandingOver else { return }
@@ -395,6 +396,7 @@ package actor LogArchiverHost {
       if !out.isEmpty { await onThread { [transport = volume.access.transport, out] in transport.send(out) } }
       let isCalm = out.isEmpty && wanted <= current.archived.lsn
       if isCalm, current.archived.lsn >= vdl {
+        machine.releaseMemory()
         volume.whenVDLPasses(vdl, owner: "archiver") { [weak self] in Task { [self] in await self?.wake("log") } }
         await nap("log", for: SystemClock.untilNextSecond)
       } else {
