@@ -12,17 +12,23 @@ package struct CompressedImage: Sendable {
   private var compressor = LZ4()
   private var buffer: [UInt8]
   private var count = 0
+  /// The number of images since the last one that was compressed.
+  private var failures = 0
 
   package init(pageSize: Int) { buffer = [UInt8](repeating: 0xFF, count: pageSize) }
 
   /// Compresses an image, and returns whether that saves at least an eighth of its bytes.
+  ///
+  /// After sixteen failures in a row, only every eighth image is tried until one succeeds.
   package mutating func compress(_ image: UnsafeRawBufferPointer) -> Bool {
     let limit = image.count - image.count / 8
-    guard limit > Self.markerSize else { return false }
+    failures &+= 1
+    guard limit > Self.markerSize, failures <= 16 || failures % 8 == 0 else { return false }
     let size = buffer.withUnsafeMutableBytes { [limit] buffer in
       compressor.compress(image, into: UnsafeMutableRawBufferPointer(rebasing: buffer[Self.markerSize..<limit]))
     }
     count = size.map { $0 + Self.markerSize } ?? 0
+    if size != nil { failures = 0 }
     return size != nil
   }
   /// The payload that `compress` made last.

@@ -50,11 +50,17 @@ public enum RecordPayload {
   public static func apply(
     kind: RecordKind, payload: UnsafeRawBufferPointer, to page: UnsafeMutableRawBufferPointer
   ) throws(DecodeError) {
-    try validate(kind: kind, payload: payload, pageSize: page.count)
-    if let block = CompressedImage.block(kind: kind, payload: payload), let size = LZ4.decompress(block, into: page) {
-      UnsafeMutableRawBufferPointer(rebasing: page[size...]).initializeMemory(as: UInt8.self, repeating: 0)
+    if let block = CompressedImage.block(kind: kind, payload: payload) {
+      let isApplied = withUnsafeTemporaryAllocation(byteCount: page.count, alignment: 16) { image in
+        guard let size = LZ4.decompress(block, into: image) else { return false }
+        page.copyMemory(from: UnsafeRawBufferPointer(rebasing: image[..<size]))
+        UnsafeMutableRawBufferPointer(rebasing: page[size...]).initializeMemory(as: UInt8.self, repeating: 0)
+        return true
+      }
+      guard isApplied else { throw DecodeError(.invalidField, "record.compressed") }
       return
     }
+    try validate(kind: kind, payload: payload, pageSize: page.count)
     switch kind {
     case .discard:
       page.initializeMemory(as: UInt8.self, repeating: 0)
