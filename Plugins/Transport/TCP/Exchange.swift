@@ -29,7 +29,9 @@ final class Exchange: Sendable {
   }
   private struct State: Sendable {
     /// The oldest first.
-    var lines: [Line] = []
+    var lines: [Line] = [] { didSet { routes.removeAll(keepingCapacity: true) } }
+    /// The last answers of `outlet(to:)` since `lines` changed.
+    var routes: [(peer: PeerID, lane: Lane, line: Int)] = []
     var registered: [PeerID] = []
     var diallings: [TCPAddress: [Lane: Dialling]] = [:]
     /// The number of the threads that dial each address, and the last number that was given out.
@@ -41,6 +43,14 @@ final class Exchange: Sendable {
     /// Nil if this process refuses applications.
     var applicationFilter: ApplicationFilter?
 
+    mutating func line(to peer: PeerID, _ lane: Lane) -> Int? {
+      for route in routes where route.peer == peer && route.lane == lane { return route.line }
+      let exact = lines.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
+      guard let line = exact ?? lines.lastIndex(where: { $0.peers.contains(peer) }) else { return nil }
+      if routes.count >= 64 { routes.removeAll(keepingCapacity: true) }
+      routes.append((peer, lane, line))
+      return line
+    }
     /// Takes a peer number away from applications.
     mutating func reserve(_ peer: PeerID) {
       for i in lines.indices where lines[i].application != nil { lines[i].peers.remove(peer) }
@@ -267,10 +277,9 @@ final class Exchange: Sendable {
   /// The newest connection that leads to a peer, on that lane where there is one.
   func outlet(to peer: PeerID, _ lane: Lane, includingApplications: Bool = true) -> Outlet? {
     state.withLock { state in
-      let exact = state.lines.lastIndex { $0.lane == lane && $0.peers.contains(peer) }
-      guard let i = exact ?? state.lines.lastIndex(where: { $0.peers.contains(peer) }),
-        includingApplications || state.lines[i].application == nil
-      else { return nil }
+      guard let i = state.line(to: peer, lane), includingApplications || state.lines[i].application == nil else {
+        return nil
+      }
       return state.lines[i].outlet
     }
   }
