@@ -18,6 +18,17 @@ import Testing
   @Test func theWindowOfALongScanGrowsWithTheLatency() {
     #expect([20_000, 700_000, 2_000_000, 80_000_000].map { lead(pages: 5000, latency: $0) } == [128, 256, 512, 512])
   }
+  @Test(arguments: [(ReadAhead.Overwrite.similar, true), (.unlike, false)])
+  func overwritesAreReadAheadWhileThatShortensThem(overwrite: ReadAhead.Overwrite, continues: Bool) {
+    var (ahead, asked) = (ReadAhead(window: 128, capacity: 8192), 0..<UInt64(0))
+    for index in UInt64(0)..<2000 {
+      ahead.noteOverwrite(PageID(object: ObjectID(1), index: index), asked.contains(index) ? overwrite : .uncached)
+      while let run = ahead.next() {
+        asked = (asked.isEmpty ? run.lowerBound.index : asked.lowerBound)..<run.upperBound.index
+      }
+    }
+    #expect(!asked.isEmpty && (asked.upperBound > 2000) == continues && (asked.upperBound < 400) != continues)
+  }
   @Test func aShortScanAndASmallCacheKeepItSmall() {
     #expect(lead(pages: 100, latency: 2_000_000) == 128)
     #expect(lead(pages: 5000, latency: 2_000_000, capacity: 1600) == 200)

@@ -6,7 +6,12 @@ import BorealisCore
 /// reading on when it has read `proof` pages in order; pages left out in between, as the inner pages of a tree are, do
 /// not matter. Then `window` pages beyond it are wanted, and asked for in runs when half of them are used up. Where the
 /// nodes are far away, the window of a long scan grows, so that the pages in flight cover a round trip.
+///
+/// Sequential overwrites of uncached pages are followed in the same way. A scan that is served from the kernel's cache
+/// and changes a few bytes of each page, as PostgreSQL's first one after a load does, is then logged as deltas.
 struct ReadAhead: Sendable {
+  /// What the cache had of a page that is overwritten as a whole.
+  enum Overwrite { case uncached, similar, unlike }
   private struct Stream: Sendable {
     var object: ObjectID
     /// The page behind the one read last.
@@ -15,6 +20,9 @@ struct ReadAhead: Sendable {
     var asked: UInt64
     var inOrder: Int
     var usedAt: UInt64
+    var isWriting: Bool
+    /// By how many the overwrites that an old version did not shorten outnumber the others.
+    var unlike = 0
   }
   /// Pages in order that make a reader one that reads on.
   private static let proof: Int = 4
@@ -56,21 +64,30 @@ struct ReadAhead: Sendable {
   private func window(of stream: Stream) -> Int { min(share, window * windows, max(window, stream.inOrder)) }
 
   /// A page is being read.
-  mutating func note(_ page: PageID) {
+  mutating func note(_ page: PageID) { note(page, nil) }
+  /// A whole page is being written.
+  mutating func noteOverwrite(_ page: PageID, _ overwrite: Overwrite) { note(page, overwrite) }
+
+  private mutating func note(_ page: PageID, _ overwrite: Overwrite?) {
     guard window > 0 else { return }
     clock += 1
-    for i in streams.indices where streams[i].object == page.object {
+    let isWriting = overwrite != nil
+    for i in streams.indices where streams[i].object == page.object && streams[i].isWriting == isWriting {
       // The page read last, once more.
       if page.index &+ 1 == streams[i].next { return }
       guard page.index >= streams[i].next, page.index - streams[i].next <= ReadAhead.gapMax else { continue }
       streams[i].next = page.index &+ 1
       streams[i].inOrder += 1
       streams[i].usedAt = clock
+      if overwrite == .unlike { streams[i].unlike += 1 }
+      if overwrite == .similar { streams[i].unlike = max(0, streams[i].unlike - 1) }
       if wants(i, half: true) { wanting = i }
       return
     }
+    guard overwrite == nil || overwrite == .uncached else { return }
     let new = Stream(
-      object: page.object, next: page.index &+ 1, asked: page.index &+ 1, inOrder: 0, usedAt: clock)
+      object: page.object, next: page.index &+ 1, asked: page.index &+ 1, inOrder: 0, usedAt: clock,
+      isWriting: isWriting)
     guard streams.count == ReadAhead.streamsMax else { return streams.append(new) }
     var oldest = 0
     for i in streams.indices where streams[i].usedAt < streams[oldest].usedAt { oldest = i }
@@ -79,7 +96,8 @@ struct ReadAhead: Sendable {
   }
   private func wants(_ i: Int, half: Bool) -> Bool {
     let (stream, window) = (streams[i], window(of: streams[i]))
-    guard stream.inOrder >= ReadAhead.proof, stream.next < .max - UInt64(2 * window) else { return false }
+    guard stream.inOrder >= ReadAhead.proof, stream.unlike < ReadAhead.runMax, stream.next < .max - UInt64(2 * window)
+    else { return false }
     return max(stream.asked, stream.next) < stream.next + UInt64(half ? (window + 1) / 2 : window)
   }
 
@@ -118,6 +136,7 @@ struct ReadAhead: Sendable {
   mutating func follows(_ page: PageID) -> Range<PageID>? {
     guard window > 0 else { return nil }
     for i in streams.indices where streams[i].object == page.object && streams[i].next == page.index &+ 1 {
+      if streams[i].isWriting { continue }
       guard wants(i, half: false) else { return nil }
       // What was asked for before and has left the cache again is not wanted anew by others.
       let end = page.index + UInt64(min(ReadAhead.runMax, window))

@@ -272,6 +272,7 @@ extension VolumeWriter {
     }
     guard let frame else {
       if isWhole {
+        if !wholePages { pages.ahead.noteOverwrite(page, .uncached) }
         emitImage(page, bytes, entry: entry, frame: nil, now: now, into: &e)
       } else {
         delta.set(offset: offset, count: bytes.count)
@@ -286,6 +287,7 @@ extension VolumeWriter {
       return
     }
     if isWhole, DeltaEncoder.areUnlike(old, new, count: bytes.count) {
+      pages.ahead.noteOverwrite(page, .unlike)
       return emitImage(page, bytes, entry: entry, frame: frame, now: now, into: &e)
     }
     delta.compare(old: old + offset, new: new, count: bytes.count, at: offset)
@@ -296,7 +298,9 @@ extension VolumeWriter {
       delta.set(offset: offset, count: 1)
     }
     // An image that is a third longer is still the better record: nodes need nothing else to know the page.
-    if isWhole, 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes) {
+    let isImage = isWhole && 4 * delta.payloadSize >= 3 * DeltaEncoder.trimmedCount(bytes)
+    if isWhole { pages.ahead.noteOverwrite(page, isImage ? .unlike : .similar) }
+    if isImage {
       emitImage(page, bytes, entry: entry, frame: frame, now: now, into: &e)
     } else {
       emitDelta(page, at: offset, bytes, entry: entry, frame: frame, now: now, into: &e)

@@ -37,7 +37,7 @@ extension VolumeWriter {
   ///
   /// Each batch costs every copy a flush, and a bulk load would otherwise send a small one with each acknowledgement.
   private func isDeferred(_ group: Int, now: Instant) -> Bool {
-    groups[group].openFirst > awaited && !isBlocked && !isMirroring && !pages.isReading
+    groups[group].openFirst > awaited && !isBlocked && !isMirroring && pages.pending.waitingCount == 0
       && now.nanoseconds(since: groups[group].lastSentAt) < Self.deferralNanoseconds
   }
   private func isHolding(now: Instant) -> Bool {

@@ -189,10 +189,12 @@ public final class VolumeWriterHost: MessageReceiver {
     let timestamp = timestamp
     let now = SystemClock.now
     // `withLock` cannot borrow a parameter that is not copyable into an escaping closure; a typed-throws closure can.
-    let lsn = try writer.withLock { writer throws(VolumeError) in
-      try writer.commit(transaction, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &effects)
+    let (lsn, wantsAhead) = try writer.withLock { writer throws(VolumeError) in
+      let lsn = try writer.commit(transaction, isAwaited: isAwaited, timestamp: timestamp, now: now, into: &effects)
+      return (lsn, writer.takeReadAheadWish())
     }
     perform(effects)
+    if wantsAhead { readAhead.wake { [weak self] in self?.askAhead() ?? false } }
     return lsn
   }
 
