@@ -33,4 +33,20 @@ import Testing
     c.pass(milliseconds: 2000) { $0.to == .node(NodeID(0)) || $0.to == .node(NodeID(1)) }
     #expect(c.scl(2) == log.last.value)
   }
+
+  /// With spare nodes, a full member may receive so little that it never fills a chunk, and so never coalesces.
+  @Test func aTailSegmentDoesNotWaitForFullOnesToCoalesce() throws {
+    var g = DeterministicGenerator(seed: 16)
+    let c = try TestCluster(4, kinds: [.full, .full, .full, .tail]) { $0.chunkSize = 1 << 20 }
+    c.nodes[3] = try TestNode(NodeID(3), StorageNodeConfiguration(pageSize: 512, chunkSize: 16 << 10, openingPause: 0))
+    c.create()
+    var log = TestLog()
+    for _ in 0..<600 { log.random(pages: 24, using: &g) }
+    for k in 0..<4 { c.give(.append(vdl: .zero, minReadPoint: .zero, log.batch()), c.header(), to: k) }
+    c.settle()
+    for k in 0..<4 { c.give(.advance(vdl: log.last, minReadPoint: log.last), c.header(), to: k) }
+    c.pass(milliseconds: 3000)
+    #expect((0..<3).allSatisfy { c.status($0)?.gcPoint == .zero })
+    #expect(c.status(3)?.gcPoint ?? .zero > .zero)
+  }
 }

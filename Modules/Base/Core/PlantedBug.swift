@@ -18,6 +18,9 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case useStaleBytes
   case freeKeptChunk
   case forgetKeptChunks
+  case installUnsyncedPack
+  case freeOpenPack
+  case tailDropsUnheldRecords
   case skipChangedPage
   case dropUnchangedPage
   case reportUnacknowledgedTail

@@ -129,10 +129,13 @@ extension LogStore {
       flight?.sealing = sealing
       return operations
     }
-    if sealing.isEmpty { return nil }
-    // Nothing to write, but an index waits for a sync.
+    // There is nothing to write, but an index may wait for a sync.
+    return sealing.isEmpty ? nil : beginSync()
+  }
+  /// Begins a flush without records.
+  mutating func beginSync() -> [StorageOperation] {
     flight = FlushedBlock(
-      bytes: [], batches: [], end: 0, base: 0, sealing: sealing, completedTicket: completedTicket, count: 0)
+      bytes: [], batches: [], end: 0, base: 0, sealing: writtenChunks, completedTicket: completedTicket, count: 0)
     return [.sync(.log)]
   }
 
@@ -157,7 +160,7 @@ extension LogStore {
     guard let active else { return nil }
     let (end, records) = fitting()
     precondition(records > 0, "a record fits in an empty chunk")
-    let base = UInt64(active.slot) * UInt64(chunkSize) + UInt64(active.used)
+    let base = position(of: active.slot) + UInt64(active.used)
     var (bytes, mine) = (staging, batches)
     // The buffers of the block before last, whose job is gone by now: emptied without giving up their memory.
     staging = spareBytes
@@ -226,12 +229,10 @@ extension LogStore {
     let groups = open.summary()
     highest = noteHighest(groups)
     let saved = open.savedBytes(pageSize: configuration.pageSize)
-    // Its slot is given up even if it was written with zeros: that costs less than copying so many compressed pages.
-    let isCold = old.isCold || saved >= chunkSize && diskRoom == .enough
     chunks.append(
       Chunk(
         sequence: old.sequence, slot: old.slot, used: old.used, flushes: old.flushes, groups: groups,
-        recordCount: open.count, open: open, isCold: isCold, savedBytes: saved))
+        recordCount: open.count, open: open, isCold: old.isCold, savedBytes: saved))
     active = nil
   }
 

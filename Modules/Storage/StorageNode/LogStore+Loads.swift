@@ -7,7 +7,7 @@ import BorealisWire
 // Small commits go to slots that were written with zeros beforehand and are used again and again. A load would pay for
 // the zeros, and for copying each page out of the log. So its chunks take *cold* slots, which have no space yet, and
 // folding leaves their images where they are. Such a chunk is *kept* when it is retired. When its last version has
-// gone, its space is given back, and its slot is *hollow* until the next load.
+// gone, its space is given back, and its slot is *hollow* until a load, a pack or the log needs one.
 
 /// The slots that loads have left, and whether one is under way.
 struct LoadSlots: Sendable {
@@ -17,9 +17,9 @@ struct LoadSlots: Sendable {
   static let releasesMax = 2
 
   var isLoading = false
-  /// Looks at the log since the last load has ended.
+  /// The consecutive looks that have found few or no appends.
   var quietLooks = 0
-  /// What was flushed since the last look, with compressed images at the size of their pages.
+  /// What was flushed since the last look.
   var recent = (bytes: 0, flushes: 0)
   var keptCount = 0
   /// Slots whose space is to be given back, and those that are giving it back.
@@ -41,11 +41,9 @@ extension LogStore {
   }
   /// The chunk being filled is full: it tells what the next one will be.
   mutating func noteFull(_ chunk: Active) {
-    let saved = index.savedBytes(pageSize: configuration.pageSize)
-    let used = chunk.used + saved
     loads.isLoading =
-      diskRoom == .enough && isOfLoad(used: used, flushes: chunk.flushes, records: chunk.written)
-      && index.entries.reduce(saved) { $0 + ($1.kind == .image ? Int($1.length) : 0) } >= used / 2
+      diskRoom == .enough && isOfLoad(used: chunk.used, flushes: chunk.flushes, records: chunk.written)
+      && index.entries.reduce(0) { $0 + ($1.kind == .image ? Int($1.length) : 0) } >= chunk.used / 2
   }
   /// The bytes by which the compressed images in the log are smaller than their pages.
   var savedBytes: Int { chunks.reduce(index.savedBytes(pageSize: configuration.pageSize)) { $0 + $1.savedBytes } }
@@ -54,9 +52,17 @@ extension LogStore {
     if diskRoom != .enough || !areLarge(flushes: loads.recent.flushes, bytes: loads.recent.bytes) {
       loads.isLoading = false
     }
+    loads.quietLooks = loads.recent.bytes < chunkSize / 64 ? loads.quietLooks + 1 : 0
     loads.recent = (0, 0)
-    loads.quietLooks = loads.isLoading ? 0 : loads.quietLooks + 1
+    // An idle log keeps one free slot, so that the next commits do not wait for zeros.
+    while isQuiet, diskRoom == .enough, freeSlots.count > 1 {
+      let slot = freeSlots.removeFirst()
+      emptied.removeAll { $0 == slot }
+      loads.vacated.append(slot)
+    }
   }
+  /// Whether the node has been nearly idle for five looks.
+  var isQuiet: Bool { loads.quietLooks >= 5 }
   /// Whether small commits should not go on in the cold slot that a load has left: each would allocate space there.
   var leavesColdSlot: Bool {
     guard let active, active.isCold, active.flushes > 0 else { return false }
@@ -66,6 +72,10 @@ extension LogStore {
   /// A slot for the next chunk of a load; nil where it takes an ordinary one.
   mutating func takeColdSlot() -> UInt32? {
     guard loads.isLoading, chunks.count < slotsMax else { return nil }
+    return loads.vacated.popLast() ?? takeHollowSlot()
+  }
+  /// A slot that has no space yet; nil while the end of the file is being reserved.
+  mutating func takeHollowSlot() -> UInt32? {
     if let slot = loads.hollow.popLast() { return slot }
     // Space is reserved from the end of the file on: a slot before this one would never get its zeros.
     guard reserving == nil, reservedSlots >= slotCount else { return nil }
@@ -102,8 +112,10 @@ extension LogStore {
     loads.vacated.append(slot)
   }
 
-  var wantsHollowing: Bool { !loads.vacated.isEmpty }
+  /// Whether slots should give their space back; a load uses a few of them again instead.
+  var wantsHollowing: Bool { loads.vacated.count > (loads.isLoading ? 2 * LoadSlots.releasesMax : 0) }
   mutating func beginHollowing() -> [StorageOperation] {
+    guard wantsHollowing else { return [] }
     loads.releasing = loads.vacated.suffix(LoadSlots.releasesMax)
     loads.vacated.removeLast(loads.releasing.count)
     ensure(

@@ -118,6 +118,8 @@ package struct LogStore: ~Copyable, Sendable {
   /// Free slots whose room was given back, and those that are giving it back.
   var (emptied, emptying): ([UInt32], [UInt32]) = ([], [])
   var loads = LoadSlots()
+  /// Whether a writer has sent a compressed image, which shows that the volume's format level allows them.
+  var hasCompressedRecords = false
   /// Discards in the chunk being filled, as far as its records were looked through.
   var discards: (chunk: UInt64, looked: Int, count: Int) = (0, 0, 0)
   /// The chunk in each slot, 0 where free.
@@ -196,7 +198,7 @@ package struct LogStore: ~Copyable, Sendable {
   /// newer.
   @discardableResult package mutating func insert(_ header: RecordHeader, position: UInt64) -> Bool {
     guard index.insert(RecordEntry(header, position: position)) else { return false }
-    if header.isCompressed { loads.recent.bytes += configuration.pageSize - header.payloadSize }
+    if header.isCompressed { hasCompressedRecords = true }
     if index.lastDepth & busyMask == 0 { countChanges(PageStore.Key(group: header.group, page: header.page)) }
     return true
   }
@@ -267,13 +269,16 @@ package struct LogStore: ~Copyable, Sendable {
 
   /// How many bytes of indexes a fold may need at once: more would be read again for each page.
   private var indexesTogether: Int { configuration.indexMemory / 4 * 3 }
-  /// The indexes of all chunks as a multiple of that, rounded down: 0 while all fit into memory, with room for one
-  /// more.
-  var indexExcess: Int {
+  /// The length of the log as a multiple of the length that coalescing aims for, rounded down.
+  ///
+  /// That length is an eighth of the limit, or less if the indexes would not fit into memory.
+  var excess: Int {
     var bytes = 0
     for chunk in chunks { bytes += SealedIndex.memory(chunk.recordCount) }
-    return bytes / max(1, indexesTogether)
+    return max(bytes / max(1, indexesTogether), chunks.count / max(2, slotsForAppends / 8))
   }
+  /// The bytes of records that have not been retired.
+  var uncoalescedBytes: UInt64 { UInt64(chunks.reduce(active?.used ?? 0) { $0 + $1.used }) }
   /// The highest LSN of the group in the chunks from `sequence` on whose indexes fit into memory together.
   func reach(of group: ProtectionGroupID, from sequence: UInt64) -> LSN {
     var bytes = 0
@@ -308,7 +313,9 @@ package struct LogStore: ~Copyable, Sendable {
 
   // MARK: Slots
 
-  /// Takes the lowest free slot, or one more of the file; nil when the log is at its limit.
+  func position(of slot: UInt32) -> UInt64 { UInt64(slot) * UInt64(chunkSize) }
+
+  /// Takes the lowest free slot, a hollow one, or one more of the file; nil when the log is at its limit.
   mutating func takeSlot() -> UInt32? {
     if emptied.isEmpty, let slot = freeSlots.popLast() { return slot }
     // Those that have their room first.
@@ -318,6 +325,7 @@ package struct LogStore: ~Copyable, Sendable {
       return slot
     }
     guard ownSlots < slotsMax else { return nil }
+    if let slot = loads.hollow.popLast() { return slot }
     slotCount += 1
     slotSequence.append(0)
     return UInt32(slotCount - 1)
@@ -337,13 +345,22 @@ package struct LogStore: ~Copyable, Sendable {
   }
   /// The reservation of all slots, and of one more where none is free.
   mutating func beginReserve() -> [StorageOperation] {
-    if wantsSlot {
+    var operations: [StorageOperation] = []
+    if wantsSlot, let slot = loads.hollow.popLast() {
+      // A backend reserves only at the end of a file. Nothing depends on these zeros, so they need no sync.
+      reserving = slot
+      let zeros = [UInt8](repeating: 0, count: min(chunkSize, 1 << 20))
+      operations = stride(from: 0, to: chunkSize, by: zeros.count).map { offset in
+        .write(.log, at: position(of: slot) + UInt64(offset), Array(zeros.prefix(chunkSize - offset)))
+      }
+    } else if wantsSlot {
       slotCount += 1
       slotSequence.append(0)
       reserving = UInt32(slotCount - 1)
     }
     reservedSlotsToBe = slotCount
-    return [.reserve(.log, upTo: UInt64(slotCount) * UInt64(chunkSize))]
+    if reservedSlots < slotCount { operations.append(.reserve(.log, upTo: position(of: UInt32(slotCount)))) }
+    return operations
   }
   /// The slots are usable either way: without the reservation writing to them may run out of space.
   mutating func endReserve() {

@@ -34,7 +34,8 @@ extension NodeStore {
     // Turn about, so that neither starves the other.
     if compacts, lastKind != .compaction { return .compaction }
     if can(.seal, log.chunkToJournal != nil || log.chunkToSeal != nil) { return .seal }
-    if can(.pages, pages.hasStaged || !retires.isEmpty) { return .pages }
+    let hasPages = pages.hasStaged || !retires.isEmpty || !pages.kept.vacated.isEmpty
+    if can(.pages, hasPages && pack.isReady) { return .pages }
     if compacts { return .compaction }
     if can(.release, pages.wantsRelease || log.wantsEmptying || log.wantsHollowing) { return .release }
     return nil
@@ -112,8 +113,10 @@ extension NodeStore {
     case .pages:
       journal.endAppend(succeeded: succeeded)
       outcome.pages = pages.endJob(succeeded: succeeded)
+      endPackJob()
       if succeeded {
-        for slot in pages.kept.vacated where log.isKept(slot) {
+        let open = configuration.plantedBug == .freeOpenPack ? nil : pack.slot
+        for slot in pages.kept.vacated where log.isKept(slot) && slot != open {
           ensure(pages.kept.pages(in: slot) == 0, "a chunk that still holds page versions would be freed")
           log.vacate(slot)
         }

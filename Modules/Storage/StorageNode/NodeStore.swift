@@ -20,6 +20,8 @@ package struct NodeStoreConfiguration: Sendable, Hashable {
   package var changesPerVersion: Int
   /// The journal is compacted when it is above this and above twice its live size.
   package var journalLimit: Int
+  /// Whether new page versions go to packs, which the log lane writes: see `NodeStore+Packs`.
+  package var packsPages = false
   /// A deliberate bug: `tornTailAccepted` lives here.
   package var plantedBug: PlantedBug?
   /// Makes a configuration.
@@ -126,6 +128,7 @@ package struct NodeStore: ~Copyable, Sendable {
   var facts: [JournalFact] = []
   /// Every fact with a ticket up to here is durable.
   package internal(set) var durableTicket: UInt64 = 0
+  var pack = PagePack()
   /// Chunks to retire with the next pages.
   var retires: [UInt64] = []
   /// The background job under way.
@@ -207,8 +210,8 @@ package struct NodeStore: ~Copyable, Sendable {
   package mutating func stage(_ bytes: [UInt8], range: Range<Int>, count: Int, purpose: StagePurpose) -> UInt64? {
     log.stage(bytes, range: range, count: count, purpose: purpose)
   }
-  /// Whether `nextFlush` has something to do: staged records, or a full chunk's index that waits for a sync.
-  package var hasFlush: Bool { log.hasFlush }
+  /// Whether the log lane has something to do: staged records, a pack, or a full chunk's index that waits for a sync.
+  package var hasFlush: Bool { log.hasFlush || pack.wantsWrite && log.flight == nil }
   /// Everything staged (as far as it fits in the chunk) as one flush block; nil when nothing is staged, a flush is
   /// under way, or the log has no free slot.
   package mutating func nextFlush(knownVDL: LSN) -> [StorageOperation]? {
@@ -234,7 +237,12 @@ package struct NodeStore: ~Copyable, Sendable {
   /// of the same LSN is replaced (that is how damage is repaired).
   package mutating func stagePage(
     _ group: ProtectionGroupID, _ page: PageID, lsn: LSN, image: UnsafeRawBufferPointer?, pins: [LSN]
-  ) -> Bool { pages.stage(group, page, lsn: lsn, image: image, pins: pins) }
+  ) -> Bool {
+    guard let image, pins.isEmpty, preparePack() else {
+      return pages.stage(group, page, lsn: lsn, image: image, pins: pins)
+    }
+    return stagePacked(packedRecord(image, group, page, lsn: lsn), group, page, lsn: lsn)
+  }
   /// Stages the removal of every version of a page, pinned or not.
   ///
   /// Only correct where no pin needs one and no record of
@@ -265,7 +273,8 @@ package struct NodeStore: ~Copyable, Sendable {
     if sealed != journal.state.chunks.map(\.sequence) { wrong.append("store: sealed chunks differ from the journal's") }
     for slot in 0..<UInt32(max(log.slotCount, pages.kept.slotCount)) {
       let holds = pages.kept.bytes(in: slot) > 0
-      guard Int(slot) < log.slotCount, holds ? log.slotSequence[Int(slot)] != 0 : !log.isKept(slot) else {
+      let mayBeEmpty = slot == pack.slot || pages.kept.vacated.contains(slot)
+      guard Int(slot) < log.slotCount, holds ? log.slotSequence[Int(slot)] != 0 : !log.isKept(slot) || mayBeEmpty else {
         wrong.append("store: slot \(slot) of the log is \(holds ? "free under" : "kept without") page versions")
         continue
       }

@@ -26,7 +26,7 @@ package enum ScrubResult: Hashable, Sendable {
 ///
 /// A version is written to a free slot, synced, and only then installed by a journal frame, which also frees what it
 /// supersedes; a freed slot is used again only after that frame is durable. A version may also be a record in the log,
-/// which a frame installs where it is (`LogStore+Loads`).
+/// which a frame installs where it is (`LogStore+Loads`, `NodeStore+Packs`).
 package struct PageStore: ~Copyable, Sendable {
   /// A version waiting for the next job.
   struct Staged: Sendable {
@@ -121,15 +121,26 @@ package struct PageStore: ~Copyable, Sendable {
     return try read(slot, wanted, into: buffer, from: &fetched).get()
   }
 
+  /// Replaces `bytes` with the verified record of a version that stands in the log, unless `fetched` lacks it.
+  func readRecord(of version: InstalledPage, into bytes: inout [UInt8], from fetched: inout FetchedBytes)
+    throws(StoreReadError)
+  {
+    let wanted = PageSlot(group: version.group, page: version.page, lsn: version.lsn, isAbsent: false)
+    bytes.removeAll(keepingCapacity: true)
+    _ = try read(version.slot, wanted, into: nil, from: &fetched) { bytes += $0 }.get()
+  }
+
   /// Reads and verifies a slot that should hold `wanted`; the image goes to `buffer` where there is one.
   private func read(
-    _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?, from fetched: inout FetchedBytes
+    _ slot: UInt32, _ wanted: PageSlot, into buffer: UnsafeMutableRawBufferPointer?, from fetched: inout FetchedBytes,
+    onBytes: (UnsafeRawBufferPointer) -> Void = { _ in }
   ) -> Result<StoredPage, StoreReadError> {
     let place =
       table.record(slot).map { DiskRange(file: .log, offset: $0.position, length: $0.length) }
       ?? DiskRange(file: .pages, offset: position(slot), length: slotSize)
     func check(_ raw: UnsafeRawBufferPointer) -> Result<StoredPage, StoreReadError> {
-      place.file == .log ? verify(record: raw, wanted, into: buffer) : verify(raw, wanted, into: buffer)
+      onBytes(raw)
+      return place.file == .log ? verify(record: raw, wanted, into: buffer) : verify(raw, wanted, into: buffer)
     }
     switch fetched.find(place) {
     case .bytes(let range): return fetched.bytes.withUnsafeBytes { check(UnsafeRawBufferPointer(rebasing: $0[range])) }

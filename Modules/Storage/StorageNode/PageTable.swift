@@ -326,24 +326,26 @@ struct PageTable: Sendable {
   mutating func lookAtFreeSlotsAgain() { freedSlots = freeSlots.count }
   /// Runs of at least `least` free slots of which some still take space; notes them as given back.
   ///
-  /// Goes on where the last call has stopped at its limit.
+  /// A run includes the slots of versions that stand in the log. The search continues where the last call has stopped
+  /// at its limit.
   mutating func takeFreeRuns(least: Int, limit: Int) -> [Range<Int>] {
+    func isUnused(_ slot: Slot) -> Bool { slot.space == Self.free || slot.record != 0 }
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []
     var start = releaseCursor
     while start < slots.count, runs.count < limit {
-      guard slots[start].space == Self.free else {
+      guard isUnused(slots[start]) else {
         start += 1
         continue
       }
       var end = start
       var isKept = false
-      while end < slots.count, slots[end].space == Self.free {
-        if slots[end].index == 0 { isKept = true }
+      while end < slots.count, isUnused(slots[end]) {
+        if slots[end].space == Self.free, slots[end].index == 0 { isKept = true }
         end += 1
       }
       if isKept, end - start >= least {
-        for i in start..<end { slots[i].index = 1 }
+        for i in start..<end where slots[i].space == Self.free { slots[i].index = 1 }
         runs.append(start..<end)
       }
       start = end

@@ -125,7 +125,10 @@ struct Segment: Sendable {
 
   /// Replaces the configuration; what was heard of members that stay is kept.
   mutating func adopt(_ new: GroupConfiguration, node: NodeID) {
-    let old = peers
+    // What a tail member has said does not hold for the full member that it becomes.
+    let old = zip(peers, configuration.members).filter { peer, member in
+      new.index(of: peer.node).map { new.members[$0].kind } == member.kind
+    }.map(\.0)
     configuration = new
     leftOutAt = nil
     peers = new.members.map { member in
@@ -171,21 +174,19 @@ struct Segment: Sendable {
     return lowest
   }
 
-  /// The highest LSN at or below which enough full members have pages, so that a tail segment may drop its records.
+  /// The highest LSN at or below which enough full members have every record, so that a tail segment may drop them.
   ///
-  /// Two of them (all, where there are fewer), so that one more loss leaves a source of pages. And as long as there is
-  /// room, every full member must hold the records, in pages or not: one that has been away lacks them, and with a zone
-  /// and one copy more two full members are lost. (Found by seed 59541.)
-  func tailDropPoint(node: NodeID, hasRoom: Bool) -> LSN {
+  /// While the log has room, that is every full member, because the loss of a zone and one more copy can take two of
+  /// them. Otherwise two suffice (all, where there are fewer), so that one absent member does not stop commits. It does
+  /// not matter whether they have coalesced the records, which a node with few appends may not do for a long time.
+  func tailDropPoint(node: NodeID, truncationEpoch: VolumeEpoch, hasRoom: Bool) -> LSN {
     var points: [LSN] = []
-    var held = LSN.max
     for i in peers.indices where configuration.members[i].kind == .full && peers[i].node != node {
-      points.append(peers[i].gcPoint)
-      held = min(held, peers[i].scl)
+      // Under another truncation list, an SCL may be that of a void record.
+      points.append(peers[i].truncationEpoch == truncationEpoch ? peers[i].scl : peers[i].gcPoint)
     }
     guard !points.isEmpty else { return .zero }
     points.sort(by: >)
-    let point = points[min(1, points.count - 1)]
-    return hasRoom ? min(point, held) : point
+    return points[hasRoom ? points.count - 1 : min(1, points.count - 1)]
   }
 }

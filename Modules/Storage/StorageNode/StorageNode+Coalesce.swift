@@ -36,17 +36,16 @@ struct Fold: Sendable {
 extension StorageNode {
   /// The LSN at or below which no version is needed any more besides the newest and the pinned ones.
   func coalescePoint(_ i: Int, now: Instant) -> LSN {
-    let segment = segments[i]
     let bug = configuration.plantedBug
     let ignoresReaders = bug == .coalesceAboveMinReadPoint || bug == .collectIgnoringReadPoint
-    var point = min(knownVDL, segment.scl)
-    if !ignoresReaders { point = min(point, segment.minReadPoint) }
+    var point = min(knownVDL, segments[i].scl)
+    if !ignoresReaders { point = min(point, segments[i].minReadPoint) }
     point = min(point, retention.floor)
-    if segment.kind == .tail {
+    if segments[i].kind == .tail, bug != .tailDropsUnheldRecords {
       let hasRoom = store.log.fullness < StorageNodeLimits.tailRoom
-      point = min(point, segment.tailDropPoint(node: id, hasRoom: hasRoom))
+      point = min(point, segments[i].tailDropPoint(node: id, truncationEpoch: truncation.epoch, hasRoom: hasRoom))
     }
-    return min(point, segment.heldBaseline(now: now))
+    return min(point, segments[i].heldBaseline(now: now))
   }
 
   /// The next chunk to fold, and whether it may be retired too.

@@ -82,6 +82,15 @@ extension StorageNode {
       store.pages.stageAheadDrop(key, .zero...last.lsn)
       return .noted
     }
+    if last.kind == .image, replacesPage(last), store.preparePack() {
+      // The record is copied as it is, without decompressing it.
+      guard readRecord(last) else { return .failed }
+      guard !fetched.isLacking else { return .done }
+      guard store.stagePacked(record, key.group, id, lsn: last.lsn) else { return .noRoom }
+      counters.pagesCoalesced += 1
+      store.pages.stageAheadDrop(key, .zero...last.lsn)
+      return .done
+    }
     let isAbsent = last.kind == .discard
     if isAbsent, let outcome = drop(key, through: through, chunk: chunk) { return outcome }
     var state = PageState.absent

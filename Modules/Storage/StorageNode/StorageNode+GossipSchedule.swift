@@ -74,7 +74,7 @@ extension StorageNode {
     if !segments[i].hasAnnounced || segments[i].hasPendingWork || holdsLog && !mayFoldLater
       || segments[i].isBehind(truncationEpoch: truncation.epoch)
     {
-      // A peer that has the same SCL does not answer by itself, but a tail segment may be waiting for its gcPoint.
+      // A peer that has the same SCL does not answer by itself, but a tail segment may be waiting for its answer.
       gossip(i, isQuestion: segments[i].hasAnnounced, into: &out)
       segments[i].schedule.announcements += 1
       return nil

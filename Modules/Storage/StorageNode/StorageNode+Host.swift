@@ -8,6 +8,8 @@ extension StorageNode {
   /// The configurations of the groups that it has segments of.
   package var configurations: [GroupConfiguration] { segments.map(\.configuration) }
 
+  /// Whether coalescing will soon read the records that are being appended.
+  package var readsLogBack: Bool { storesPages && !store.log.loads.isLoading }
   /// Whether there is room in the log for a while yet.
   package var mayFoldLater: Bool {
     store.log.fullness < StorageNodeLimits.foldingLogFullness && store.log.diskRoom == .enough

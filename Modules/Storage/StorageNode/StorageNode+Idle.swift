@@ -34,6 +34,7 @@ extension StorageNode {
   }
   private var hasTimedWork: Bool {
     appendPressure > 0 || appendedBytes > configuration.busyBytes || canFold || fold != nil || cleaning != nil
+      || !store.pack.bytes.isEmpty
       || !incoming.isEmpty || backgroundTrouble != nil || hasPendingVersions || !damages.isEmpty || !replies.isEmpty
       || !store.log.losses.isEmpty
   }

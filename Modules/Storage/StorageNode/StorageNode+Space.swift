@@ -47,6 +47,7 @@ extension StorageNode {
     store.log.diskRoom = isNone ? .none : free < configuration.logLimit / 2 ? .little : .enough
     store.pages.hasLittleRoom = store.log.diskRoom != .enough
     store.log.lookAtLoad()
+    if store.log.isQuiet || store.log.diskRoom != .enough { store.closeSparsePack() }
     mayClean = true
     // Under a load it is full soon.
     if appendPressure + appendedBytes <= configuration.busyBytes { store.log.endChunkForDiscards() }

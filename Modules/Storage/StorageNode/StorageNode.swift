@@ -18,7 +18,7 @@ import BorealisWire
 ///     baseline copies                             StorageNode+Baseline     P18 §4.2, protocol §9
 ///     membership, retention                       StorageNode+Membership   P18 §4.1, protocol §8, §12
 ///     folding, garbage collection                 StorageNode+Coalesce     protocol §11
-///     chunks of loads, which keep their pages     LogStore+Loads, StorageNode+Cleaning
+///     chunks and packs that hold page versions    LogStore+Loads, NodeStore+Packs, StorageNode+Cleaning
 ///     pages that are changed all the time         StorageNode+Ahead
 ///     damage                                      StorageNode+Damage, StorageNode+Scrub
 ///
@@ -80,16 +80,19 @@ public struct StorageNode: ~Copyable, Sendable {
   var wasOpened = false
   /// Until then folding waits for whoever has opened it.
   var openingPauseEnd: Instant?
-  /// Load-shy: commits first, unless the log is filling up (P17 §3.3).
+  /// Whether coalescing waits now.
+  ///
+  /// Under load, it waits while the log is short, and then keeps pace with the appends. A node without pages only has
+  /// to retire chunks, which costs next to nothing.
   var letsCommitsGoFirst: Bool {
-    guard mayFoldLater else { return false }
+    guard mayFoldLater, !store.pack.isCollecting else { return false }
     if wasOpened || openingPauseEnd != nil { return true }
-    let pressure = appendPressure + appendedBytes
-    guard pressure > StorageNodeLimits.idleBytes else { return false }
-    return pressure > configuration.busyBytes || logExcess == 0 || foldCredit <= 0
+    guard storesPages, appendPressure + appendedBytes > StorageNodeLimits.idleBytes else { return false }
+    return logExcess == 0 || foldCredit <= 0
   }
-  /// The indexes of the log's chunks at the last tick, as a multiple of what memory holds of them; 0 while it holds
-  /// all.
+  /// Whether the node had a full segment at the last tick.
+  var storesPages = true
+  /// `LogStore.excess` at the last tick.
   var logExcess = 0
   /// Records that may be folded beside a load: one for each that comes in, and as many times more as the log is too
   /// long.
@@ -259,6 +262,8 @@ public struct StorageNode: ~Copyable, Sendable {
   public var hasBackgroundWork: Bool {
     guard backgroundJob == nil else { return false }
     if store.hasBackgroundWork { return true }
+    if store.pack.isCollecting { return !reads.isReading(for: .folding) }
+    guard store.pack.bytes.isEmpty else { return false }
     // After a failure everything that would be staged waits for the next try.
     guard backgroundTrouble == nil, lostCommits == nil else { return false }
     let folds = (canFold || fold?.isRetiring == false || cleaning != nil) && !reads.isReading(for: .folding)
@@ -275,14 +280,14 @@ public struct StorageNode: ~Copyable, Sendable {
       guard logJob == nil else { return nil }
       logJobStart = now
       // The VDL of a recovery must not become durable before its truncation list, or it would pass for a writer's.
-      operations = store.nextFlush(knownVDL: isJournalDurable ? knownVDL : .zero)
+      operations = store.beginPackWrite() ?? store.nextFlush(knownVDL: isJournalDurable ? knownVDL : .zero)
     case .background:
       guard backgroundJob == nil else { return nil }
       if store.wantsSealing, !hasFactsForSealing {
         for i in segments.indices { recordFacts(i) }
         hasFactsForSealing = true
       }
-      if lostCommits == nil { stageBackgroundWork(now: now) }
+      stageBackgroundWork(now: now)
       operations = store.nextBackgroundJob(withPages: factsOfFold())
     }
     guard let operations else { return nil }
@@ -294,17 +299,36 @@ public struct StorageNode: ~Copyable, Sendable {
     return StorageJob(id: jobNumber, lane: lane, operations: operations)
   }
 
+  /// Stages the next pages, and lets coalescing take further steps until they are worth a job.
+  ///
+  /// Each step is short, because appends wait for it.
   private mutating func stageBackgroundWork(now: Instant) {
+    guard lostCommits == nil else { return store.pack.isCollecting = false }
+    if store.pack.isCollecting {
+      guard !reads.isReading(for: .folding) else { return }
+      foldStep(now: now)
+    } else {
+      guard store.pack.bytes.isEmpty else { return }
+      stageFirstPages(now: now)
+    }
+    let isFolding = cleaning != nil || fold.map { !$0.isRetiring && !$0.isStaged } ?? false
+    store.pack.isCollecting = isFolding && incoming.isEmpty && !damages.hasFetched && store.packWantsMore()
+    guard store.pack.isCollecting else { return }
+    if !reads.isReading(for: .folding) { foldStep(now: now) }
+    store.pack.isCollecting = reads.isReading(for: .folding)
+  }
+  private mutating func stageFirstPages(now: Instant) {
     stageIncoming()
     damages.stageFetched(into: &store, pins: retention.pins)
-    if !store.hasBackgroundWork, !store.pages.hasStaged { stageCoalescingForCopy(now: now) }
-    if !store.hasBackgroundWork { stageBusyPages() }
+    if hasNoJob, !store.pages.hasStaged { stageCoalescingForCopy(now: now) }
+    if hasNoJob { stageBusyPages() }
     // In turn: a group that goes takes thousands of jobs, and the log of the others must not fill up meanwhile.
-    if foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
-    if !store.hasBackgroundWork { stageDropping() }
-    if !foldsFirst, !store.hasBackgroundWork { foldStep(now: now) }
+    if foldsFirst, hasNoJob { foldStep(now: now) }
+    if hasNoJob { stageDropping() }
+    if !foldsFirst, hasNoJob { foldStep(now: now) }
     foldsFirst.toggle()
   }
+  private var hasNoJob: Bool { !store.hasBackgroundWork && store.pack.bytes.isEmpty }
 
   /// Takes in the outcome of a job: nil for success.
   public mutating func complete(
@@ -314,6 +338,12 @@ public struct StorageNode: ~Copyable, Sendable {
     case .log:
       guard logJob == job.id else { return }
       logJob = nil
+      if store.pack.phase == .writing {
+        // No commit depends on a pack, so its failure is one of the background.
+        noteBackgroundJob(error, now: now, into: &out)
+        if let outcome = store.endPackWrite(succeeded: error == nil) { ended(outcome, now: now, into: &out) }
+        return
+      }
       if let error { diskTrouble = trouble(error, now: now) }
       if error == nil { counters.flushNanoseconds &+= now.nanoseconds(since: logJobStart) }
       endFlush(succeeded: error == nil, now: now, into: &out)
@@ -323,13 +353,7 @@ public struct StorageNode: ~Copyable, Sendable {
     case .background:
       guard backgroundJob == job.id else { return }
       backgroundJob = nil
-      activity.hasNews = true
-      if let error {
-        let found = trouble(error, now: now)
-        backgroundTrouble = found
-        if found.isFull { store.log.diskRoom = .none }
-        explainDelay(found, into: &out)
-      }
+      noteBackgroundJob(error, now: now, into: &out)
       let outcome = store.endBackgroundJob(succeeded: error == nil)
       forgetGivenUpPlaces()
       if outcome.sealed != nil { hasFactsForSealing = false }
@@ -338,6 +362,14 @@ public struct StorageNode: ~Copyable, Sendable {
       flushReplies(into: &out)
       sendOwedAcks(into: &out)
     }
+  }
+  private mutating func noteBackgroundJob(_ error: StorageBackendError?, now: Instant, into out: inout [Outgoing]) {
+    activity.hasNews = true
+    guard let error else { return }
+    let found = trouble(error, now: now)
+    backgroundTrouble = found
+    if found.isFull { store.log.diskRoom = .none }
+    explainDelay(found, into: &out)
   }
 
   /// The work that comes with time: gossip, repeats of lost requests, scrub, another try on a full disk.
@@ -348,7 +380,7 @@ public struct StorageNode: ~Copyable, Sendable {
     appendPressure = (appendPressure + appendedBytes) / 2
     appendedBytes = 0
     if activity.appends > 0 { (activity.appends, activity.hasNews) = (0, true) }
-    logExcess = store.log.indexExcess
+    (logExcess, storesPages) = (store.log.excess, segments.contains { $0.kind == .full })
     if wasOpened { openingPauseEnd = now.advanced(byNanoseconds: configuration.openingPause) }
     wasOpened = false
     if let end = openingPauseEnd, now >= end { openingPauseEnd = nil }
@@ -389,7 +421,7 @@ public struct StorageNode: ~Copyable, Sendable {
     s.isFull = diskTrouble?.isFull == true || backgroundTrouble?.isFull == true
     s.isFailed = hasFailedDisk
     s.copy = copyMeter.progress
-    s.logBytes = store.log.usedBytes
+    (s.logBytes, s.uncoalescedBytes) = (store.log.usedBytes, store.log.uncoalescedBytes)
     s.indexesRead = store.log.indexesRead
     s.scrub = scrubReport
     for segment in segments { s.pageBytes += store.pages.bytes(of: segment.group) }

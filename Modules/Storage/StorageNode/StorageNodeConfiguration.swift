@@ -11,6 +11,9 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   /// Fixed when formatted.
   public var chunkSize: Int
   /// Bytes that the log may take; appends are refused as `busy` above it.
+  ///
+  /// Under load, coalescing waits until the log has an eighth of this size or `indexMemory` is used up, so that a
+  /// frequently changed page is written once for many changes. After that it keeps pace with the appends.
   public var logLimit: UInt64
   /// Bytes of indexes of sealed chunks kept in memory.
   public var indexMemory: Int
@@ -18,12 +21,7 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var stagedLimit: Int
   /// Whether records are folded into pages and the log is retired.
   public var isCoalescing: Bool
-  /// Bytes appended between two ticks above which folding waits, as long as the log is less than half full: commits
-  /// first.
-  ///
-  /// Source of the rule: P17 §3.3. Under any load it waits as long as `indexMemory` holds the indexes of all chunks: a
-  /// page that is changed again and again is folded once for them all. After that it goes on in step with what is
-  /// appended.
+  /// Bytes appended between two ticks above which the node does not end a chunk early to free discarded pages.
   public var busyBytes: Int
   /// How long folding waits after the volume was opened, as long as the log is less than half full: whoever has opened
   /// it may have a database to recover, and all of its clients wait for that.
@@ -54,6 +52,8 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   public var changesPerVersion: Int
   /// How long a segment is kept after the node has learned that its group continues without the node's zone.
   package var lostZoneRetention: UInt64 = 3_600_000_000_000
+  /// Whether new page versions are compressed and written sequentially, unless the disk is nearly full.
+  package var packsPages = true
   /// A deliberate bug.
   package var plantedBug: PlantedBug?
 
@@ -86,8 +86,10 @@ public struct StorageNodeConfiguration: Sendable, Hashable {
   }
 
   var store: NodeStoreConfiguration {
-    NodeStoreConfiguration(
+    var store = NodeStoreConfiguration(
       pageSize: pageSize, chunkSize: chunkSize, logLimit: logLimit, indexMemory: indexMemory,
       changesPerVersion: max(16, changesPerVersion), plantedBug: plantedBug)
+    store.packsPages = packsPages
+    return store
   }
 }

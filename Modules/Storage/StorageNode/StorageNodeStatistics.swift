@@ -64,6 +64,10 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var logBytes: UInt64 = 0
   /// Bytes of page slots in use.
   public var pageBytes: UInt64 = 0
+  /// The bytes of log records that the node has not coalesced yet, or that a tail segment still needs.
+  package var uncoalescedBytes: UInt64?
+  /// The disk space that the node's files take; nil if its backend does not report that.
+  package var diskBytes: UInt64?
   /// The progress of the scrubber; nil if it is switched off.
   package var scrub: ScrubReport?
   /// The progress of catching up with its peers; nil if the node is not far behind.

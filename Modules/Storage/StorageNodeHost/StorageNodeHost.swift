@@ -33,6 +33,8 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private let isRunning = Atomic<Bool>(true)
   /// The node's `reservedBytes` at its last tick.
   private let reserved = Atomic<UInt64>(0)
+  /// The disk space of the node's files at the last look; 0 if it is not known.
+  private let diskBytes = Atomic<UInt64>(0)
   private let threads = Mutex<[WorkerThread]>([])
   private let tickMilliseconds: UInt64
   private let queuesLogJobs: Bool
@@ -250,8 +252,9 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
 
   /// The node's counters, as it told them last.
   public var statistics: StorageNodeStatistics {
-    guard let now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
-    lastStatistics.withLock { $0 = now }
+    guard var now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
+    if case let bytes = diskBytes.load(ordering: .relaxed), bytes > 0 { now.diskBytes = bytes }
+    lastStatistics.withLock { [now] in $0 = now }
     return now
   }
 
@@ -400,14 +403,16 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
       let readingEnd = now < regular ? regular : now.advanced(byMilliseconds: tickMilliseconds)
       let hasMoreToRead = performReads(&reads, until: readingEnd)
       let known = reads.jobs.count
-      let job = node.withLock { node in
+      let (job, hasLogWork) = node.withLock { node in
         let job = node.nextJob(.background, now: SystemClock.now)
         takeReads(from: &node, into: &reads)
         let rest = node.restsUntil
         isResting.store(rest != nil, ordering: .relaxed)
         due = max(regular, min(rest ?? regular, watch.next))
-        return job
+        return (job, node.hasLogWork)
       }
+      // The log lane writes the pack that has just been filled.
+      if hasLogWork { goOnWithLog() }
       if let job {
         perform(job)
       } else if !hasMoreToRead, reads.jobs.count == known {
@@ -426,10 +431,14 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   private func look(_ watch: inout DiskWatch, _ now: Instant) {
     let free = backend.freeBytes
     let comparesPages = Self.carriesPageLists(transport)
-    let damage = node.withLock { node in
+    let (damage, readsLogBack) = node.withLock { node in
       node.comparesPages = comparesPages
       node.heed(freeBytes: free)
-      return node.damageCounts
+      return (node.damageCounts, node.readsLogBack)
+    }
+    if let files = backend as? any LocalFilesBackend {
+      files.expectLogReads(readsLogBack)
+      diskBytes.store(files.allocatedBytes ?? 0, ordering: .relaxed)
     }
     watch.look(at: backend, damage: damage, now, tell: onFinding)
     if let lost = node.withLock({ $0.unsavedLostCommits }) { onLostCommits.current?(lost) }

@@ -43,7 +43,9 @@ public enum PlantedBugCampaign {
     case .keepNoVersionsAhead: [.i19]
     // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
     case .useStaleBytes: [.machine]
-    case .freeKeptChunk, .forgetKeptChunks: [.machine]
+    case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
+    // The last full copy cannot obtain the records that it has missed.
+    case .tailDropsUnheldRecords: [.i1, .liveness]
     case .skipChangedPage, .dropUnchangedPage: [.i9, .i8, .i11, .machine]
     case .reportUnacknowledgedTail: [.machine]
     case .quorumThreeOfSix: [.i1]
@@ -94,6 +96,10 @@ public enum PlantedBugCampaign {
     case .freeKeptChunk, .forgetKeptChunks:
       options.policy = MirroredPagesPolicy()
       options.faults.formUnion([.nodeCrash])
+    case .installUnsyncedPack: options.faults.formUnion([.nodeCrash, .zoneOutage])
+    case .freeOpenPack: (options.objects, options.pagesPerObject, options.hotChanges) = (1, 2, 0)
+    case .tailDropsUnheldRecords:
+      (options.policy, options.chunkBytes, options.hotChanges) = (FullAndTailPolicy(), 8 << 10, 0)
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .skipChangedPage, .dropUnchangedPage:
       // A node has to miss records that its peers then coalesce, and some of its pages have to stay unchanged.

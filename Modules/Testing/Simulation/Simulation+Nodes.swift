@@ -54,6 +54,8 @@ extension Simulation {
     configuration.scrubPeriod = 600_000_000_000 * pace
     configuration.diskRetryInterval = 40_000_000
     configuration.plantedBug = options.plantedBug
+    // The other runs store pages as a node with a nearly full disk does.
+    configuration.packsPages = options.seed % 8 != 7
     return configuration
   }
 

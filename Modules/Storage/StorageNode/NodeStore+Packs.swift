@@ -1,0 +1,142 @@
+import BorealisCore
+import BorealisStorageBackend
+import BorealisWire
+
+// Packs: new page versions are appended, as image records, to a slot of the log file that is not part of the log.
+//
+// A job then writes one sequential range of compressed pages instead of a whole slot of the page file for each page.
+// To everything else, a pack is a kept chunk (`LogStore+Loads`): the journal refers to its records, cleaning copies its
+// last live ones, and its space is returned with them. The stored format is therefore that of kept chunks.
+//
+// Only the log lane may sync the log file, so it writes the pack, and the background lane installs the versions
+// afterward. The page file still takes tombstones, versions ahead of read points, and all versions while the disk is
+// nearly full, because it can reuse each freed slot at once.
+
+/// The pack that is being filled.
+struct PagePack: Sendable {
+  /// How far `bytes` have come.
+  enum Phase: Sendable {
+    case open
+    /// The log lane is writing them.
+    case writing
+    /// They are durable, and the journal has yet to install their versions.
+    case written
+  }
+  var slot: UInt32?
+  /// The offset of `bytes` in the slot, which is the start of a sector.
+  var offset = 0
+  /// The records of the staged versions.
+  var bytes: [UInt8] = []
+  var phase = Phase.open
+  /// Whether coalescing is about to stage more versions, so that their job has to wait.
+  var isCollecting = false
+  /// The size of `bytes` when that was last decided.
+  fileprivate var collected = 0
+  fileprivate var images: CompressedImage?
+
+  var wantsWrite: Bool { phase == .open && !bytes.isEmpty && !isCollecting }
+  /// Whether the staged versions may be installed.
+  var isReady: Bool { phase == .written || bytes.isEmpty }
+}
+
+extension NodeStore {
+  /// Whether new versions go to packs.
+  var usesPacks: Bool { configuration.packsPages && log.diskRoom == .enough }
+  /// Returns whether the staged versions are too few to be worth a write and a frame of the journal.
+  ///
+  /// It returns false if none was added since the last call, because the next one may not fit.
+  mutating func packWantsMore() -> Bool {
+    let hasGrown = pack.bytes.count > pack.collected
+    pack.collected = pack.bytes.count
+    return hasGrown && pack.phase == .open && pack.bytes.count < max(log.chunkSize / 32, 4 * configuration.pageSize)
+  }
+
+  /// Opens a pack if none has room; returns whether the next version can go to one.
+  mutating func preparePack() -> Bool {
+    // A frame that may be durable can refer to a slot that looks unused.
+    guard usesPacks, !journal.isFrameInDoubt, !journal.isHeaderInDoubt else { return false }
+    if pack.offset + RecordHeader.encodedSize + configuration.pageSize > log.chunkSize { closePack() }
+    if pack.slot == nil, let slot = log.takeHollowSlot() {
+      log.keep(slot)
+      pack.slot = slot
+    }
+    return pack.slot != nil
+  }
+  /// Stages a verified image record as the version of its page, after `preparePack`; false if the job is full.
+  mutating func stagePacked(_ record: [UInt8], _ group: ProtectionGroupID, _ page: PageID, lsn: LSN) -> Bool {
+    let start = pack.offset + pack.bytes.count
+    guard let slot = pack.slot, pack.phase == .open, pack.bytes.count < PageStore.stagedBytesMax,
+      start + record.count <= log.chunkSize,
+      let place = RecordPlace(position: log.position(of: slot) + UInt64(start), length: UInt32(record.count))
+    else { return false }
+    let count = pages.staged.count
+    guard pages.stage(group, page, lsn: lsn, image: nil, record: place, pins: []) else { return false }
+    // A version that is older than the stored one is not staged.
+    if pages.staged.count > count { pack.bytes += record }
+    return true
+  }
+  /// Returns the record that stores `image`, which is compressed if the volume's format level allows that.
+  mutating func packedRecord(_ image: UnsafeRawBufferPointer, _ group: ProtectionGroupID, _ page: PageID, lsn: LSN)
+    -> [UInt8]
+  {
+    let used = UnsafeRawBufferPointer(rebasing: image[..<significantBytes(image)])
+    if pack.images == nil, log.hasCompressedRecords { pack.images = CompressedImage(pageSize: configuration.pageSize) }
+    let isCompressed = pack.images?.compress(used) == true
+    var header = RecordHeader(
+      lsn: lsn, previousInVolume: .zero, previousInGroup: .zero, previousOfPage: .zero, page: page, group: group,
+      epoch: .zero, kind: isCompressed ? .delta : .image, isConsistencyPoint: false, payloadSize: 0)
+    header.isCompressed = isCompressed
+    var record: [UInt8] = []
+    record.reserveCapacity(RecordHeader.encodedSize + used.count)
+    let start = header.beginEncoding(into: &record)
+    if isCompressed, let payload = pack.images?.payload { record += payload } else { record += used }
+    RecordHeader.seal(at: start, in: &record)
+    return record
+  }
+
+  /// Closes the open pack if a third of it is dead, so that cleaning can return its space.
+  mutating func closeSparsePack() {
+    guard let slot = pack.slot, pack.bytes.isEmpty else { return }
+    pack.bytes = []
+    let dead = pack.offset - pages.kept.bytes(in: slot)
+    if dead >= max(pack.offset / 3, log.chunkSize / 16) || log.diskRoom != .enough { closePack() }
+  }
+  private mutating func closePack() {
+    guard let slot = pack.slot, pack.bytes.isEmpty, pages.flight == nil else { return }
+    (pack.slot, pack.offset) = (nil, 0)
+    // The next job frees the slot, once no frame of the journal can refer to it.
+    if pages.kept.pages(in: slot) == 0 { pages.kept.vacated.append(slot) }
+  }
+
+  // MARK: Jobs
+
+  /// Returns the job of the log lane that makes the staged records durable, or nil if there is none to begin.
+  mutating func beginPackWrite() -> [StorageOperation]? {
+    guard pack.wantsWrite, let slot = pack.slot, log.flight == nil else { return nil }
+    pack.bytes.appendZeros(-pack.bytes.count & 511)
+    ensure(pack.offset + pack.bytes.count <= log.chunkSize, "a pack would overwrite the next slot of the log")
+    ensure(log.isKept(slot) || configuration.plantedBug != nil, "a pack would be written to a slot that was freed")
+    pack.phase = .writing
+    let write = StorageOperation.write(.log, at: log.position(of: slot) + UInt64(pack.offset), pack.bytes)
+    let sync = log.beginSync()
+    return configuration.plantedBug == .installUnsyncedPack && log.flight?.sealing == [] ? [write] : [write] + sync
+  }
+  /// Ends that job; after a failure, it returns the outcome of the staged versions, which are all forgotten.
+  mutating func endPackWrite(succeeded: Bool) -> BackgroundOutcome? {
+    _ = log.endFlush(succeeded: succeeded)
+    pack.phase = .written
+    guard !succeeded else { return nil }
+    _ = pages.beginJob()
+    _ = pages.endJob(succeeded: false)
+    retires.removeAll()
+    waiting |= 1 << UInt16(BackgroundOutcome.Kind.pages.rawValue)
+    endPackJob()
+    return BackgroundOutcome(kind: .pages, succeeded: false)
+  }
+  /// Continues behind the records of a job that has ended, even if it failed, because its frame may be durable.
+  mutating func endPackJob() {
+    pack.offset += pack.bytes.count
+    pack.bytes.removeAll(keepingCapacity: true)
+    (pack.phase, pack.collected) = (.open, 0)
+  }
+}
