@@ -224,6 +224,7 @@ for group in "$@"; do
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || program postgres postgresql
     program psql postgresql-client
     program fusermount3 fuse3
+    program fincore util-linux-extra
     program openssl openssl
     program python3 python3
     program ss iproute2

@@ -26,9 +26,15 @@ package enum SystemInfo {
   }
   /// Bytes of memory that this process can get without swapping or exceeding a limit; nil if that is not known.
   package static func availableMemoryBytes() -> UInt64? {
+    [availableOnMachine(), ControlGroup.own.availableMemoryBytes()].compactMap(\.self).min()
+  }
+  /// Bytes of memory in which the kernel can cache this process's files, including those that it caches now.
+  package static func cacheableMemoryBytes() -> UInt64 {
+    min(availableOnMachine() ?? 0, memoryBytes - min(memoryBytes, ControlGroup.own.pinnedMemoryBytes() ?? 0))
+  }
+  private static func availableOnMachine() -> UInt64? {
     let line = Files.text(of: "/proc/meminfo")?.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
-    let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
-    return [machine, ControlGroup.own.availableMemoryBytes()].compactMap(\.self).min()
+    return line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
   }
   /// Threads that run or wait for a processor, for each processor; 1 where the system does not tell.
   package static func crowding() -> Double {

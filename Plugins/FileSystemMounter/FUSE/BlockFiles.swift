@@ -7,7 +7,7 @@ final class BlockFiles: Sendable {
   private struct State: Sendable {
     var places: NamedPlaces
     /// One for all who have a file open: what of a block has come is part of what everybody reads.
-    var files: [InodeNumber: BlockAssembler] = [:]
+    var files: [InodeNumber: (assembler: BlockAssembler, directory: InodeNumber, name: FileName)] = [:]
   }
   private let rule: WholeBlocks
   private let state: Mutex<State>
@@ -25,7 +25,7 @@ final class BlockFiles: Sendable {
       } else if type == .file, !state.places.patterns(of: directory).isEmpty, rule.isIncluded(name),
         state.files[inode] == nil
       {
-        state.files[inode] = BlockAssembler(blockSize: rule.size)
+        state.files[inode] = (BlockAssembler(blockSize: rule.size), directory, name)
       }
     }
   }
@@ -37,7 +37,14 @@ final class BlockFiles: Sendable {
     }
   }
   /// Puts the writes of a file together; nil for one that is none of these.
-  func assembler(for inode: InodeNumber) -> BlockAssembler? { state.withLock { $0.files[inode] } }
+  func assembler(for inode: InodeNumber) -> BlockAssembler? { state.withLock { $0.files[inode]?.assembler } }
+  /// The names that led to a file when it was first found.
+  func path(of inode: InodeNumber) -> [FileName]? {
+    state.withLock { state in
+      guard let file = state.files[inode] else { return nil }
+      return state.places.path(of: file.directory).map { $0 + [file.name] }
+    }
+  }
 }
 
 /// Puts writes to a file together again that the kernel has cut.

@@ -86,6 +86,7 @@ extension FUSEMount {
     // Asked for first: when the rest comes meanwhile, it is part of what is there.
     let begun = handle.blocks?.begun
     var count = try files.read(handle.file, at: offset, into: buffer)
+    if handle.blocks != nil { prefetcher?.noteRead(handle.file, at: offset, count: count) }
     if let begun { count = begun.lay(over: buffer, from: offset, count: count) }
     counters.read(count)
     return .bytes(UnsafeRawBufferPointer(rebasing: buffer[..<count]))

@@ -40,6 +40,8 @@ final class FUSEMount: MountedFileSystem {
   let pending = PendingRequests()
   /// Files that are written in whole blocks; nil: none are.
   let blockFiles: BlockFiles?
+  /// Fills the kernel's cache for those files; nil if it is not wanted.
+  let prefetcher: RegionPrefetcher?
   /// Files that stay on this machine; nil: none do.
   let localFiles: LocalFiles?
   /// Another writer has the volume: everything is refused from then on.
@@ -58,6 +60,10 @@ final class FUSEMount: MountedFileSystem {
     caching = KernelCaching(options, isStill: files.space.isStill)
     self.point = point
     blockFiles = options.wholeBlocks.map { BlockFiles($0) }
+    prefetcher =
+      if let blockFiles, let isWanted = options.prefetches, !caching.isDirect {
+        RegionPrefetcher(files, blockFiles, at: point.path, isWanted: isWanted)
+      } else { nil }
     localFiles = if let scratch = options.scratch { try LocalFiles(scratch) } else { nil }
     session = FUSESession()
   }
@@ -100,6 +106,7 @@ final class FUSEMount: MountedFileSystem {
   /// - Throws: `.busy`, where it is still served: there, or where somebody has mounted it, too; `.system`.
   func unmount(timeoutMilliseconds: UInt64) throws(MountError) {
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
+    prefetcher?.stop()
     while isMounted {
       // Where somebody else has detached it, it ends when the last file is closed.
       let code = isAtItsPath ? point.unmount() : EBUSY
@@ -180,6 +187,7 @@ final class FUSEMount: MountedFileSystem {
   /// What the last thread does.
   private func end() {
     session.end()
+    prefetcher?.stop()
     // The kernel does not close what is open when a connection ends.
     for file in handles.withLock({ $0.removeAll() }).map(\.file) + removed.forgetAll() { try? files.close(file) }
     localFiles?.removeAll()

@@ -43,6 +43,16 @@ struct NamedPlaces: Sendable {
   }
   mutating func removed(_ inode: InodeNumber) { directories[inode] = nil }
 
+  /// The names that lead from the top to a directory; nil if it is not known.
+  func path(of directory: InodeNumber) -> [FileName]? {
+    var (names, at): ([FileName], InodeNumber) = ([], directory)
+    while at != .root {
+      guard let known = directories[at], names.count < 64 else { return nil }
+      names.append(known.name)
+      at = known.parent
+    }
+    return names.reversed()
+  }
   /// The patterns that a directory fits, by number.
   func patterns(of directory: InodeNumber) -> [Int] {
     (directories[directory]?.steps ?? []).compactMap { step in

@@ -307,6 +307,16 @@ int borealis_preallocate(int descriptor, int64_t offset, int64_t length) {
 #endif
 }
 
+int borealis_leave_descriptors(void) {
+#if defined(__linux__) && defined(SYS_close_range)
+  const unsigned unshare = 1u << 1;  // CLOSE_RANGE_UNSHARE
+  return (int)syscall(SYS_close_range, 3u, ~0u, unshare);
+#else
+  errno = ENOSYS;
+  return -1;
+#endif
+}
+
 void borealis_give_back_memory(void) {
 #ifdef __GLIBC__
   malloc_trim(0);

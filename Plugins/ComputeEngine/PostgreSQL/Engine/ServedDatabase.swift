@@ -62,19 +62,19 @@ final class ServedDatabase: Sendable {
       let promised = PromisedRoom(pageSize: view.files.pageSize, reserved: view.files.reservedBytes)
       let limit = view.overlay == nil ? GrowthLimit(order.engine.options, promised: promised) { onWait($0 ?? "") } : nil
       if isNew { try order.initialize(view.files, in: path, account, limit) }
-      // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files.
-      let hasStarted = Flag()
-      let mount = try order.mount(view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit) {
-        hasStarted.isRaised
-      }
+      // A tablespace elsewhere is a link. Readers would follow it, too, and write into the writer's own files. What a
+      // server replays must go on, however, and prefetching must not delay its start.
+      let (hasStarted, isWriter) = (Flag(), view.overlay == nil)
+      let mount = try order.mount(
+        view.files, in: path, account.map { $0.mapping(to: $0.user) }, limit,
+        refusesLinks: { isWriter && hasStarted.isRaised }, prefetches: { hasStarted.isRaised })
       mounted = mount
       let mayHaveRemains = view.overlay == nil && BlueGreenServer.mayHaveRemains(on: view.files)
       (server, certificates) = try order.startServer(storage, view.files, on: mount, in: path, isNew: isNew, account)
       if mayHaveRemains { order.removeRemainsOfDeployment(from: server) }
       door = PostmasterProbe(server.configuration.address) { [server] in server.isReady }
       limit?.begin()
-      // Not before: what it replays must go on. And a reader has them of its writer.
-      if view.overlay == nil { hasStarted.raise() }
+      hasStarted.raise()
       self.mount = mount
       self.limit = limit
     } catch {

@@ -101,11 +101,11 @@ struct ServerOrder: Sendable {
   /// Mounts the files in the directory of a life of the instance.
   func mount(
     _ files: VolumeFileSystem, in directory: String, _ owners: OwnerMapping?, _ limit: GrowthLimit?,
-    refusesLinks: @escaping @Sendable () -> Bool
+    refusesLinks: @escaping @Sendable () -> Bool, prefetches: @escaping @Sendable () -> Bool = { false }
   ) throws -> any MountedFileSystem {
     try engine.mount(files, of: cluster, in: directory, owners, limit) { options in
       options.wholeBlocks = DataLayout.wholeBlocks
-      options.refusesLinks = refusesLinks
+      (options.refusesLinks, options.prefetches) = (refusesLinks, prefetches)
       // A reader's, too: they need no room in its overlay.
       var scratch = ScratchFiles(on: directory, limit: engine.options.temporaryLimit, DataLayout.scratch)
       if let room = GrowthLimit(engine.options, promised: limit?.promised) {

@@ -69,6 +69,9 @@ int32_t borealis_thread_number(void);
 /// process may use; or on all of them (-1). Linux only; elsewhere nothing happens. 0, or -1 with errno.
 int borealis_set_processor(int32_t thread, int32_t which);
 
+/// Gives the calling thread a table of descriptors of its own, with only the standard streams. 0, or -1 with errno.
+int borealis_leave_descriptors(void);
+
 /// Gives the system back what was freed on the heap and is still held. With glibc only; elsewhere nothing happens.
 void borealis_give_back_memory(void);
 

@@ -1,0 +1,75 @@
+import BorealisCore
+import BorealisFileSystem
+
+/// Counts the misses of the kernel's cache in each region of a file, and decides which regions to read as a whole.
+///
+/// Reading a region costs about as much as 80 single misses. A region is read after a few misses the first time, when
+/// nearly all of it is missing, and again only after more misses than that cost.
+struct RegionMisses: Sendable {
+  struct Region: Hashable, Sendable {
+    var inode: InodeNumber
+    var number: UInt64
+  }
+  private struct Entry: Sendable {
+    var misses = 0
+    var lastMiss: Instant
+    var wasRead = false
+    var isQueued = false
+  }
+
+  static let regionBytes: UInt64 = 8 << 20
+  private static let (firstMisses, laterMisses) = (8, 128)
+  /// The counts are halved at this interval, and a region is forgotten after ten intervals without a miss.
+  private static let intervalMilliseconds: UInt64 = 30_000
+
+  private let regionsMax: Int
+  private var entries: [Region: Entry] = [:]
+  private var queue: [Region] = []
+  private var nextAging = Instant.zero
+
+  /// Creates a counter that tracks one region more than fit in `memoryBytes`.
+  init(memoryBytes: UInt64) { regionsMax = Int(clamping: memoryBytes / Self.regionBytes) + 1 }
+
+  /// Counts a miss, and returns whether a region is waiting for `next`.
+  mutating func note(_ inode: InodeNumber, at offset: UInt64, now: Instant) -> Bool {
+    if now >= nextAging { age(now) }
+    let region = Region(inode: inode, number: offset / Self.regionBytes)
+    guard var entry = entries[region] ?? (entries.count < regionsMax ? Entry(lastMiss: now) : nil) else { return false }
+    (entry.misses, entry.lastMiss) = (entry.misses + 1, now)
+    if !entry.isQueued, entry.misses >= (entry.wasRead ? Self.laterMisses : Self.firstMisses) {
+      entry.isQueued = true
+      queue.append(region)
+    }
+    entries[region] = entry
+    return !queue.isEmpty
+  }
+  private mutating func age(_ now: Instant) {
+    nextAging = now.advanced(byMilliseconds: Self.intervalMilliseconds)
+    entries = entries.compactMapValues { entry in
+      var entry = entry
+      entry.misses /= 2
+      return entry.isQueued || now < entry.lastMiss.advanced(byMilliseconds: 10 * Self.intervalMilliseconds)
+        ? entry : nil
+    }
+  }
+
+  /// Returns the next region to read, which must be passed to `finish`.
+  ///
+  /// If the regions with recent misses do not all fit in `availableBytes`, reading one would only evict another. The
+  /// waiting regions are then dropped.
+  mutating func next(availableBytes: UInt64) -> Region? {
+    guard UInt64(entries.count) * Self.regionBytes <= availableBytes, entries.count < regionsMax else {
+      for region in queue {
+        entries[region]?.misses = 0
+        entries[region]?.isQueued = false
+      }
+      queue = []
+      return nil
+    }
+    return queue.isEmpty ? nil : queue.removeFirst()
+  }
+  mutating func finish(_ region: Region) {
+    guard let entry = entries[region] else { return }
+    entries[region] = Entry(lastMiss: entry.lastMiss, wasRead: true)
+  }
+}

@@ -1,0 +1,102 @@
+import BorealisCore
+import BorealisFileSystem
+import BorealisSystem
+import CBorealisFUSE
+import CBorealisSystem
+import Synchronization
+
+/// Fills the kernel's cache with the regions of files in which random reads keep missing it.
+///
+/// A page that is read from storage by itself costs more than ten times as much as one of a sequential read. Without
+/// prefetching, a new reader or a promoted writer would take minutes to reach its normal throughput.
+///
+/// The regions are read through the mount like any other, so the kernel keeps them coherent with concurrent writes.
+final class RegionPrefetcher: Sendable {
+  /// Longer reads come from the kernel's own read-ahead.
+  private static let randomBytesMax = 32 << 10
+  private static let pieceBytes = 256 << 10
+
+  private let files: VolumeFileSystem
+  private let names: BlockFiles
+  private let mountPoint: String
+  private let isWanted: @Sendable () -> Bool
+  private let isStopped = Atomic(false)
+  private let state = Guarded((misses: RegionMisses(memoryBytes: SystemInfo.memoryBytes), isRunning: false))
+
+  init(_ files: VolumeFileSystem, _ names: BlockFiles, at mountPoint: String, isWanted: @escaping @Sendable () -> Bool)
+  {
+    (self.files, self.names, self.mountPoint, self.isWanted) = (files, names, mountPoint, isWanted)
+  }
+
+  /// Takes note of a read that the kernel could not serve from its cache.
+  func noteRead(_ file: OpenFile, at offset: UInt64, count: Int) {
+    guard count <= Self.randomBytesMax, isActive, let size = try? files.attributes(of: file).size,
+      size >= RegionMisses.regionBytes
+    else { return }
+    let now = SystemClock.now
+    let starts = state.withLock { state in
+      state.misses.note(file.inode, at: offset, now: now) && !exchange(&state.isRunning, with: true)
+    }
+    if starts { _ = WorkerThread("prefetch") { [self] in run() } }
+  }
+  /// Ends prefetching for good, without waiting for the current piece.
+  func stop() { isStopped.store(true, ordering: .relaxed) }
+  private var isActive: Bool { !isStopped.load(ordering: .relaxed) && isWanted() }
+
+  private func run() {
+    WorkerThread.letOthersFinish()
+    while let region = nextRegion() {
+      if let path = names.path(of: region.inode), load(region) {
+        let bytes = Array(mountPoint.utf8) + path.flatMap { [UInt8(ascii: "/")] + $0.bytes }
+        WorkerThread("prefetch") { [self] in
+          readThroughMount(region, at: bytes.map(CChar.init(truncatingIfNeeded:)) + [0])
+        }
+        .join()
+      }
+      state.withLock { $0.misses.finish(region) }
+    }
+  }
+  private func nextRegion() -> RegionMisses.Region? {
+    let available = isActive ? SystemInfo.cacheableMemoryBytes() : 0
+    return state.withLock { state in
+      let region = state.misses.next(availableBytes: available)
+      state.isRunning = region != nil
+      return region
+    }
+  }
+
+  /// Brings a region into the volume's cache, so that no thread of the mount has to wait for storage on its behalf.
+  private func load(_ region: RegionMisses.Region) -> Bool {
+    guard let file = try? files.open(region.inode) else { return false }
+    defer { try? files.close(file) }
+    return forEachPiece(of: region) { offset, buffer in (try? files.read(file, at: offset, into: buffer)) ?? -1 }
+  }
+  /// Reads a region through the kernel, on a thread that has no other purpose.
+  private func readThroughMount(_ region: RegionMisses.Region, at path: [CChar]) {
+    // A thread that waits for its own process's mount cannot be killed. If it shared the descriptor of /dev/fuse, it
+    // would keep the connection open after kill -9, and the process would never end.
+    guard borealis_leave_descriptors() == 0 else { return stop() }
+    let file = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY)
+    guard file >= 0 else { return }
+    defer { close(file) }
+    var status = borealis_stat()
+    guard fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_ino == region.inode.value else {
+      return
+    }
+    _ = posix_fadvise(file, 0, 0, POSIX_FADV_RANDOM)
+    _ = forEachPiece(of: region) { offset, buffer in pread(file, buffer.baseAddress, buffer.count, off_t(offset)) }
+  }
+  /// Calls `read` up to the end of the region or of its file; returns false after a failure or a stop.
+  private func forEachPiece(of region: RegionMisses.Region, _ read: (UInt64, UnsafeMutableRawBufferPointer) -> Int)
+    -> Bool
+  {
+    withUnsafeTemporaryAllocation(byteCount: Self.pieceBytes, alignment: 16) { buffer in
+      let start = region.number * RegionMisses.regionBytes
+      for offset in stride(from: start, to: start + RegionMisses.regionBytes, by: Self.pieceBytes) {
+        let count = isActive ? read(offset, buffer) : -1
+        if count < Self.pieceBytes { return count >= 0 }
+      }
+      return true
+    }
+  }
+}
