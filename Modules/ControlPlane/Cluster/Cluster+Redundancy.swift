@@ -92,6 +92,10 @@ extension Cluster {
       }
       // A member that is still being copied is not in the rule yet.
       result.availableCopies = min(result.availableCopies, available.intersection(group.rule.members).count)
+      if group.members.contains(where: { $0.kind == .tail }) {
+        let full = available.intersection(group.rule.members).filter(group.members) { $0.kind == .full }
+        result.availableFullCopies = min(result.availableFullCopies ?? required, full.count)
+      }
       if !group.isWriteQuorum(available) { result.hasWriteQuorum = false }
     }
     result.criticalMachines = criticalMachines(reports, volume.groups, now: SystemClock.now)

@@ -122,6 +122,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var scrubAgeSeconds: UInt64?
     /// The progress of fetching data from other nodes; nil unless the node is rebuilding or far behind.
     public var copy: Copy?
+    /// The disk space that the node's files take; nil if it is not running or does not keep local files.
+    public var diskUsedBytes: UInt64?
+    /// The bytes of log that the node has not coalesced into pages yet; nil if the node does not report them.
+    public var uncoalescedBytes: UInt64?
   }
   /// The copies of the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -135,6 +139,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     ///
     /// It is nil if the storage nodes run in this process.
     public var criticalMachines: [String]?
+    /// The number of available copies that store pages; nil if every copy does.
+    public var availableFullCopies: Int?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -322,7 +328,8 @@ extension Cluster {
         messagesMalformed: statistics?.messagesMalformed,
         lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,
         diskTotalBytes: disk?.total, scrubPercent: statistics?.scrub?.percent,
-        scrubAgeSeconds: statistics?.scrub?.ageSeconds, copy: statistics?.copy.map(ClusterStatus.Copy.init))
+        scrubAgeSeconds: statistics?.scrub?.ageSeconds, copy: statistics?.copy.map(ClusterStatus.Copy.init),
+        diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes)
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.

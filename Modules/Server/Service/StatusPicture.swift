@@ -33,20 +33,23 @@ extension ClusterStatus {
     lines += (hostTroubles ?? []).map { "  \($0)" } + loadLines + (resources?.lines ?? []) + [""]
     let areRemote = nodes.contains { $0.address != nil }
     lines += table(
-      ["storage node", "zone", "state", "segments", "used", "lag"] + (areRemote ? ["machine"] : []),
+      ["storage node", "zone", "state", "segments", "used", "uncoalesced", "lag"] + (areRemote ? ["machine"] : []),
       nodes.map { node in
         [
           node.identifier, node.zone, node.isRunning ? "running" : "DOWN", "\(node.segments)",
-          "\(ByteCount(node.usedBytes))", node.lagRecords == 0 ? "" : "\(node.lagRecords) records",
+          "\(ByteCount(node.diskUsedBytes ?? node.usedBytes))", node.uncoalescedBytes.map { "\(ByteCount($0))" } ?? "",
+          node.lagRecords == 0 ? "" : "\(node.lagRecords) records",
         ] + (areRemote ? [node.address ?? ""] : [])
       })
     if let dataBytes, let free = freeDataBytes.map({ min($0, dataBytes) }) {
       let rest = free > 0 ? ", plus \(ByteCount(free)) of free pages" : ""
-      lines.append("  data size \(ByteCount(dataBytes - free))\(rest); each node stores a copy and its log")
+      lines.append(
+        "  data size \(ByteCount(dataBytes - free))\(rest); each full copy stores it, compressed if possible")
     }
     if let scrubLine { lines.append(scrubLine) }
     if let redundancy, redundancy.availableCopies < redundancy.requiredCopies {
-      lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available")
+      let full = redundancy.availableFullCopies.map { ", \($0) of them with pages" } ?? ""
+      lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available\(full)")
     }
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
     for node in nodes {

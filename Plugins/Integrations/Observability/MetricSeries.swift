@@ -37,6 +37,8 @@
       for node in status.nodes {
         func key(_ label: String) -> Key { Key(label: label, dimension: "node", value: node.identifier) }
         set(key("borealis_node_used_bytes"), Double(node.usedBytes))
+        if let bytes = node.diskUsedBytes { set(key("borealis_node_disk_used_bytes"), Double(bytes)) }
+        if let bytes = node.uncoalescedBytes { set(key("borealis_node_uncoalesced_bytes"), Double(bytes)) }
         set(key("borealis_node_lag_records"), Double(node.lagRecords))
         set(key("borealis_node_running"), node.isRunning ? 1 : 0)
         count(key("borealis_node_damage_found_total"), total: node.damageFound ?? 0)

@@ -60,6 +60,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         (statistics.damageFound, statistics.damageRepaired) = (running.damageFound, running.damageRepaired)
         (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
         statistics.copy = running.copy
+        (statistics.diskBytes, statistics.uncoalescedBytes) = (running.diskBytes, running.uncoalescedBytes)
         (statistics.flushes, statistics.flushNanoseconds) = (running.flushes ?? 0, running.flushNanoseconds ?? 0)
         return statistics
       }

@@ -41,6 +41,8 @@ struct MachineState: Sendable, Codable {
     var log: NodeLogPosition?
     var flushes: UInt64?
     var flushNanoseconds: UInt64?
+    var diskBytes: UInt64?
+    var uncoalescedBytes: UInt64?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32

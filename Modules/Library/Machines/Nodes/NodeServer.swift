@@ -330,6 +330,7 @@ public final class NodeServer: Sendable {
       messagesMalformed: statistics.messagesMalformed, segments: segments, scrub: statistics.scrub,
       copy: statistics.copy,
       log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) },
-      flushes: statistics.flushes, flushNanoseconds: statistics.flushNanoseconds)
+      flushes: statistics.flushes, flushNanoseconds: statistics.flushNanoseconds, diskBytes: statistics.diskBytes,
+      uncoalescedBytes: statistics.uncoalescedBytes)
   }
 }

@@ -64,6 +64,10 @@
     static let connectionsMax = Self(name: "borealis_connections_max", help: "The connection limit of the instance.")
     static let nodeRunning = Self(name: "borealis_node_running", help: "Whether the storage node is running.")
     static let nodeUsed = Self(name: "borealis_node_used_bytes", help: "The size of the storage node's pages and log.")
+    static let nodeDiskUsed = Self(
+      name: "borealis_node_disk_used_bytes", help: "The disk space that the storage node's files take.")
+    static let nodeUncoalesced = Self(
+      name: "borealis_node_uncoalesced_bytes", help: "The log that the storage node has not coalesced into pages yet.")
     static let nodeFree = Self(
       name: "borealis_node_disk_free_bytes", help: "The free space on the storage node's disk.")
     static let nodeLag = Self(name: "borealis_node_lag_seconds", help: "How long the storage node has lacked records.")
@@ -121,6 +125,8 @@
         add(.nodeRunning, node.isRunning, own)
         guard node.isRunning else { continue }
         add(.nodeUsed, node.usedBytes, own)
+        add(.nodeDiskUsed, node.diskUsedBytes, own)
+        add(.nodeUncoalesced, node.uncoalescedBytes, own)
         add(.nodeFree, node.diskFreeBytes, own)
         add(.nodeLag, Double(node.lagMilliseconds ?? 0) / 1000, own)
         add(.damageFound, node.damageFound, own)
@@ -136,6 +142,8 @@
         add(.nodeRunning, statistics != nil, labels)
         guard let statistics else { continue }
         add(.nodeUsed, statistics.pageBytes + statistics.logBytes, labels)
+        add(.nodeDiskUsed, statistics.diskBytes, labels)
+        add(.nodeUncoalesced, statistics.uncoalescedBytes, labels)
         add(.nodeFree, freeBytes, labels)
         add(.damageFound, statistics.damageFound, labels)
         add(.damageRepaired, statistics.damageRepaired, labels)
