@@ -137,7 +137,7 @@ bench-postgresql: tool
 # Measures throughput, 30 failovers of each kind, and readers of 5 GiB, which need about 46 GB of disk space.
 # The server must be installed. ENGINE=mariadb selects MariaDB.
 bench-mysql: tool setup-sysbench
-	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,write-only,read-write,reader-
+	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only deployed-,sustained-,write-only,read-write,reader-
 	.build/release/borealis bench mysql --engine $(or $(ENGINE),mysql) --only failover- --runs 30
 
 # MARK: Dependencies

@@ -14,6 +14,13 @@ import Testing
     #expect(MachineUsage(processors: "", interfaces: "", disk: "").diskBytes == nil)
   }
 
+  @Test func aLongRunIsDividedIntoIntervals() throws {
+    let log = "0 1 500000 0 100 500000\n1 1 2000 0 101 0\n0 2 3000 0 103 10\n0 3 1000 0 104 1\n1 2 10"
+    let run = try SustainedPostgreSQL.parse(log, seconds: 4, interval: 2)
+    #expect(run.rates == [1, 0.5] && run.count == 4 && run.p99 == 3)
+    #expect(throws: BenchError.self) { try SustainedPostgreSQL.parse("", seconds: 4, interval: 2) }
+  }
+
   @Test func aRatioIsTheMedianOfTheRatiosWithinEachRound() {
     func turns(_ rates: [Double]) -> [DeployedComparison.Turn] {
       rates.map { DeployedComparison.Turn(rate: $0, usage: MachineUsage(cpuMicroseconds: 1000 / $0)) }

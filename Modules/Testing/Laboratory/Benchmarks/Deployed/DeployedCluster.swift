@@ -18,10 +18,22 @@ struct DeployedCluster: Sendable {
   let address: EngineAddress
   /// The password of the superuser.
   let password: String
+  private let home: String
+
+  /// Adds a reader, and returns the reader endpoint.
+  func addReader(_ interruption: Interruption) async throws -> EngineAddress {
+    _ = try await interruption.output(of: Self.command("add-reader", home), seconds: 600)
+    return EngineAddress(host: address.host, port: address.port + 1)
+  }
+  private static func command(_ arguments: String...) -> Program {
+    let environment = ProcessInfo.processInfo.environment["LD_LIBRARY_PATH"].map { ["LD_LIBRARY_PATH=\($0)"] } ?? []
+    return Program(path: SystemInfo.sibling(named: "borealis"), arguments: arguments, environment: environment)
+  }
 
   /// Runs `body` with one cluster for each of `storages`, and then stops them and removes their files.
   static func with<T: Sendable>(
-    _ storages: [Storage], engine: String, in directory: String, _ interruption: Interruption,
+    _ storages: [Storage], engine: String, size: InstanceClass = .localMedium, in directory: String,
+    _ interruption: Interruption,
     _ body: ([Storage: DeployedCluster]) async throws -> T
   ) async throws -> T {
     let processes = Guarded<[FleetProcess]>([])
@@ -30,7 +42,7 @@ struct DeployedCluster: Sendable {
       var clusters: [Storage: DeployedCluster] = [:]
       for storage in storages {
         tell("borealis up, with storage in \(storage == .nodes ? "three node processes" : "its own process")")
-        clusters[storage] = try await start(storage, engine, in: directory, processes, interruption)
+        clusters[storage] = try await start(storage, engine, size, in: directory, processes, interruption)
       }
       result = .success(try await body(clusters))
     } catch { result = .failure(error) }
@@ -46,7 +58,8 @@ struct DeployedCluster: Sendable {
   }
 
   private static func start(
-    _ storage: Storage, _ engine: String, in directory: String, _ processes: Guarded<[FleetProcess]>,
+    _ storage: Storage, _ engine: String, _ size: InstanceClass, in directory: String,
+    _ processes: Guarded<[FleetProcess]>,
     _ interruption: Interruption
   ) async throws -> DeployedCluster {
     func launch(_ arguments: [String]) throws -> FleetProcess {
@@ -58,7 +71,7 @@ struct DeployedCluster: Sendable {
     guard let port = ListeningAddress.freePort(on: "127.0.0.1") else { throw BenchError("no free port is available") }
     let home = directory + "/" + storage.rawValue
     var arguments = ["up", home, "--name", BenchCluster.name, "--engine", engine, "--readers", "0"]
-    arguments += ["--class", "local.medium", "--port", "\(port)"]
+    arguments += ["--class", size.name, "--port", "\(port)"]
     if storage == .nodes {
       let bundle = directory + "/bundle.pem"
       try ClusterAuthority(at: directory + "/authority.pem").makeBundle(for: .node, named: "bench", at: bundle)
@@ -69,16 +82,13 @@ struct DeployedCluster: Sendable {
       arguments += ["--nodes", addresses.joined(separator: ","), "--bundle", bundle]
     }
     let cluster = try launch(arguments)
-    let borealis = SystemInfo.sibling(named: "borealis")
-    let environment = ProcessInfo.processInfo.environment["LD_LIBRARY_PATH"].map { ["LD_LIBRARY_PATH=\($0)"] } ?? []
-    let status = Program(path: borealis, arguments: ["status", home], environment: environment)
     try await interruption.until("the cluster in \(home) runs", seconds: 600, everyMilliseconds: 250) {
       try cluster.check()
-      return (try? await interruption.output(of: status, seconds: 60)) != nil
+      return (try? await interruption.output(of: command("status", home), seconds: 60)) != nil
     }
-    let secret = Program(path: borealis, arguments: ["secrets", "password", home], environment: environment)
     return DeployedCluster(
       address: EngineAddress(host: "127.0.0.1", port: port),
-      password: try await interruption.output(of: secret, seconds: 60).joined())
+      password: try await interruption.output(of: command("secrets", "password", home), seconds: 60).joined(),
+      home: home)
   }
 }

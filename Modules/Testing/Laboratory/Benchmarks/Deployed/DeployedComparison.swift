@@ -72,7 +72,7 @@ struct DeployedComparison: Sendable {
     }
     return lines
   }
-  private static func median(_ values: [Double]) -> Double {
+  static func median(_ values: [Double]) -> Double {
     let sorted = values.sorted()
     return (sorted[(sorted.count - 1) / 2] + sorted[sorted.count / 2]) / 2
   }

@@ -19,6 +19,10 @@ struct BenchMySQLCommand: ParsableCommand {
       one process and in three node processes with TLS. It compares both with a plain server, with two \
       semi-synchronous replicas and with five, and reports the CPU time, network bytes and disk bytes of the whole \
       machine for each transaction.
+
+      The benchmarks named sustained- run such a cluster on three node processes, and then a source with two \
+      replicas, each alone. They measure minutes of oltp_write_only and random reads on data that exceeds the buffer \
+      pool, with the disk writes and the disk space until all deferred work is done.
       """)
 
   @Flag(help: "Print one JSON object per line.") var json = false
@@ -34,7 +38,10 @@ struct BenchMySQLCommand: ParsableCommand {
   @Option(help: "The number of failovers of each kind, and of new readers.") var runs = 5
   @Option(help: "The database size for reader-add, in GiB. It requires about nine times as much free disk space.")
   var gibibytes = 5
-  @Option(help: "The number of rounds of deployed-write-only, which reports medians.") var rounds = 3
+  @Option(help: "The number of rounds of the deployed- and sustained- benchmarks, which report medians.")
+  var rounds = 3
+  @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
+  @Option(help: "The number of rows in the sustained- benchmarks. A million take 240 MB.") var sustainedRows = 6_400_000
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
@@ -42,6 +49,9 @@ struct BenchMySQLCommand: ParsableCommand {
     guard (1...86_400).contains(seconds) else { throw ValidationError("--seconds must be from 1 to 86400") }
     guard (1...128).contains(clients) else { throw ValidationError("--clients must be from 1 to 128") }
     guard (1...1024).contains(gibibytes) else { throw ValidationError("--gibibytes must be from 1 to 1024") }
+    guard sustainedSeconds > 0, sustainedRows >= 1000 else {
+      throw ValidationError("--sustained-seconds must be at least 1, and --sustained-rows at least 1000")
+    }
     guard runs > 0, rounds > 0 else { throw ValidationError("--runs and --rounds must be at least 1") }
   }
   func run() throws {

@@ -16,6 +16,7 @@
     let runs: Int
     let rounds: Int
     let gibibytes: Int
+    let sustained: (seconds: Int, rows: Int)
     let effort: Effort
     let interruption = Interruption()
     private let wanted: [String]?
@@ -26,6 +27,7 @@
       sysbenchPath = try Self.find("sysbench")
       (seconds, runs, rounds) = (effort(command.seconds), effort(command.runs), effort(command.rounds))
       (clients, gibibytes) = (command.clients, command.gibibytes)
+      sustained = (effort(command.sustainedSeconds), command.sustainedRows)
       self.effort = effort
       wanted = command.only?.split(separator: ",").map(String.init)
     }
@@ -42,6 +44,9 @@
       let names = Self.workloads.flatMap { workload in baselines.map { "\(workload.name)-\($0.rawValue)" } }
       return [
         Benchmark(names: ["deployed-write-only"]) { work, _ in try wait { try await deployed(in: work + "/deployed") }
+        },
+        Benchmark(names: SustainedComparison.steadyNames) { work, _ in
+          try wait { try await sustainedWrites(in: work + "/sustained") }
         },
         benchmark(names) { try await compare($0, $1, in: $2) },
         benchmark(["failover-planned"], readers: 1) { cluster, _, _ in try await failover(cluster, isPlanned: true) },

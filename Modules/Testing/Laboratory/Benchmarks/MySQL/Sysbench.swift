@@ -33,6 +33,21 @@
       return tps
     }
 
+    /// Runs `oltp_write_only`, and returns its rate in each interval and its 99th percentile of latency.
+    func writeSteadily(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
+      let options = ["--threads=\(benchmarks.clients)", "--time=\(seconds)", "--report-interval=\(interval)"]
+      let lines = try await output(options + ["--percentile=99", "oltp_write_only", "run"], seconds: seconds + 120)
+      /// The numbers that follow a word, as in "[ 10s ] thds: 32 tps: 45.47" or "99th percentile: 12.75".
+      func numbers(after word: Substring) -> [Double] {
+        lines.compactMap { $0.split(separator: " ").drop { $0 != word }.dropFirst().first.flatMap { Double($0) } }
+      }
+      guard let count = numbers(after: "transactions:").first, let p99 = numbers(after: "percentile:").first else {
+        throw BenchError("sysbench reported no transactions: \(lines.suffix(8).joined(separator: "; "))")
+      }
+      let rates = numbers(after: "tps:")
+      return SustainedComparison.Run(rates: rates.isEmpty ? [count / Double(seconds)] : rates, count: count, p99: p99)
+    }
+
     private func output(_ arguments: [String], seconds: Int) async throws -> [String] {
       let shared = [
         "--db-driver=mysql", "--mysql-host=\(address.host)", "--mysql-port=\(address.port)", "--mysql-user=\(user)",

@@ -17,6 +17,10 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       process and in three node processes with TLS. They compare both with a plain server, with two standbys (ANY 1) \
       and with five (ANY 3), and report the CPU time, network bytes and disk bytes of the whole machine for each \
       transaction or megabyte.
+
+      The benchmarks named sustained- run such a cluster on three node processes, and then a primary with two \
+      standbys, each alone and with 64 MB of shared_buffers. They measure minutes of TPC-B-like transactions, random \
+      reads and a bulk load, with the disk writes and the disk space until all deferred work is done.
       """)
 
   @Flag(help: "Print one JSON object per line.") var json = false
@@ -41,12 +45,16 @@ struct BenchPostgreSQLCommand: ParsableCommand {
       """)
   var loadScale = 60
   @Option(help: "The number of failovers in failover-pg and failover-planned-pg.") var runs = 5
-  @Option(help: "The number of rounds of the deployed- benchmarks, which report medians.") var rounds = 3
+  @Option(help: "The number of rounds of the deployed- and sustained- benchmarks, which report medians.")
+  var rounds = 3
+  @Option(help: "The duration of the transactions in the sustained- benchmarks, in seconds.") var sustainedSeconds = 240
+  @Option(help: "The scale factor of the sustained- benchmarks. Each unit requires 150 MB of free disk space.")
+  var sustainedScale = 100
   @OptionGroup var trial: TrialOption
 
   func validate() throws {
-    guard seconds > 0, scale > 0, loadScale > 0, runs > 0, rounds > 0 else {
-      throw ValidationError("--seconds, --scale, --load-scale, --runs and --rounds must be at least 1")
+    guard seconds > 0, scale > 0, loadScale > 0, runs > 0, rounds > 0, sustainedSeconds > 0, sustainedScale > 0 else {
+      throw ValidationError("the durations, the scale factors, --runs and --rounds must be at least 1")
     }
   }
   func run() throws {
@@ -66,7 +74,11 @@ struct BenchPostgreSQLCommand: ParsableCommand {
         try await PostgreSQLBenchmarks.deployed(options, rounds: effort(rounds), in: directory + "/deployed")
       }
     }
-    let all = [deployed.stating(scale: options.scale)] + Benchmark.postgresql(options) + [loads]
+    let sustained = SustainedPostgreSQL(
+      options: options, scale: effort(sustainedScale),
+      comparison: SustainedComparison(
+        seconds: effort(sustainedSeconds), rounds: effort(rounds), effort: effort, interruption: options.interruption))
+    let all = [deployed.stating(scale: options.scale)] + sustained.all + Benchmark.postgresql(options) + [loads]
     try Benchmark.run(all, only: only, leavingOut: [], in: path, json: json, effort)
   }
 }

@@ -142,9 +142,10 @@ struct PGBench: Sendable {
       $0 + $1.pagesCoalesced + $1.chunksRetired
     }
   }
-  /// Runs transactions.
-  func run(_ workload: Workload, clients: Int, _ length: Length) async throws -> Result {
+  /// Runs transactions, and logs each of them in files that begin with `logPrefix` if that is given.
+  func run(_ workload: Workload, clients: Int, _ length: Length, logPrefix: String? = nil) async throws -> Result {
     var arguments = ["-M", "prepared", "-n", "-j", "2", "-c", "\(clients)", "-b", workload.rawValue]
+    if let logPrefix { arguments += ["--log", "--log-prefix=\(logPrefix)"] }
     var limit = 60 * Self.minutes
     switch length {
     case .seconds(let seconds):

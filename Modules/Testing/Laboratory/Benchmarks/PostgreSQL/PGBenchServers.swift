@@ -25,7 +25,7 @@ struct BenchCluster: Sendable {
 
   /// Runs `body` with a cluster; ends it and removes its files on every path.
   static func with<T: Sendable>(
-    _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .aurora, spares: Int = 0,
+    _ interruption: Interruption, in directory: String, replication: any ReplicationPolicy = .standard, spares: Int = 0,
     readers: Int = 0, size: InstanceClass = size, nodes: StorageNodeConfiguration = Storage.defaultNodes,
     parameters: [String: String] = [:], backup: Backup = Backup(), effort: Effort = .full,
     _ body: (BenchCluster) async throws -> T
@@ -87,18 +87,22 @@ final class LocalServers: Sendable {
   private static let password = "only for this benchmark"
   private let directory: String
   private let options: PGBenchOptions
+  private let serverSize: InstanceClass
+  private let settings: [String: String]
   private let running = Mutex<[PostgreSQLServer]>([])
 
-  private init(_ options: PGBenchOptions, _ directory: String) {
+  private init(_ options: PGBenchOptions, _ directory: String, _ size: InstanceClass, _ settings: [String: String]) {
     self.options = options
     self.directory = directory
+    (serverSize, self.settings) = (size, settings)
   }
 
   /// Runs `body`, which starts servers; ends them and removes their files on every path.
   static func with<T: Sendable>(
-    _ options: PGBenchOptions, in directory: String, _ body: (LocalServers) async throws -> T
+    _ options: PGBenchOptions, in directory: String, size: InstanceClass = size, parameters: [String: String] = [:],
+    _ body: (LocalServers) async throws -> T
   ) async throws -> T {
-    let servers = LocalServers(options, directory)
+    let servers = LocalServers(options, directory, size, parameters)
     let result: Result<T, any Error>
     do { result = .success(try await body(servers)) } catch { result = .failure(error) }
     await servers.stopAll(inGoodOrder: false)
@@ -145,6 +149,8 @@ final class LocalServers: Sendable {
     return clients
   }
 
+  var standbyAddresses: [EngineAddress] { running.withLock { $0.dropFirst().map(\.configuration.address) } }
+
   /// Whether all standbys are there: what was measured without some of them is worth nothing.
   static func allStream(_ clients: PGBench, _ count: Int = 5) async throws -> Bool {
     try await clients.sql(
@@ -162,9 +168,9 @@ final class LocalServers: Sendable {
     var configuration = ServerConfiguration(
       InstanceIdentifier(name), dataDirectory: directory + "/" + data, runDirectory: directory + "/run-" + name,
       address: address, password: Self.password)
-    configuration.bounds = size.capacity...size.capacity
+    configuration.bounds = serverSize.capacity...serverSize.capacity
     configuration.role = role
-    configuration.parameters = Self.defaults.merging(parameters) { $1 }
+    configuration.parameters = Self.defaults.merging(settings) { $1 }.merging(parameters) { $1 }
     let final = configuration
     let server = try await blocking { try PostgreSQLServer(final) }
     running.withLock { $0.append(server) }

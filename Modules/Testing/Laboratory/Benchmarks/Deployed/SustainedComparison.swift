@@ -1,0 +1,128 @@
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// Compares a cluster with a replicated peer over minutes, on data that exceeds their buffers.
+///
+/// The deployments run one after the other, because each needs the machine's page cache. All work that a deployment
+/// defers is counted.
+struct SustainedComparison: Sendable {
+  /// The result of a long run of transactions.
+  struct Run: Sendable {
+    /// The transactions per second in each interval.
+    var rates: [Double]
+    var count: Double
+    /// The 99th percentile of the latency, in milliseconds.
+    var p99: Double
+  }
+  struct Figure: Sendable {
+    let name: String
+    let value: Double
+    let unit: String
+    init(_ name: String, _ value: Double, _ unit: String) { (self.name, self.value, self.unit) = (name, value, unit) }
+  }
+  /// A running deployment.
+  protocol Deployment: Sendable {
+    /// The directory that holds all its files.
+    var directory: String { get }
+    func fill() async throws
+    func write(seconds: Int, interval: Int) async throws -> Run
+    /// Returns the rate of random point reads on the writer, or on a reader, which a cluster adds first.
+    func read(onReader: Bool, seconds: Int) async throws -> Double
+    /// Has all servers apply the log and write their changed pages.
+    func checkpoint() async throws
+    func databaseBytes() async throws -> Double
+  }
+
+  static let steadyNames = [
+    "tps", "p99", "slowest-interval", "cpu", "disk-writes", "space", "writer-reads", "reader-reads",
+  ]
+  .map { "sustained-" + $0 }
+  private static let targets = [
+    "sustained-tps": "ratio >= 1, and at least 0.8", "sustained-p99": "ratio <= 1.3",
+    "sustained-slowest-interval": ">= 0.7", "sustained-disk-writes": "ratio <= 0.6", "sustained-space": "ratio <= 0.6",
+    "sustained-writer-reads": "ratio >= 0.5", "sustained-reader-reads": "ratio >= 0.4",
+    "sustained-load-copy": "ratio >= 0.5", "sustained-load-index": "ratio <= 2.5", "sustained-load-cpu": "ratio <= 3",
+    "sustained-load-disk-writes": "ratio <= 1.7", "sustained-load-space": "ratio <= 1",
+  ]
+
+  let seconds: Int
+  let rounds: Int
+  let effort: Effort
+  let interruption: Interruption
+
+  /// Measures both sides in each round, and returns the medians with the range of the ratios.
+  func compare(cluster: () async throws -> [Figure], peer: () async throws -> [Figure]) async throws -> [Measurement] {
+    var (ours, theirs): ([[Figure]], [[Figure]]) = ([], [])
+    for round in 1...rounds {
+      tell("round \(round) of \(rounds)")
+      ours.append(try await cluster())
+      theirs.append(try await peer())
+      for (a, b) in zip(ours[round - 1], theirs[round - 1]) {
+        tell("  \(a.name): " + note("%.3g, peer %.3g ", a.value, b.value) + a.unit)
+      }
+    }
+    return Self.measurements(ours, peer: theirs)
+  }
+  static func measurements(_ ours: [[Figure]], peer: [[Figure]]) -> [Measurement] {
+    (ours.first ?? []).enumerated().map { i, figure in
+      let (values, peers) = (ours.map { $0[i].value }, peer.map { $0[i].value })
+      let ratios = zip(values, peers).map { $0 / max($1, .leastNormalMagnitude) }
+      return Measurement(
+        name: figure.name, value: DeployedComparison.median(values), unit: figure.unit,
+        peer: DeployedComparison.median(peers), ratio: DeployedComparison.median(ratios), target: targets[figure.name],
+        note: note("ratios from %.2f to %.2f", ratios.min() ?? 0, ratios.max() ?? 0))
+    }
+  }
+
+  /// Fills a deployment, runs transactions on it, and then reads at random.
+  func steady(_ deployment: some Deployment) async throws -> [Figure] {
+    try await deployment.fill()
+    try await settle(deployment)
+    let before = MachineUsage.current(in: deployment.directory)
+    tell("  \(seconds) seconds of transactions")
+    let run = try await deployment.write(seconds: seconds, interval: min(10, seconds))
+    tell("  transactions per second: " + run.rates.map { "\(Int($0))" }.joined(separator: " "))
+    try await settle(deployment)
+    let usage = MachineUsage.current(in: deployment.directory).since(before, per: run.count)
+    let (lastQuarter, reading) = (run.rates[(run.rates.count * 3 / 4)...], max(1, min(30, seconds / 4)))
+    let values = [
+      (lastQuarter.reduce(0, +) / Double(lastQuarter.count), "tps"), (run.p99, "ms"),
+      ((run.rates.min() ?? 0) / max(1, DeployedComparison.median(run.rates)), "of the median"),
+      (usage.cpuMicroseconds, "us"), ((usage.diskBytes ?? 0) / 1000, "kB"),
+      (try await spacePerByte(of: deployment), "bytes per byte"),
+      (try await deployment.read(onReader: false, seconds: reading), "1/s"),
+      (try await deployment.read(onReader: true, seconds: reading), "1/s"),
+    ]
+    return zip(Self.steadyNames, values).map { Figure($0, $1.0, $1.1) }
+  }
+
+  /// Runs a checkpoint, and waits until the machine has been nearly idle for 8 s, but for five minutes at most.
+  ///
+  /// A storage node returns space only after five idle seconds.
+  func settle(_ deployment: some Deployment) async throws {
+    try await deployment.checkpoint()
+    await onThread { sync() }
+    guard !effort.isTrial else { return }
+    var calm = 0
+    for _ in 0..<300 {
+      try interruption.check()
+      let before = MachineUsage.current(in: deployment.directory)
+      try await Task.sleep(for: .seconds(1))
+      let used = MachineUsage.current(in: deployment.directory).since(before)
+      calm = used.cpuMicroseconds < 300_000 && used.diskBytes ?? 0 < 2e6 ? calm + 1 : 0
+      if calm == 8 { return await onThread { sync() } }
+    }
+    tell("note: the machine is still busy, which distorts the results; stop all other work")
+  }
+  /// The disk space of all copies, with their logs and without a backup, for each byte of the database.
+  func spacePerByte(of deployment: some Deployment) async throws -> Double {
+    let arguments = ["--summarize", "--one-file-system", "--block-size=1", "--exclude=backup", deployment.directory]
+    let program = Program(path: FleetProcess.installed("du") ?? "/usr/bin/du", arguments: arguments)
+    let lines = try await interruption.output(of: program, seconds: 600)
+    guard let bytes = lines.last.flatMap({ Double($0.prefix(while: \.isNumber)) }) else {
+      throw BenchError("could not measure the size of \(deployment.directory)")
+    }
+    return bytes / (try await deployment.databaseBytes())
+  }
+}

@@ -1,0 +1,75 @@
+#if MySQL
+  import Borealis
+  import BorealisMySQL
+  import BorealisSystem
+  import Foundation
+
+  // The sustained benchmarks of a cluster on three node processes, beside a source with two semi-synchronous replicas.
+  extension MySQLBenchmarks {
+    private struct Server: SustainedComparison.Deployment {
+      let directory: String
+      let client: Sysbench
+      let reader: @Sendable () async throws -> EngineAddress
+      var catchUp: @Sendable () async throws -> Void = {}
+
+      func fill() async throws { try await client.prepare() }
+      func write(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
+        try await client.writeSteadily(seconds: seconds, interval: interval)
+      }
+      func read(onReader: Bool, seconds: Int) async throws -> Double {
+        let target = Sysbench(
+          benchmarks: client.benchmarks, address: onReader ? try await reader() : client.address, user: client.user,
+          password: client.password, rows: client.rows)
+        return try await target.run("oltp_point_select", seconds: seconds)
+      }
+      /// InnoDB has no checkpoint command; it flushes its pages by itself when it is idle.
+      func checkpoint() async throws { try await catchUp() }
+      func databaseBytes() async throws -> Double {
+        try await number(
+          "SELECT SUM(data_length + index_length) FROM information_schema.tables WHERE table_schema = 'main'")
+      }
+      func number(_ query: String) async throws -> Double {
+        let lines = try await client.benchmarks.sql(
+          query, on: client.address, user: client.user, password: client.password)
+        guard let value = lines.last.flatMap(Double.init) else {
+          throw BenchError("the query returned no number: \(query)")
+        }
+        return value
+      }
+    }
+
+    /// MariaDB's peer is a plain server, because its replicas cannot be set up in the same way.
+    func sustainedWrites(in directory: String) async throws -> [Measurement] {
+      let comparison = SustainedComparison(
+        seconds: sustained.seconds, rounds: rounds, effort: effort, interruption: interruption)
+      let flavor = installation.flavor
+      var bufferPoolBytes = 0
+      return try await comparison.compare {
+        try await DeployedCluster.with([.nodes], engine: flavor.name, in: directory, interruption) { all in
+          guard let cluster = all[.nodes] else { throw BenchError("the cluster did not start") }
+          let client = Sysbench(
+            benchmarks: self, address: cluster.address, user: MySQLOptions(flavor: flavor).superuser,
+            password: cluster.password, rows: sustained.rows)
+          let server = Server(
+            directory: directory, client: client, reader: { try await cluster.addReader(interruption) })
+          bufferPoolBytes = Int(try await server.number("SELECT @@innodb_buffer_pool_size"))
+          return try await comparison.steady(server)
+        }
+      } peer: {
+        try Files.makeDirectory(directory, mode: 0o711)
+        let peers = MySQLPeers(self, in: directory, bufferPoolBytes: bufferPoolBytes)
+        let result: Result<[SustainedComparison.Figure], any Error>
+        do {
+          let group = try await flavor == .mysql ? peers.startSemiSynchronous(replicas: 2) : peers.startPlain()
+          let server = Server(
+            directory: directory, client: Sysbench(benchmarks: self, address: group.source, rows: sustained.rows),
+            reader: { group.replicas.first ?? group.source }, catchUp: { try await peers.catchUp(group) })
+          result = .success(try await comparison.steady(server))
+        } catch { result = .failure(error) }
+        await peers.stop()
+        try await BenchCluster.remove(directory)
+        return try result.get()
+      }
+    }
+  }
+#endif

@@ -1,0 +1,174 @@
+import Borealis
+import BorealisControl
+import BorealisPostgreSQL
+import BorealisService
+import BorealisSystem
+import Foundation
+
+/// The sustained benchmarks of a cluster on three node processes, beside a primary with two standbys.
+struct SustainedPostgreSQL: Sendable {
+  private typealias Figures = [SustainedComparison.Figure]
+  private static let loadNames = ["copy", "index", "cpu", "disk-writes", "space"].map { "sustained-load-" + $0 }
+  private static let clientCount = 16
+
+  let options: PGBenchOptions
+  let scale: Int
+  let comparison: SustainedComparison
+
+  var all: [Benchmark] {
+    [
+      Benchmark(names: SustainedComparison.steadyNames) { work, _ in
+        try wait { try await compare(in: work) { try await comparison.steady($0) } }
+      },
+      Benchmark(names: Self.loadNames) { work, _ in
+        let (path, bytes) = (work + "/rows.csv", scale * 3_000_000)
+        try writeRows(to: path, bytes: bytes)
+        return try wait { try await compare(in: work) { try await load($0, from: path, bytes: Double(bytes)) } }
+      },
+    ].map { $0.stating(scale: scale) }
+  }
+
+  private struct Server: SustainedComparison.Deployment {
+    let directory: String
+    let clients: PGBench
+    let scale: Int
+    var standbys: [EngineAddress] = []
+    let reader: @Sendable () async throws -> EngineAddress
+
+    func fill() async throws { try await clients.fill(scale: scale) }
+    func write(seconds: Int, interval: Int) async throws -> SustainedComparison.Run {
+      let folder = directory + "/transactions"
+      try Files.makeDirectory(folder, mode: 0o700)
+      defer { try? FileManager.default.removeItem(atPath: folder) }
+      _ = try await clients.run(.tpcb, clients: clientCount, .seconds(seconds), logPrefix: folder + "/log")
+      let logs = try FileManager.default.contentsOfDirectory(atPath: folder).map {
+        try String(contentsOfFile: folder + "/" + $0, encoding: .utf8)
+      }
+      return try SustainedPostgreSQL.parse(logs.joined(), seconds: seconds, interval: interval)
+    }
+    func read(onReader: Bool, seconds: Int) async throws -> Double {
+      let target = onReader ? clients.on(try await reader()) : clients
+      try await clients.interruption.until("a reader answers", everyMilliseconds: 100) {
+        !onReader ? true : (try? await target.sql("SELECT pg_is_in_recovery()")) == ["t"]
+      }
+      return try await target.run(.select, clients: clientCount, .seconds(seconds)).tps
+    }
+    func checkpoint() async throws {
+      try await clients.sql("CHECKPOINT")
+      let position = try await clients.sql("SELECT pg_current_wal_lsn()").joined()
+      for standby in standbys.map(clients.on) {
+        try await clients.interruption.until("a standby has caught up", seconds: 600, everyMilliseconds: 250) {
+          try await standby.sql("SELECT pg_last_wal_replay_lsn() >= '\(position)'") == ["t"]
+        }
+        try await standby.sql("CHECKPOINT")
+      }
+    }
+    func databaseBytes() async throws -> Double {
+      guard let bytes = try await clients.sql("SELECT pg_database_size('postgres')").first.flatMap(Double.init) else {
+        throw BenchError("could not read the size of the database")
+      }
+      return bytes
+    }
+  }
+
+  private func compare(in work: String, _ body: @Sendable (Server) async throws -> Figures) async throws
+    -> [Measurement]
+  {
+    let (directory, interruption) = (work + "/sustained", options.interruption)
+    return try await comparison.compare {
+      try await DeployedCluster.with([.nodes], engine: "postgresql", size: .localSmall, in: directory, interruption) {
+        all in
+        guard let cluster = all[.nodes] else { throw BenchError("the cluster did not start") }
+        let clients = PGBench(
+          installation: try PostgreSQLInstallation.find(), address: cluster.address, password: cluster.password,
+          interruption: interruption)
+        return try await body(
+          Server(directory: directory, clients: clients, scale: scale) { try await cluster.addReader(interruption) })
+      }
+    } peer: {
+      try await LocalServers.with(options, in: directory, size: .localSmall, parameters: ["max_wal_size": "2GB"]) {
+        servers in
+        _ = try await servers.startPrimary()
+        let (clients, standbys) = (try await servers.addStandbys(2), servers.standbyAddresses)
+        return try await body(
+          Server(directory: directory, clients: clients, scale: scale, standbys: standbys) { standbys[0] })
+      }
+    }
+  }
+
+  /// Reads pgbench's log, whose lines have the latency in microseconds as their third field and the time as their last two.
+  static func parse(_ log: String, seconds: Int, interval: Int) throws -> SustainedComparison.Run {
+    let transactions = log.utf8.split(separator: UInt8(ascii: "\n")).compactMap {
+      line -> (end: Double, took: Double)? in
+      let fields = line.split(separator: UInt8(ascii: " ")).compactMap { Double(Substring($0)) }
+      return fields.count == 6 ? (fields[4] + fields[5] / 1e6, fields[2] / 1e6) : nil
+    }
+    guard let start = transactions.map({ $0.end - $0.took }).min() else {
+      throw BenchError("pgbench logged no transactions")
+    }
+    var rates = [Double](repeating: 0, count: seconds / interval)
+    for transaction in transactions {
+      let i = Int(transaction.end - start) / interval
+      if i < rates.count { rates[i] += 1 / Double(interval) }
+    }
+    let latencies = transactions.map(\.took).sorted()
+    return SustainedComparison.Run(
+      rates: rates, count: Double(latencies.count), p99: latencies[(latencies.count - 1) * 99 / 100] * 1000)
+  }
+
+  // MARK: Loads
+
+  /// Copies rows into a table, indexes a random column, and vacuums the table.
+  private func load(_ server: Server, from path: String, bytes: Double) async throws -> Figures {
+    try await server.clients.sql(
+      """
+      CREATE TABLE events (id bigint, key uuid, at timestamptz, account int, amount numeric(12, 2), email text, \
+      note text, token text)
+      """)
+    await onThread { sync() }
+    let before = MachineUsage.current(in: server.directory)
+    let quoted = path.replacingOccurrences(of: "'", with: "''")
+    let copy = try await PostgreSQLBenchmarks.seconds {
+      try await server.clients.sql("\\copy events FROM '\(quoted)' CSV")
+    }
+    let index = try await PostgreSQLBenchmarks.seconds { try await server.clients.sql("CREATE INDEX ON events (key)") }
+    try await server.clients.sql("VACUUM ANALYZE events")
+    try await comparison.settle(server)
+    let usage = MachineUsage.current(in: server.directory).since(before, per: bytes)
+    let values = [
+      (bytes / 1e6 / copy, "MB/s"), (index, "s"), (usage.cpuMicroseconds * 1000, "ms/MB"),
+      (usage.diskBytes ?? 0, "bytes per byte"), (try await comparison.spacePerByte(of: server), "bytes per byte"),
+    ]
+    return zip(Self.loadNames, values).map { SustainedComparison.Figure($0, $1.0, $1.1) }
+  }
+  /// Writes rows of random identifiers, words and tokens, which LZ4 shortens by less than a tenth.
+  private func writeRows(to path: String, bytes: Int) throws {
+    var random = DeterministicGenerator(seed: 1)
+    func text(_ count: Int, of alphabet: [UInt8]) -> String {
+      String(decoding: (0..<count).map { _ in alphabet[Int(random.next() % UInt64(alphabet.count))] }, as: UTF8.self)
+    }
+    let (letters, hexadecimal) = (Array("etaoinshrdlucmfwypvbgk".utf8), Array("0123456789abcdef".utf8))
+    let base64 = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
+    let words = (0..<50_000).map { text(2 + $0 % 9, of: letters) }
+    try Data().write(to: URL(fileURLWithPath: path))
+    let file = try FileHandle(forWritingTo: URL(fileURLWithPath: path))
+    var (rows, written, id) = ("", 0, 0)
+    while written < bytes {
+      id += 1
+      let chosen = (0..<(10 + random.next() % 21)).map { _ in words[Int(random.next() % 50_000)] }
+      let row = """
+        \(id),\(text(32, of: hexadecimal)),2026-01-\(1 + id / 86400 % 28) \(id / 3600 % 24):\(id / 60 % 60):\(id % 60)Z,\
+        \(random.next() >> 40),\(random.next() % 10_000).\(random.next() % 100),\(chosen[0])@\(chosen[1]).com,\
+        \(chosen[2...].joined(separator: " ")),\(text(64, of: base64))
+
+        """
+      rows += row
+      written += row.utf8.count
+      guard rows.utf8.count >= 1 << 20 || written >= bytes else { continue }
+      try options.interruption.check()
+      try file.write(contentsOf: Data(rows.utf8))
+      rows = ""
+    }
+    try file.close()
+  }
+}
