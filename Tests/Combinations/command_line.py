@@ -79,7 +79,7 @@ class CommandLine(Deployment):
         if self.has_features and self.engine in ("sqlite", "postgresql"):
             options += ["--parallel-query", "--model", "small=openai:http://127.0.0.1:9/v1,model=small"]
             options += [] if self.is_server else ["--multiple-writers", "--audit-sql"]
-        return options + ([] if self.has_six_copies else ["--replication", "single"])
+        return options + self.replication_options()
 
     def create(self) -> None:
         self.credentials.write_text(CREDENTIALS + RESTRICTION)

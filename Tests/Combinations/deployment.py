@@ -128,6 +128,12 @@ class Deployment:
             os.environ["PATH"], self.version = path_with_package(self.work), OLD_VERSION
             install(self.fleet, "17.9")
 
+    def replication_options(self) -> list[str]:
+        """The options that choose one copy, six full copies, or the default of three full and three tail copies."""
+        if not self.has_six_copies:
+            return ["--replication", "single"]
+        return ["--replication", "aurora"] if self.variant & 32 else []
+
     # Each front end supplies these.
 
     def create(self) -> None:

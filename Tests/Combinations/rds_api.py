@@ -62,7 +62,7 @@ class API(Deployment):
             for folder in Path("/opt").glob("mysql*"):
                 subprocess.run(["mount", "-t", "tmpfs", "none", folder], check=True)
         options = ["--addresses", NETWORK, "--backup-to", self.fleet.backup]
-        options += [] if self.has_six_copies else ["--replication", "single"]
+        options += self.replication_options()
         if self.is_encrypted:
             self.tool("key", "create", self.work / "service.key")
             options += ["--key", f"file:{self.work}/service.key"]

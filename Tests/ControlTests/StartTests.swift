@@ -193,6 +193,22 @@ struct StartTests {
     guard case .stopped = error else { return #expect(Bool(false), "\(String(describing: error))") }
   }
 
+  @Test("a program that names no policy creates three full copies, and still opens a volume with six")
+  func defaultPolicy() async throws {
+    try await withDirectory { directory in
+      func fullCopies(_ storage: Storage) async throws -> Int? {
+        let cluster = try await Cluster.start(ClusterConfiguration("orders") { storage })
+        let redundancy = await cluster.status().redundancy
+        await cluster.stop()
+        return redundancy?.availableFullCopies
+      }
+      let new = try await fullCopies(Storage(.files(at: directory + "/new")))
+      let named = try await fullCopies(Storage(.files(at: directory + "/old"), replication: .aurora))
+      let reopened = try await fullCopies(Storage(.files(at: directory + "/old")))
+      #expect(new == 3 && named == nil && reopened == nil)
+    }
+  }
+
   @Test("a storage node that is not opened at the start is in the events and in the status, with the reason")
   func unopenedNode() async throws {
     try await withDirectory { directory in

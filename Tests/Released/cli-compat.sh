@@ -95,7 +95,7 @@ commands() {
   for text in "cluster $name" "engine $engine" "instance" "$name-1" "storage node" "endpoint" "leads to"; do has "$text"; done
   run 0 status "$dir" --json
   json "{'identifier','engine','replication','epoch','vdl','groups','instances','nodes','endpoints','failovers'} <= set(x)"
-  json "(x['identifier'], x['engine'], x['replication'], x['epoch']) == ('$name', '$engine', 'aurora', 1)"
+  json "(x['identifier'], x['engine'], x['replication'], x['epoch']) == ('$name', '$engine', 'full-and-tail', 1)"
   json "[(i['identifier'], i['role'], i['state'], i['zone'], i['size'], i['tier']) for i in x['instances']] == [('$name-1','writer','available','a','local.small',1), ('$name-2','reader','available','b','local.small',1)]"
   json "{'connections','connectionsMax','commits','queries','memoryBytes'} <= set(x['instances'][0]) and {'lagMilliseconds','lagRecords','readPoint'} <= set(x['instances'][1])"
   json "len(x['nodes']) == 7 and all(n['isRunning'] for n in x['nodes']) and {'identifier','zone','segments','usedBytes','lagRecords'} <= set(x['nodes'][0])"

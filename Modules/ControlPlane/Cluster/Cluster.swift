@@ -8,6 +8,7 @@ public import BorealisClusterModel
 public import BorealisComputeEngine
 import BorealisCore
 public import BorealisEndpointResolver
+import BorealisReplicationPolicy
 import BorealisStorageFleet
 import BorealisSystem
 import BorealisVolume
@@ -153,7 +154,12 @@ public actor Cluster {
         return .failure(.storage(error))
       }
     }
-    let cluster = Cluster(configuration, engine: configuration.engine ?? engine, fleet: try opened.get(), start)
+    let fleet = try opened.get()
+    var configuration = configuration
+    configuration.storage.replication = await onThread { [policy = storage.replication] in
+      policy.resolved { (try? fleet.metadataStore.load())?.policy }
+    }
+    let cluster = Cluster(configuration, engine: configuration.engine ?? engine, fleet: fleet, start)
     defer { start.end() }
     do throws(ClusterError) {
       guard start.take(cluster) else { throw ClusterError.stopped }

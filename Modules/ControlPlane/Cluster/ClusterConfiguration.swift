@@ -14,7 +14,7 @@ import BorealisVolumeHost
 /// The description of a cluster: one volume, one writer, up to 15 readers, and endpoints.
 ///
 ///     let orders = ClusterConfiguration("orders") {
-///       Storage(.files(at: "/var/lib/orders"), replication: .aurora)
+///       Storage(.files(at: "/var/lib/orders"))
 ///       Writer(.provisioned(.r6gLarge))
 ///       Readers(2, .provisioned(.r6gLarge), tier: 1)
 ///       CustomEndpoint("analytics", .reader, .only(["orders-3"]))
@@ -39,7 +39,7 @@ public struct ClusterConfiguration: Sendable {
   /// The names of the Availability Zones, of which the first ones hold the copies of the volume.
   public var zones: [String] = ["a", "b", "c"]
   /// The cluster volume.
-  public var storage = Storage(.inMemory)
+  public var storage = Storage(.inMemory, replication: .aurora)
   /// The SQL engine, or nil for the default, which is SQLite in programs that import `Borealis`.
   public var engine: (any ComputeEngine)?
   /// The writer and the readers with which the cluster starts.
@@ -174,7 +174,7 @@ public struct Storage: Sendable {
 
   /// Describes a volume.
   public init(
-    _ place: StorageLocation, replication: any ReplicationPolicy = .aurora, spares: Int = 0, tier: Tier = .standard,
+    _ place: StorageLocation, replication: any ReplicationPolicy = .standard, spares: Int = 0, tier: Tier = .standard,
     volume: VolumeOptions = VolumeOptions(), nodes: StorageNodeConfiguration = Storage.defaultNodes
   ) {
     self.place = place

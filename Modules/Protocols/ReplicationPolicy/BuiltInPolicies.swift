@@ -1,6 +1,6 @@
 /// The policies that come with Borealis.
 public enum BuiltInPolicies {
-  /// All of them, the default first.
+  /// All of them.
   public static var all: [any ReplicationPolicy] {
     [
       AuroraPolicy(), FullAndTailPolicy(), ZoneLostPolicy(), MajorityPolicy(), SingleCopyPolicy(),

@@ -113,7 +113,7 @@ package struct BackupDefinition: Sendable {
     // Only a managed cluster can have an endpoint without members.
     file.endpoints.removeAll { $0.only == [] }
     // Ceph provided the redundancy of the original.
-    if original.storage != nil { file.replication = AuroraPolicy().name }
+    if original.storage != nil { file.replication = FullAndTailPolicy().name }
     let writer = file.instances.firstIndex { $0.role == .writer } ?? 0
     for i in file.instances.indices { file.instances[i].role = i == writer ? .writer : .reader }
     return file

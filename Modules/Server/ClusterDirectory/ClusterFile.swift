@@ -72,7 +72,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   /// The engine.
   public var engine = EngineKind.standard.name
   /// The replication policy, fixed when the volume is made.
-  public var replication = "aurora"
+  public var replication = FullAndTailPolicy().name
   /// Where the volume is, `rados:POOL` or `rados:POOL/NAME`; nil for files in the directory.
   public var storage: String?
   /// The machines that run the storage nodes, `host:port`; nil where those run in the cluster's process.
@@ -275,10 +275,12 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     configuration.engine = server
     if server != nil, isBegun != true { try checkName(in: directory) }
-    guard let policy = BuiltInPolicies.named(replication) else {
+    guard var policy = BuiltInPolicies.named(replication) else {
       let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
       throw ControlError("unknown replication policy '\(replication)'; valid values are \(known)")
     }
+    // The first start in a directory may find a volume that an earlier release has created with its default policy.
+    if isBegun == true, policy is FullAndTailPolicy { policy = .standard }
     configuration.storage = Storage(try place(in: directory), replication: policy, spares: spares, tier: try tier())
     configuration.backup = try backup(in: directory)
     configuration.encryption = try keyring()

@@ -24,7 +24,7 @@ public final class LifecycleService: Sendable {
     /// The default is a /16 network on the loopback interface that is derived from the directory's path.
     public var addresses: String?
     /// The replication policy of new clusters.
-    public var replication = "aurora"
+    public var replication = "full-and-tail"
     /// The keys that can encrypt clusters, such as `file:/etc/borealis.key`, by the names that requests use.
     ///
     /// The entry `defaultKey` is required if there is any, and also encrypts the catalog. If the key of a name changes,

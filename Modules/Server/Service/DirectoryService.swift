@@ -163,8 +163,12 @@ package struct DirectoryService: Sendable {
       let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
     #endif
     do {
-      let ports = file.ports
-      try await keeper.change { file in (file.isBegun, file.ports) = (nil, ports) }
+      let (ports, policy) = (file.ports, cluster.configuration.storage.replication.name)
+      if policy != file.replication {
+        LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
+        file.replication = policy
+      }
+      try await keeper.change { file in (file.isBegun, file.ports, file.replication) = (nil, ports, policy) }
     } catch {
       await listening?.stop()
       await managed?.stop()

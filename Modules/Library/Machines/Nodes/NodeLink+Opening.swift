@@ -20,7 +20,8 @@ extension NodeLink {
   {
     let roster = try find(storage, store, mayCreate: mayCreate)
     let engine = storage.owner?.engine ?? ""
-    guard roster.policy == storage.replication.name, engine.isEmpty || roster.engine.isEmpty || roster.engine == engine
+    let policy = storage.replication.resolved { roster.policy }
+    guard roster.policy == policy.name, engine.isEmpty || roster.engine.isEmpty || roster.engine == engine
     else {
       throw MachinesError(
         .invalidArgument,

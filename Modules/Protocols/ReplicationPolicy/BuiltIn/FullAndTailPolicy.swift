@@ -4,6 +4,8 @@ public import BorealisWire
 ///
 /// Costs about half the space of six full copies. Source: P18 §4.2.
 public struct FullAndTailPolicy: ReplicationPolicy {
+  /// Whether this is `standard`.
+  fileprivate var isStandard = false
   /// Makes the policy.
   public init() {}
   /// `full-and-tail`.
@@ -32,4 +34,17 @@ public struct FullAndTailPolicy: ReplicationPolicy {
 extension ReplicationPolicy where Self == FullAndTailPolicy {
   /// Three full and three tail copies.
   public static var fullAndTail: FullAndTailPolicy { FullAndTailPolicy() }
+  /// The default of clusters: `fullAndTail` for a new volume, and `aurora` for a volume that was created with that.
+  public static var standard: FullAndTailPolicy {
+    var policy = FullAndTailPolicy()
+    policy.isStandard = true
+    return policy
+  }
+}
+
+extension ReplicationPolicy {
+  /// Returns the policy that this one stands for; `existing` gives the policy name of the volume, if there is one.
+  package func resolved(existing: () -> String?) -> any ReplicationPolicy {
+    (self as? FullAndTailPolicy)?.isStandard == true && existing() == AuroraPolicy().name ? AuroraPolicy() : self
+  }
 }

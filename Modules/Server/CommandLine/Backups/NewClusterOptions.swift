@@ -61,7 +61,8 @@ struct NewClusterOptions: ParsableArguments {
   @Option(
     help: """
       The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: single with \
-      --storage, majority with --zone-pools, the original's for a restore unless it was in Ceph, and otherwise aurora.
+      --storage, majority with --zone-pools, the original's for a restore unless it was in Ceph, and otherwise \
+      full-and-tail.
       """)
   var replication: String?
   @Option(help: "The number of spare storage nodes, which replace failed nodes.") var spares: Int?

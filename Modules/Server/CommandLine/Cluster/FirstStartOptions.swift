@@ -32,8 +32,8 @@ struct FirstStartOptions: ParsableArguments {
   var size: String?
   @Option(
     help: """
-      The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: aurora, or \
-      single with --storage, or majority with --zone-pools.
+      The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: \
+      full-and-tail, or single with --storage, or majority with --zone-pools.
       """)
   var replication: String?
   @Option(help: "The number of spare storage nodes, which replace failed nodes. Default: 0.") var spares: Int?
@@ -98,6 +98,8 @@ struct FirstStartOptions: ParsableArguments {
     guard readers >= 0 else { throw ControlError("--readers must be from 0 to 15, not \(readers)") }
     var file = ClusterFile(identifier: name ?? "demo", readers: readers, size: size ?? InstanceClass.localSmall.name)
     file.storage = try address()?.text ?? known?.storage
+    // That was the default of the release which may have begun to create the cluster.
+    if known?.replication == AuroraPolicy().name { file.replication = AuroraPolicy().name }
     file.replication =
       replication ?? (file.storage == nil ? file.replication : zonePools == nil ? "single" : "majority")
     file.spares = spares ?? 0

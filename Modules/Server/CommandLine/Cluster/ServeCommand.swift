@@ -61,7 +61,7 @@ struct ServeCommand: AsyncParsableCommand {
       DIRECTORY/backups.
       """, valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("The replication policy of new clusters. Default: aurora.", valueName: "policy"))
+  @Option(help: ArgumentHelp("The replication policy of new clusters. Default: full-and-tail.", valueName: "policy"))
   var replication: String?
   @Option(
     help: ArgumentHelp(
