@@ -41,6 +41,12 @@ import Testing
     #expect(deleted(of: names, upTo: at(30, 2)) == Set(names.prefix(2)))
     #expect(deleted(of: names, upTo: at(30, 2), held: at(8, 1)) == [])
   }
+  @Test func aSnapshotInALayerThatCameAfterTheCollectorsLookKeepsTheLayersBeforeIt() {
+    let (first, abandoned) = (base(2, 5, 1), log(at(10, 1), at(12, 1)))
+    let names = [log(at(0, 0), at(10, 1)), first.name, first.partName(0), abandoned, log(at(10, 1), at(30, 2))]
+    #expect(deleted(of: names, upTo: at(30, 2)) == [abandoned])
+    #expect(deleted(of: names, upTo: at(30, 2), held: at(15, 1)) == [])
+  }
 
   @Test func aBaseCountsFromItsEndAndNeedsTheLogFromItsBegin() {
     let layers = [log(at(0, 0), at(10, 1)), log(at(10, 1), at(20, 1)), log(at(20, 1), at(30, 1))]

@@ -113,7 +113,9 @@ package struct ArchiveCollection: Sendable {
     ensure(stage != .deleting, "snapshots and holds were read after the deletion had begun")
     awaitsPins = false
     steps += pins.filter { $0.pin.expires < now }.map { .delete($0.name) }
-    for position in Set(pins.filter { $0.pin.expires >= now }.map(\.pin.position)) {
+    let pinned = pins.filter { $0.pin.expires >= now }.map(\.pin.position)
+    // A position may be in a layer that was stored after the listing, even by an archiver that has been replaced.
+    for position in Set(pinned + pinned.compactMap(all.endOfRun(before:))) {
       if let withUnusable, let plan = withUnusable.plan(to: position) { doomed.subtract(withUnusable.names(of: plan)) }
       guard let plan = all.plan(to: position) else {
         spareLateBase(of: position)

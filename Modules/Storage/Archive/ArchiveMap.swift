@@ -71,6 +71,10 @@ package struct ArchiveMap: Sendable {
     let at = firstPlace(run.count) { run[$0].through.lsn >= position.lsn }
     return at < run.count && run[at].after.lsn < position.lsn ? run[at] : nil
   }
+  /// The last archived position of a position's run, if the run ends before that position.
+  func endOfRun(before position: ArchivePosition) -> ArchivePosition? {
+    runs[position.run]?.last.flatMap { $0.through.lsn < position.lsn ? $0.through : nil }
+  }
   /// The way back from a position, as far as it goes.
   package func steps(backFrom position: ArchivePosition) -> some Sequence<Step> {
     sequence(state: position) { position in

@@ -74,9 +74,9 @@ package struct LayerWriter: Sendable {
   package consuming func finish(commits: [ArchivedCommit]) -> [UInt8] {
     endPage()
     endFrame()
-    let version: UInt32 = compressor == nil ? 1 : 2
+    var version: UInt32 = 1
     if compressor != nil {
-      data = exchange(&frames.stored, with: [])
+      (data, version) = (exchange(&frames.stored, with: []), 2)
       index += frames.table
       index.appendInteger(frames.count)
     }
