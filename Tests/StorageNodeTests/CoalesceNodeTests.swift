@@ -350,23 +350,14 @@ import Testing
     c.create()
     var log = TestLog()
     for k in 0..<300 { log.write(UInt64(k % 5), at: 0, [UInt8](repeating: UInt8(k % 200), count: 200)) }
-    for from in stride(from: UInt64(0), to: 300, by: 15) {
-      for k in 0..<4 {
-        c.give(
-          .append(vdl: .zero, minReadPoint: .zero, log.batch(after: LSN(from), through: LSN(from + 15))), c.header(),
-          to: k)
-        c.runJobs(k)
-      }
-    }
-    c.settle()
-    // One of the full ones knows of no progress.
-    for k in [0, 2, 3] { c.give(.advance(vdl: LSN(300), minReadPoint: LSN(300)), c.header(), to: k) }
-    for _ in 0..<10 {
-      c.pass(milliseconds: 10) { $0.to == .node(NodeID(1)) }
-    }
+    // One of the full segments receives nothing.
+    c.nodes[1].isDown = true
+    RepairNodeTests().appendAll(c, log, after: .zero, to: [0, 2, 3])
+    c.pass(milliseconds: 100)
     #expect(c.nodes[0].machine.statistics.chunksRetired > 0)
-    #expect(c.nodes[2].machine.statistics.chunksRetired == 0, "only one full segment has the pages")
-    c.give(.advance(vdl: LSN(300), minReadPoint: LSN(300)), c.header(), to: 1)
+    #expect(c.nodes[2].machine.statistics.chunksRetired == 0, "only one full segment has the records")
+    c.nodes[1].isDown = false
+    c.pass(milliseconds: 2000)
     c.pass(milliseconds: 200)
     #expect(c.nodes[2].machine.statistics.chunksRetired > 0)
     #expect(c.scl(2) == 300)

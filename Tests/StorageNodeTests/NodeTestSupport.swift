@@ -1,8 +1,9 @@
 import BorealisCore
 import BorealisStorageBackend
-import BorealisStorageNode
 import BorealisWire
 import Testing
+
+@testable import BorealisStorageNode
 
 typealias TestBackend = FaultyStorageBackend<InMemoryStorageBackend>
 
@@ -26,6 +27,13 @@ final class TestNode {
       id: id, volume: testVolume, backend: backend, configuration: configuration, now: .zero)
   }
   func nextJob(_ lane: StorageLane, now: Instant) -> StorageJob? { machine.nextJob(lane, now: now) }
+  /// Flips a bit of the stored version of a page, if it has one.
+  func damageVersion(of page: UInt64, using generator: inout DeterministicGenerator) {
+    guard let slot = machine.store.pages.table.head(pg0, testPage(page)) else { return }
+    let record = machine.store.pages.table.record(slot)
+    let start = record?.position ?? machine.store.pages.position(slot)
+    backend.flipBits(record == nil ? .pages : .log, in: start..<start + 48, count: 1, using: &generator)
+  }
   /// Loses power and comes back.
   func restart(now: Instant, using generator: inout DeterministicGenerator) throws {
     backend.crash(using: &generator)
@@ -89,6 +97,7 @@ final class TestCluster {
   /// Runs the node's jobs until there are none.
   func runJobs(_ node: Int) {
     guard !nodes[node].isDown else { return }
+    var isLogStuck = false
     for _ in 0..<10_000 {
       var didWork = false
       for lane in StorageLane.allCases {
@@ -98,7 +107,9 @@ final class TestCluster {
         nodes[node].machine.complete(job, error: error, now: now, into: &wire)
         if error != nil { return }
       }
-      if !didWork { return }
+      // The background lane may have prepared a pack, which the log lane writes.
+      if !didWork, !nodes[node].machine.hasLogWork || isLogStuck { return }
+      isLogStuck = !didWork
     }
     Issue.record("jobs of \(nodes[node].id) do not end")
   }

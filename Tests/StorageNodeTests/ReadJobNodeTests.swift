@@ -112,7 +112,7 @@ struct ReadJobNodeTests {
       n.finish(job)
       #expect(n.answers() == [try n.expected(page)])
     }
-    #expect(files == [.pages, .log])
+    #expect(files == [.log])
     n.fold()
     #expect(n.ownReads.take() == 0)
     #expect((n.node.machine.statistics.scrubbed > 0) == scrubs)

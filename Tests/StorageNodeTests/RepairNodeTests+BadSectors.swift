@@ -18,7 +18,7 @@ extension RepairNodeTests {
 
   @Test("a page or a record that the device cannot read comes from a peer", arguments: [StorageFile.pages, .log])
   func badSectorsAreRepaired(file: StorageFile) throws {
-    let (c, log) = try folded(600, pages: 20, seed: 5)
+    let (c, log) = try folded(600, pages: 20, seed: 5, packs: false)
     c.nodes[2].isDown = false
     c.pass(milliseconds: 1500)
     failReads(c, 0, file)
@@ -57,7 +57,7 @@ extension RepairNodeTests {
 
   @Test("reads that fail because the disk is gone mark nothing as damaged", arguments: [false, true])
   func aDiskThatIsGone(isClosed: Bool) throws {
-    var (c, log) = try folded(600, pages: 20, seed: 5)
+    var (c, log) = try folded(600, pages: 20, seed: 5, packs: isClosed)
     c.nodes[2].isDown = false
     c.pass(milliseconds: 1500)
     if isClosed {
@@ -78,14 +78,14 @@ extension RepairNodeTests {
     try expectAll(c, log, 0, pages: 20)
   }
 
-  @Test("damage that a copy of all pages has replaced is forgotten")
-  func supersededDamageIsForgotten() throws {
-    var (c, log) = try folded(0, pages: 1, seed: 1)
+  @Test("damage that a copy of all pages has replaced is forgotten", arguments: [StorageFile.pages, .log])
+  func supersededDamageIsForgotten(file: StorageFile) throws {
+    var (c, log) = try folded(0, pages: 1, seed: 1, packs: file == .log)
     c.nodes[2].isDown = false
     writeImages(&log)
     appendAll(c, log, after: .zero, to: [0, 1, 2])
     c.pass(milliseconds: 200)
-    failReads(c, 2, .pages, times: 5)
+    failReads(c, 2, file, times: 5)
     for page in UInt64(0)..<5 {
       #expect(c.read(2, testPage(page), at: log.last, requiredSCL: log.last) == .refused(.damaged))
     }
@@ -106,7 +106,7 @@ extension RepairNodeTests {
 
   @Test("a page that a peer sent to an earlier life of the node is not taken for another one")
   func aLatePageIsNotTakenForAnother() throws {
-    var (c, log) = try folded(0, pages: 1, seed: 1)
+    var (c, log) = try folded(0, pages: 1, seed: 1, packs: false)
     c.nodes[2].isDown = false
     writeImages(&log)
     appendAll(c, log, after: .zero, to: [0, 1, 2])

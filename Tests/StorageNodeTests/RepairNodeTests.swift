@@ -7,11 +7,11 @@ import Testing
 @Suite struct RepairNodeTests {
   /// Three nodes with small chunks, the first two with `count` folded records.
   func folded(
-    _ count: Int, pages: UInt64, seed: UInt64, kinds: [SegmentKind] = [], baselinePages: Int = 256
+    _ count: Int, pages: UInt64, seed: UInt64, kinds: [SegmentKind] = [], baselinePages: Int = 256, packs: Bool = true
   ) throws -> (TestCluster, TestLog) {
     let c = try TestCluster(3, kinds: kinds) {
       $0.chunkSize = 16 << 10
-      $0.baselinePages = baselinePages
+      ($0.baselinePages, $0.packsPages) = (baselinePages, packs)
     }
     c.create()
     c.nodes[2].isDown = true
@@ -187,13 +187,12 @@ import Testing
     try expectAll(c, log, 2, pages: 6)
   }
 
-  @Test func damagedPagesAreRefusedAndRepaired() throws {
-    let (c, log) = try folded(600, pages: 20, seed: 5)
+  @Test(arguments: [false, true]) func damagedPagesAreRefusedAndRepaired(packs: Bool) throws {
+    let (c, log) = try folded(600, pages: 20, seed: 5, packs: packs)
     c.nodes[2].isDown = false
     c.pass(milliseconds: 1500)
     var g = DeterministicGenerator(seed: 5)
-    let size = try c.nodes[0].backend.size(of: .pages).value
-    #expect(c.nodes[0].backend.flipBits(.pages, in: 0..<size, count: 200, using: &g).count == 200)
+    for page in UInt64(3)..<12 { c.nodes[0].damageVersion(of: page, using: &g) }
     var refused = 0
     for page in UInt64(0)..<20 {
       let expected = try log.page(page, at: log.last)
@@ -296,13 +295,12 @@ import Testing
     }
   }
 
-  @Test func theScrubFindsWhatNobodyReads() throws {
-    let (c, log) = try folded(600, pages: 20, seed: 5)
+  @Test(arguments: [false, true]) func theScrubFindsWhatNobodyReads(packs: Bool) throws {
+    let (c, log) = try folded(600, pages: 20, seed: 5, packs: packs)
     c.nodes[2].isDown = false
     c.pass(milliseconds: 1500)
     var g = DeterministicGenerator(seed: 9)
-    let size = try c.nodes[1].backend.size(of: .pages).value
-    c.nodes[1].backend.flipBits(.pages, in: 0..<size, count: 200, using: &g)
+    for page in UInt64(0)..<20 { c.nodes[1].damageVersion(of: page, using: &g) }
     c.pass(milliseconds: 30_000)
     #expect(c.nodes[1].machine.statistics.damageFound > 0)
     #expect(c.nodes[1].machine.statistics.damageRepaired == c.nodes[1].machine.statistics.damageFound)

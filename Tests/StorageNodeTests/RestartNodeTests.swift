@@ -14,7 +14,7 @@ import Testing
   @Test("a reader that has expired is not shown zeros for pages that were discarded since", arguments: 1...2)
   func expiredReaders(jobs: Int) throws {
     var g = DeterministicGenerator(seed: 1)
-    let c = try TestCluster(1) { $0.chunkSize = 16 << 10 }
+    let c = try TestCluster(1) { ($0.chunkSize, $0.packsPages) = (16 << 10, false) }
     c.create()
     var log = TestLog()
     let pages = UInt64(0)..<80

@@ -43,8 +43,7 @@ import Testing
     var g = DeterministicGenerator(seed: 1)
     let c = try cluster(periodSeconds: 35)
     let node = c.nodes[0]
-    let end = node.machine.statistics.pageBytes
-    node.backend.flipBits(.pages, in: end - 5000..<end - 4000, count: 1, using: &g)
+    node.damageVersion(of: 1400, using: &g)
     var (found, repaired, percents): (UInt64, UInt64, [Int]) = (0, 0, [])
     for _ in 0..<7 {
       pass(c, seconds: 5)

@@ -33,7 +33,7 @@ import Testing
 
   @Test("on a full disk the log gives back what it does not use, and records are taken again once there is room")
   func logGivesWay() throws {
-    let c = try TestCluster(1) { $0.chunkSize = 32 << 10 }
+    let c = try TestCluster(1)
     c.create()
     var log = TestLog()
     for _ in 0..<900 { log.write(7, at: 0, [UInt8](repeating: 2, count: 400)) }

@@ -28,6 +28,8 @@ extension NodeStore {
     }
     func can(_ kind: BackgroundOutcome.Kind, _ wanted: Bool) -> Bool { wanted && !isWaiting(kind) }
     if can(.facts, !facts.isEmpty) { return .facts }
+    // On a nearly full disk, the other jobs may need this space.
+    if can(.release, log.wantsEmptying) { return .release }
     if can(.reserve, log.wantsReserve) { return .reserve }
     let compacts = can(
       .compaction, journal.wantsCompaction(limit: configuration.journalLimit, pages: pages.table.slotCount))
@@ -37,7 +39,7 @@ extension NodeStore {
     let hasPages = pages.hasStaged || !retires.isEmpty || !pages.kept.vacated.isEmpty
     if can(.pages, hasPages && pack.isReady) { return .pages }
     if compacts { return .compaction }
-    if can(.release, pages.wantsRelease || log.wantsEmptying || log.wantsHollowing) { return .release }
+    if can(.release, pages.wantsRelease || log.wantsHollowing) { return .release }
     return nil
   }
 
