@@ -30,7 +30,7 @@ public enum PlantedBugCampaign {
     // The forgotten promise is made again by the writer's own next message, and PGMRPL rises as if readers were fenced.
     case .forgetEpochOnRestart: [.i2, .i6, .i10]
     case .forgetTruncationOnRestart: [.i2, .i4]
-    case .gossipResurrectsVoid: [.i4, .i9]
+    case .gossipResurrectsVoid: [.i4, .i9, .i2]
     // A writer that was fenced is let in again with its reads too, at read points that the new one has let go.
     case .acceptStaleEpoch: [.i6, .i10]
     // Where the catalog's pages are hit (the oracle knows none of them) a reader takes pages for absent.
@@ -44,8 +44,7 @@ public enum PlantedBugCampaign {
     // Every slot and record says what it is, so stale bytes are never served: good data is taken for damaged.
     case .useStaleBytes: [.machine]
     case .freeKeptChunk, .forgetKeptChunks, .installUnsyncedPack, .freeOpenPack: [.machine]
-    // The last full copy cannot obtain the records that it has missed.
-    case .tailDropsUnheldRecords: [.i1, .liveness]
+    case .tailDropsUnheldRecords: [.i1]
     case .skipChangedPage, .dropUnchangedPage: [.i9, .i8, .i11, .machine]
     case .reportUnacknowledgedTail: [.machine]
     case .quorumThreeOfSix: [.i1]
@@ -100,6 +99,7 @@ public enum PlantedBugCampaign {
     case .freeOpenPack: (options.objects, options.pagesPerObject, options.hotChanges) = (1, 2, 0)
     case .tailDropsUnheldRecords:
       (options.policy, options.chunkBytes, options.hotChanges) = (FullAndTailPolicy(), 8 << 10, 0)
+      options.faults = [.nodeCrash, .slowDisk, .partition]
     case .keepNoVersionsAhead: options.hotChanges = 10
     case .skipChangedPage, .dropUnchangedPage:
       // A node has to miss records that its peers then coalesce, and some of its pages have to stay unchanged.

@@ -249,7 +249,9 @@ extension Simulation {
     }
     node.lanes[l].job = nil
     guard let process = node.process else { return }
+    let tails = lane == .background ? TailChecker(process.machine) : nil
     process.machine.complete(job, error: failure, now: now, into: &outgoing)
+    tails?.check(process.machine, fleet: fleet, &verdicts)
     if let failure { story.detail(now, "\(node.id) \(lane): \(failure)") }
     lookAtSegments(node)
     route(&outgoing, from: node.peer)

@@ -1,0 +1,35 @@
+import BorealisCore
+import BorealisStorageNode
+import BorealisWire
+
+/// I1: a tail segment discards only records that two full members have held durably.
+///
+/// It checks groups that still have their first members, for which it is certain who the full members were.
+struct TailChecker {
+  private let tails: [(group: GroupConfiguration, gcPoint: LSN)]
+  private let copies: UInt64
+
+  /// Notes the tail segments of a node before a background job of it ends.
+  init(_ node: borrowing StorageNode) {
+    var tails: [(group: GroupConfiguration, gcPoint: LSN)] = []
+    for group in node.configurations where group.epoch.value == 1 {
+      guard let own = group.index(of: node.id), group.members[own].kind == .tail else { continue }
+      tails.append((group, node.status(of: group.group)?.gcPoint ?? .max))
+    }
+    (self.tails, copies) = (tails, tails.isEmpty ? 0 : node.statistics.baselinesFinished)
+  }
+
+  /// Checks the records that the job has discarded.
+  func check(_ node: borrowing StorageNode, fleet: FleetTruth, _ verdicts: inout Verdicts) {
+    for (group, before) in tails {
+      // A segment that adopts a peer's baseline never had the records below it.
+      guard let point = node.status(of: group.group)?.gcPoint, point > before,
+        node.statistics.baselinesFinished == copies
+      else { continue }
+      let holders = group.members.count { $0.kind == .full && fleet[$0.node][group.group].highestEver >= point }
+      let id = node.id
+      verdicts.require(
+        holders >= 2, .i1, "\(id) discards \(group.group) up to \(point), which \(holders) full members have held")
+    }
+  }
+}
