@@ -1,4 +1,4 @@
-import BorealisCore
+import Borealis
 import BorealisFileSystem
 import BorealisTestSupport
 import Testing

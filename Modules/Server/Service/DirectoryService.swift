@@ -163,11 +163,7 @@ package struct DirectoryService: Sendable {
       let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
     #endif
     do {
-      let (ports, policy) = (file.ports, cluster.configuration.storage.replication.name)
-      if policy != file.replication {
-        LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
-        file.replication = policy
-      }
+      let (ports, policy) = (file.ports, adoptPolicy(of: cluster, into: &file))
       try await keeper.change { file in (file.isBegun, file.ports, file.replication) = (nil, ports, policy) }
     } catch {
       await listening?.stop()
@@ -221,6 +217,15 @@ package struct DirectoryService: Sendable {
     await saving.value
     await keeper.shared?.storeOrWarn()
     await report.finish()
+  }
+  /// Records and returns the replication policy of the cluster's volume, which may be older than the directory.
+  private func adoptPolicy(of cluster: Cluster, into file: inout ClusterFile) -> String {
+    let policy = cluster.configuration.storage.replication.name
+    if policy != file.replication {
+      LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
+    }
+    file.replication = policy
+    return policy
   }
   /// Sends requests that concern another Region or another host there.
   private func addForwarding(to hooks: inout ManagementService.Hooks, _ launcher: ClusterLauncher) {

@@ -96,7 +96,7 @@ struct SustainedPostgreSQL: Sendable {
     }
   }
 
-  /// Reads pgbench's log, whose lines have the latency in microseconds as their third field and the time as their last two.
+  /// Reads pgbench's log, whose third field is the latency in microseconds, and whose last two fields are the time.
   static func parse(_ log: String, seconds: Int, interval: Int) throws -> SustainedComparison.Run {
     let transactions = log.utf8.split(separator: UInt8(ascii: "\n")).compactMap {
       line -> (end: Double, took: Double)? in
