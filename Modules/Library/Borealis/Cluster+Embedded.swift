@@ -2,9 +2,11 @@ import BorealisBackup
 import BorealisComputeEngine
 import BorealisCluster
 import BorealisCore
+import BorealisReplicationPolicy
 import BorealisSQLite
 import BorealisStorageBackend
 import BorealisStorageFleet
+import BorealisSystem
 
 extension StorageLocation {
   /// Storage in files, with one subdirectory of `directory` for each storage node.
@@ -70,24 +72,27 @@ extension Cluster {
     await cluster.stop()
     return try result.get()
   }
-  /// Starts an in-memory SQLite cluster with six storage nodes in three zones, a writer and 0 to 15 readers.
+  /// Starts an in-memory SQLite cluster with six full copies in three zones, a writer and 0 to 15 readers.
   ///
   /// Its data is lost when the cluster stops.
   public static func inMemory(_ identifier: String, readers: Int = 1) async throws(ClusterError) -> Cluster {
     try await start(
       ClusterConfiguration(identifier) {
-        Storage(.inMemory)
+        Storage(.inMemory, replication: .aurora)
         Writer()
         Readers(readers)
       })
   }
   /// Starts a cluster in files under `directory`, with six storage nodes in three zones, a writer and 0 to 15 readers.
+  ///
+  /// A new volume has the policy `aurora`. An existing one may also have `fullAndTail`.
   public static func files(
     _ identifier: String, at directory: String, readers: Int = 1
   ) async throws(ClusterError) -> Cluster {
-    try await start(
+    let exists = access(directory + "/zone-a", F_OK) == 0
+    return try await start(
       ClusterConfiguration(identifier) {
-        Storage(.files(at: directory))
+        Storage(.files(at: directory), replication: exists ? .standard : .aurora)
         Writer()
         Readers(readers)
       })
