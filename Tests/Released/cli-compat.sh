@@ -90,12 +90,12 @@ more_failures() { [ "$(failures)" -gt "$1" ]; }
 
 # What both engines have in common; $1 is the cluster's name, which runs with a writer and a reader.
 commands() {
-  local name=$1
+  local name=$1 policy=${2:-aurora}
   run 0 status "$dir"
   for text in "cluster $name" "engine $engine" "instance" "$name-1" "storage node" "endpoint" "leads to"; do has "$text"; done
   run 0 status "$dir" --json
   json "{'identifier','engine','replication','epoch','vdl','groups','instances','nodes','endpoints','failovers'} <= set(x)"
-  json "(x['identifier'], x['engine'], x['replication'], x['epoch']) == ('$name', '$engine', 'full-and-tail', 1)"
+  json "(x['identifier'], x['engine'], x['replication'], x['epoch']) == ('$name', '$engine', '$policy', 1)"
   json "[(i['identifier'], i['role'], i['state'], i['zone'], i['size'], i['tier']) for i in x['instances']] == [('$name-1','writer','available','a','local.small',1), ('$name-2','reader','available','b','local.small',1)]"
   json "{'connections','connectionsMax','commits','queries','memoryBytes'} <= set(x['instances'][0]) and {'lagMilliseconds','lagRecords','readPoint'} <= set(x['instances'][1])"
   json "len(x['nodes']) == 7 and all(n['isRunning'] for n in x['nodes']) and {'identifier','zone','segments','usedBytes','lagRecords'} <= set(x['nodes'][0])"
@@ -219,7 +219,7 @@ if [[ "${ENGINES:-sqlite postgresql}" = *postgresql* ]]; then
   engine=postgresql dir=$folder/pg
   up --name pg --engine postgresql --readers 1 --port "$port" --class local.small --spares 1 --forwarding relay
   has 'PGPASSWORD=$(cat '"$dir/postgresql/pg/secrets/superuser-password) psql \"host=127.0.0.1 port=$port user=postgres dbname=postgres sslmode=verify-full sslrootcert=$dir/postgresql/pg/secrets/ca.crt\"" "$(cat "$folder/up")"
-  commands pg
+  commands pg full-and-tail
   run 0 endpoint add "$dir" any --port $((port + 5))
   has "it listens on 127.0.0.1:$((port + 5))"
   run 0 endpoint list "$dir" --json
