@@ -21,8 +21,8 @@ struct DeployedCluster: Sendable {
   private let home: String
 
   /// Adds a reader, and returns the reader endpoint.
-  func addReader(_ interruption: Interruption) async throws -> EngineAddress {
-    _ = try await interruption.output(of: Self.command("add-reader", home), seconds: 600)
+  func addReader(_ size: InstanceClass, _ interruption: Interruption) async throws -> EngineAddress {
+    _ = try await interruption.output(of: Self.command("add-reader", home, "--class", size.name), seconds: 600)
     return EngineAddress(host: address.host, port: address.port + 1)
   }
   private static func command(_ arguments: String...) -> Program {

@@ -51,7 +51,7 @@
             benchmarks: self, address: cluster.address, user: MySQLOptions(flavor: flavor).superuser,
             password: cluster.password, rows: sustained.rows)
           let server = Server(
-            directory: directory, client: client, reader: { try await cluster.addReader(interruption) })
+            directory: directory, client: client, reader: { try await cluster.addReader(.localMedium, interruption) })
           bufferPoolBytes = Int(try await server.number("SELECT @@innodb_buffer_pool_size"))
           return try await comparison.steady(server)
         }

@@ -83,7 +83,9 @@ struct SustainedPostgreSQL: Sendable {
           installation: try PostgreSQLInstallation.find(), address: cluster.address, password: cluster.password,
           interruption: interruption)
         return try await body(
-          Server(directory: directory, clients: clients, scale: scale) { try await cluster.addReader(interruption) })
+          Server(directory: directory, clients: clients, scale: scale) {
+            try await cluster.addReader(.localSmall, interruption)
+          })
       }
     } peer: {
       try await LocalServers.with(options, in: directory, size: .localSmall, parameters: ["max_wal_size": "2GB"]) {
