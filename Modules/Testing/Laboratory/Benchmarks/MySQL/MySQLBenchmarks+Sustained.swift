@@ -25,8 +25,9 @@
       /// InnoDB has no checkpoint command; it flushes its pages by itself when it is idle.
       func checkpoint() async throws { try await catchUp() }
       func databaseBytes() async throws -> Double {
-        try await number(
-          "SELECT SUM(data_length + index_length) FROM information_schema.tables WHERE table_schema = 'main'")
+        // The sizes in information_schema.tables are statistics, which may be stale.
+        let view = client.benchmarks.installation.flavor == .mysql ? "innodb_tablespaces" : "innodb_sys_tablespaces"
+        return try await number("SELECT SUM(file_size) FROM information_schema.\(view) WHERE name LIKE 'main/%'")
       }
       func number(_ query: String) async throws -> Double {
         let lines = try await client.benchmarks.sql(
