@@ -20,14 +20,15 @@ MEBIBYTE = 1 << 20
 ROW_BYTES = 4000
 
 
-def start(fleet: Fleet) -> Place:
+def start(fleet: Fleet, *more: str) -> Place:
     """Starts the storage nodes of three machines, and a cluster on machine a."""
     fleet.join()
     for machine in fleet.machines:
         machine.start("node")
     place = fleet.place("single", fleet.machines[0].prefix)
     nodes = ",".join(f"{machine.address}:7400" for machine in fleet.machines)
-    place.up("--name", "orders", "--engine", fleet.engine, "--bundle", f"{fleet.work}/keys/shop.pem", "--nodes", nodes)
+    bundle = f"{fleet.work}/keys/shop.pem"
+    place.up("--name", "orders", "--engine", fleet.engine, "--bundle", bundle, "--nodes", nodes, *more)
     return place
 
 
@@ -178,7 +179,8 @@ def check_through(place: Place, other: Machine, count: int) -> None:
 
 def returning(fleet: Fleet) -> None:
     """A machine returns after the others have dropped the log that it lacks, and after a restart of the writer."""
-    place = start(fleet)
+    # Tail copies would keep the log for the machine.
+    place = start(fleet, "--replication", "aurora")
     _, b, c = fleet.machines
     count = load(place, options.mebibytes)
     fleet.until("c has the data", lambda: has_caught_up(place, c))
