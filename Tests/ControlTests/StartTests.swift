@@ -51,6 +51,23 @@ struct StartTests {
     }
   }
 
+  @Test("a released lease is free at once, although a forked child still shares its descriptor")
+  func sharedLease() async throws {
+    try await withDirectory { directory in
+      var lease = try ClusterLease.take(directory)
+      #expect(lease != nil)
+      // A duplicate shares the lock in the same way as a child between fork and exec.
+      let own = Files.names(in: "/proc/self/fd").first { name in
+        (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self/fd/" + name))
+          == ClusterLease.path(in: directory)
+      }
+      let shared = dup(try #require(own.flatMap { Int32($0) }))
+      defer { close(shared) }
+      lease = nil
+      #expect(ClusterLease.state(of: directory) == .none)
+    }
+  }
+
   @Test("each reason for which nobody answers has its own words, and none makes a cluster at a misspelt path")
   func absence() async throws {
     try await withDirectory { directory in

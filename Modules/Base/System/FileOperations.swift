@@ -15,6 +15,15 @@ package enum FileOperations<Failure: SystemFailure> {
     return Failure(SystemError(.file, path, "\(what): \(reason(number))", number: number))
   }
 
+  /// Releases a lock that was taken with `flock`, and closes its descriptor.
+  ///
+  /// Closing alone is not enough. A child that another thread has just forked shares the lock until it runs its
+  /// program, so the file would still appear to be in use.
+  package static func closeLocked(_ descriptor: Int32) {
+    _ = flock(descriptor, LOCK_UN)
+    close(descriptor)
+  }
+
   /// Whether there is anything at the path.
   package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
   /// The device that holds a path, or nil if the path cannot be examined.

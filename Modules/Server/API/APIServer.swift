@@ -73,7 +73,7 @@
             ? "\(directory) contains neither a service nor a cluster; check the path"
             : "cannot read \(directory): \(Files.reason()); run this command as the user that runs the service")
       }
-      defer { _ = closeFile(lock) }
+      defer { Files.closeLocked(lock) }
       guard flock(lock, LOCK_SH | LOCK_NB) != 0,
         let endpoint = ClientConfiguration.endpoint(in: directory + "/aws-config")
       else {
@@ -99,8 +99,6 @@
   }
 
   /// The C function, which the method `close` hides.
-  private func closeFile(_ descriptor: Int32) -> Int32 { close(descriptor) }
-
   extension APIContext {
     fileprivate var allOperations: [AWSOperation] {
       [

@@ -28,13 +28,13 @@ public final class ClusterLease: Sendable {
     self.descriptor = descriptor
     inodePath = Self.inodePath(in: directory)
   }
-  deinit { close(descriptor) }
+  deinit { Files.closeLocked(descriptor) }
 
   /// Looks who runs the cluster in a directory; changes nothing.
   public static func state(of directory: String) -> State {
     let file = open(path(in: directory), O_RDONLY | O_CLOEXEC)
     guard file >= 0 else { return .none }
-    defer { close(file) }
+    defer { Files.closeLocked(file) }
     let isFree = flock(file, LOCK_SH | LOCK_NB) == 0
     guard let process = number(in: file, as: Int32.self) else { return isFree ? .none : .held(process: 0) }
     return isFree ? .left(process: process) : .held(process: process)

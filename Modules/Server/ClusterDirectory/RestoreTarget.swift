@@ -68,14 +68,14 @@ package final class RestoreTarget {
       }
       try Self.checkIsEmpty(path)
     } catch {
-      close(lock)
+      Files.closeLocked(lock)
       throw error
     }
     (self.path, self.lock, wasCreated) = (path, lock, isNew)
     abandonedHold = Files.text(of: "\(path)/\(Self.stagingName)/\(Self.holdName)")
     clear()
   }
-  deinit { close(lock) }
+  deinit { Files.closeLocked(lock) }
 
   /// Creates the subdirectory, and records the name of the hold that this attempt is about to write.
   package func begin(hold: String) throws {

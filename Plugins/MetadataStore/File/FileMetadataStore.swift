@@ -57,7 +57,7 @@ public final class FileMetadataStore: MetadataStore, UpgradableMetadataStore {
     // Whoever can read it can lock it, and keep every opener out.
     let descriptor = open(directory + "/volume.lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else { throw unavailable("could not open \(directory)/volume.lock") }
-    defer { close(descriptor) }
+    defer { Files.closeLocked(descriptor) }
     _ = fchmod(descriptor, 0o600)
     let deadline = ContinuousClock.now + FileMetadataStore.lockWait
     while flock(descriptor, LOCK_EX | LOCK_NB) != 0 {

@@ -34,7 +34,7 @@ final class NodeDirectory: Sendable {
   }
   deinit { release() }
   /// Lets another process have it.
-  func release() { if let descriptor = lock.withLock({ $0.take() }) { close(descriptor) } }
+  func release() { if let descriptor = lock.withLock({ $0.take() }) { Files.closeLocked(descriptor) } }
 
   /// What the machine is; nil where it is empty.
   func load() throws(MachinesError) -> Membership? { try Self.load(from: path) }

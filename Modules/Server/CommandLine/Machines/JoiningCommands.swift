@@ -99,7 +99,7 @@ struct CertsCommand: ParsableCommand {
     }
     // Two commands at once would lose each other's entries in the record.
     let lock = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    defer { close(lock) }
+    defer { Files.closeLocked(lock) }
     flock(lock, LOCK_EX)
     var keys = try KeyDirectory(directory)
     if creates || renew || changesTrust || changesOptions { try change(&keys, given, named) }

@@ -126,7 +126,7 @@ final class ServiceDirectory: Sendable {
     lock.withLock { descriptor in
       guard descriptor >= 0 else { return }
       SecretFolder(path).release()
-      close(descriptor)
+      Files.closeLocked(descriptor)
       descriptor = -1
     }
   }

@@ -83,7 +83,7 @@ extension AuditTrail {
       throw ControlError("another process is still storing the records; check the backup destination")
     })
     guard let lock else { return }
-    defer { close(lock) }
+    defer { Files.closeLocked(lock) }
     // The first round may only complete what a crash has left.
     for _ in 0..<2 {
       guard let (records, hash) = try await onThread(throwing: { [self] in try takeRecords() }) else { break }

@@ -141,7 +141,7 @@ package final class AuditTrail: Sendable {
   func withPending(_ body: (Int32, Int) throws -> Void) throws {
     while true {
       let descriptor = try openOwn("pending", O_WRONLY | O_APPEND)
-      defer { close(descriptor) }
+      defer { Files.closeLocked(descriptor) }
       var (opened, named) = (stat(), stat())
       guard flock(descriptor, LOCK_EX) == 0 || errno != EINTR else { continue }
       // The file may have been taken for shipping in the meantime.

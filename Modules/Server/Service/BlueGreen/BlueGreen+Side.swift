@@ -35,7 +35,7 @@ extension BlueGreen {
         throw ControlError("another `borealis blue-green` command is using \(directory); wait for it to finish")
       }
     }
-    deinit { close(lock) }
+    deinit { Files.closeLocked(lock) }
 
     private static func writerAddress(in directory: String) throws -> EngineAddress {
       // A statement resumes a paused cluster, and waits for a failover.

@@ -26,7 +26,7 @@ package struct RollingUpgrade {
     }
     let exclusion = open(directory + "/upgrade.lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0o600)
     guard exclusion >= 0 else { throw ControlError("cannot write \(directory)/upgrade.lock: \(Files.reason())") }
-    defer { close(exclusion) }
+    defer { Files.closeLocked(exclusion) }
     guard flock(exclusion, LOCK_EX | LOCK_NB) == 0 else {
       throw ControlError("another `borealis upgrade` is running for \(directory)")
     }
