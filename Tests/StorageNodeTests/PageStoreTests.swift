@@ -103,21 +103,49 @@ import Testing
     #expect(store.pages.bytes(of: group) == 100 * UInt64(pageSize + 64))
   }
 
-  /// Groups that are listed in turn do not have their pages sorted anew each time.
-  @Test func listsGroupsInTurn() throws {
-    let disk = InMemoryStorageBackend()
-    var store = try open(disk)
-    for index in 0..<UInt64(20) { try install(&store, disk, index, LSN(index + 1)) }
-    try settle(&store, disk)
-    var (listed, others): ([PageID], [PageID]) = ([], [])
-    store.pages.pages(of: group, after: nil, limit: 10, into: &listed)
-    // A page above all others, which only a new list has.
-    try install(&store, disk, 32, LSN(99))
-    try settle(&store, disk)
-    store.pages.pages(of: ProtectionGroupID(3), after: nil, limit: 10, into: &others)
-    store.pages.pages(of: group, after: listed.last, limit: 100, into: &listed)
-    #expect(others.isEmpty)
-    #expect(listed == (0..<UInt64(20)).map(page).sorted())
+  /// A listing continues after any page, also one that is absent, and includes what was installed since it began.
+  @Test(arguments: 0..<5) func listingAgreesWithSortedPages(seed: Int) {
+    var generator = DeterministicGenerator(seed: UInt64(seed))
+    func draw() -> PageID {
+      let index = generator.below(1 << generator.below(13))
+      return PageID(object: ObjectID(generator.below(4)), index: generator.chance(1, in: 9) ? .max - index : index)
+    }
+    var (table, model) = (PageTable(), [PageID: UInt32]())
+    for _ in 0..<1500 {
+      let page = draw()
+      if let slot = model.removeValue(forKey: page) {
+        table.remove(slot)
+        table.giveBack(slot)
+      } else {
+        let slot = table.allocate()
+        model[page] = slot
+        table.install(InstalledPage(group: group, page: page, lsn: LSN(1), slot: slot))
+      }
+      var (cursor, listed) = (draw(), [PageID]())
+      if model.count % 2 == 0 { cursor = page }
+      table.pages(of: group, after: cursor, limit: 70, into: &listed)
+      #expect(listed == Array(model.keys.filter { $0 > cursor }.sorted().prefix(70)))
+      #expect(table.head(group, cursor) == model[cursor])
+    }
+    #expect(table.checkInvariants().isEmpty)
+  }
+
+  /// No step visits all slots, and the steps together still give back everything.
+  @Test func largeTablesAreReleasedInSteps() {
+    var table = PageTable()
+    let count = 2 * PageTable.slotsPerStep + 100
+    for _ in 0..<count { _ = table.allocate() }
+    for slot in 0..<UInt32(count) where slot != 7 { table.giveBack(slot) }
+    #expect(table.installed(from: 0, limit: 10).1 == PageTable.slotsPerStep)
+    var steps = 0
+    repeat {
+      let before = table.slotCount
+      _ = table.trim(least: 1)
+      let released = table.takeFreeRuns(least: 1, limit: 64).reduce(0) { $0 + $1.count }
+      #expect(max(released, before - table.slotCount) <= PageTable.slotsPerStep)
+      steps += 1
+    } while table.isReleasing
+    #expect(steps == 3 && table.slotCount == 8 && table.checkInvariants().isEmpty)
   }
 
   /// Space of dropped pages goes back to the disk, and the index forgets the slots.

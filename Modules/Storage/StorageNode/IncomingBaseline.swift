@@ -39,7 +39,7 @@ struct IncomingBaseline: Sendable {
         (isOutdated, isDone) = (true, true)
         return
       }
-      drops = absentees(in: &store.pages, listed: listed)
+      drops = absentees(in: store.pages, listed: listed)
       hasDrops = true
     }
     while position < pages.count {
@@ -79,7 +79,7 @@ struct IncomingBaseline: Sendable {
   }
 
   /// The pages of the store, in the range that the message covers, that the source did not list: discarded since.
-  private func absentees(in store: inout PageStore, listed limit: Int) -> [PageID] {
+  private func absentees(in store: borrowing PageStore, listed limit: Int) -> [PageID] {
     guard store.pageCount(of: group) > 0 else { return [] }
     var result: [PageID] = []
     var listed: [PageID] = []

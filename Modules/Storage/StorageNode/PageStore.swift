@@ -61,13 +61,9 @@ package struct PageStore: ~Copyable, Sendable {
   var hasLittleRoom = false {
     didSet { if hasLittleRoom, !oldValue { table.lookAtFreeSlotsAgain() } }
   }
-  /// Sorted pages of groups that are being listed, the oldest list first.
-  private var listings: [(group: ProtectionGroupID, pages: [PageID])] = []
 
   /// Bytes of images staged before `stage` asks for a job.
   static let stagedBytesMax = 2 << 20
-  /// Lists kept, at 16 bytes a page: for the copies that a node fetches and serves, and for groups that it drops.
-  private static let listingsMax = 3 * StorageNodeLimits.copiesMax
 
   init(backend: any StorageBackend, identity: StoreIdentity, pageSize: Int) {
     self.backend = backend
@@ -194,32 +190,9 @@ package struct PageStore: ~Copyable, Sendable {
   }
 
   /// Appends at most `limit` pages of the group above `cursor`, ascending.
-  ///
-  /// The sorted list is made at the first call (`cursor` nil) and kept until `endListing`, also where other groups are
-  /// listed in turn; pages installed since then are not in it, pages dropped since then still are.
-  ///
-  /// - Parameter reusesList: an existing list is used even for the first call.
-  package mutating func pages(
-    of group: ProtectionGroupID, after cursor: PageID?, limit: Int, reusesList: Bool = false, into pages: inout [PageID]
-  ) {
-    if cursor == nil, !reusesList { endListing(of: group) }
-    let sorted: [PageID]
-    if let listing = listings.first(where: { $0.group == group }) {
-      sorted = listing.pages
-    } else {
-      sorted = table.pages(of: group)
-      if listings.count == Self.listingsMax { listings.removeFirst() }
-      listings.append((group, sorted))
-    }
-    var (low, high) = (0, sorted.count)
-    while let cursor, low < high {
-      let middle = (low + high) / 2
-      if sorted[middle] <= cursor { low = middle + 1 } else { high = middle }
-    }
-    pages.append(contentsOf: sorted[low..<min(sorted.count, low + max(0, limit))])
+  package func pages(of group: ProtectionGroupID, after cursor: PageID?, limit: Int, into pages: inout [PageID]) {
+    table.pages(of: group, after: cursor, limit: limit, into: &pages)
   }
-  /// Lets a group's sorted list go.
-  package mutating func endListing(of group: ProtectionGroupID) { listings.removeAll { $0.group == group } }
 
   /// Verifies the slot at `cursor` and moves on.
   package func scrub(_ cursor: inout Int, from fetched: inout FetchedBytes) throws(StorageBackendError) -> ScrubResult {

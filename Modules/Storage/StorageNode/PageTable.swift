@@ -1,9 +1,9 @@
 import BorealisCore
 
-/// The index from page versions to slots, in memory: 32 bytes a slot and about 6 for the hash.
+/// The index from page versions to slots, in memory: 32 bytes for each slot, and about 5 to find the page.
 ///
-/// Versions of a page form a list from the newest to the oldest; nearly always there is one. The hash holds the number
-/// of the slot of the newest version and nothing else; keys are compared in the slot table.
+/// Versions of a page form a list from the newest to the oldest; nearly always there is one. Except for replay and
+/// `checkInvariants`, no operation visits all slots or pages, because the node's lock is held meanwhile.
 struct PageTable: Sendable {
   /// Highest slot number: 2 TiB of 1 KiB pages.
   ///
@@ -12,7 +12,7 @@ struct PageTable: Sendable {
 
   private struct Slot: Sendable {
     var lsn = LSN.zero
-    /// The page's index in its object; of a free slot, 1 when it takes no space.
+    /// The page's index in its object.
     var index: UInt64 = 0
     /// Group and object, as a number; or `free` or `taken`.
     var space: UInt32 = PageTable.free
@@ -47,34 +47,56 @@ struct PageTable: Sendable {
       count -= 1
     }
   }
-  private struct Space: Hashable, Sendable {
+  private struct SpaceKey: Hashable, Sendable {
     var group: ProtectionGroupID
     var object: ObjectID
+  }
+  /// The pages of one object in one group.
+  private struct Space: Sendable {
+    let key: SpaceKey
+    /// The position of its group in `totals`.
+    let total: Int
+    var slots = 0
+    var heads = PageHeads()
   }
   private struct GroupTotal: Sendable {
     var group: ProtectionGroupID
     var pages = 0
     var slots = 0
+    /// The objects that have slots, in ascending order, with their numbers in `spaces`.
+    var objects: [(object: ObjectID, space: UInt32)] = []
+
+    /// The position of the first object that is not below `object`.
+    func position(of object: ObjectID) -> Int {
+      var (low, high) = (0, objects.count)
+      while low < high {
+        let middle = (low + high) / 2
+        if objects[middle].object < object { low = middle + 1 } else { high = middle }
+      }
+      return low
+    }
   }
 
   static let none = UInt32.max
   private static let free = UInt32.max
   /// Allocated, and not installed yet.
   private static let taken = UInt32.max - 1
+  /// The most slots that one step of a search visits, which takes a few milliseconds.
+  static let slotsPerStep = 1 << 18
 
   private var slots = SlotList()
-  private var table = [UInt32](repeating: PageTable.none, count: 64)
   /// By number; one without slots is used again for another object, since objects come and go with files.
   private var spaces: [Space] = []
-  /// Slots of each of `spaces`.
-  private var spaceSlots: [UInt32] = []
   private var freeSpaces: [UInt32] = []
   /// Only looked up in, never iterated.
-  private var spaceNumbers: [Space: UInt32] = [:]
+  private var spaceNumbers: [SpaceKey: UInt32] = [:]
   private var totals: [GroupTotal] = []
-  private var freeSlots: [UInt32] = []
+  /// The position of each group in `totals`; only looked up in.
+  private var totalPlaces: [ProtectionGroupID: Int] = [:]
+  /// Free slots that may take space in the page file.
+  private var freeSlots = SlotSet()
   /// Free slots that take no space: these are given to versions that stand in the log.
-  private var hollowSlots: [UInt32] = []
+  private var hollowSlots = SlotSet()
   private(set) var pageCount = 0
   /// Slots of versions ahead of read points, of all groups.
   private(set) var aheadSlots = 0
@@ -82,32 +104,20 @@ struct PageTable: Sendable {
   private(set) var freedSlots = 0
   /// Where the search for space to give back goes on; 0: none is under way.
   private var releaseCursor = 0
-  /// Whether one is.
-  var isReleasing: Bool { releaseCursor > 0 }
+  /// Whether the last `trim` has stopped at the limit of a step.
+  private var isTrimming = false
+  /// Whether a search for space to give back is under way.
+  var isReleasing: Bool { releaseCursor > 0 || isTrimming }
 
   var slotCount: Int { slots.count }
+  /// The approximate memory that the table takes.
+  var memoryBytes: Int { slots.count * MemoryLayout<Slot>.stride + pageCount * 6 + spaces.count * 256 }
 
   // MARK: Look-ups
 
-  private func find(_ space: UInt32, _ index: UInt64) -> Int {
-    let mask = table.count - 1
-    var place = hash(space, index) & mask
-    while table[place] != Self.none {
-      let slot = slots[Int(table[place])]
-      if slot.index == index, slot.space == space { break }
-      place = (place + 1) & mask
-    }
-    return place
-  }
-  private func hash(_ space: UInt32, _ index: UInt64) -> Int {
-    let page = PageID(object: ObjectID(UInt64(space)), index: index)
-    return Int(truncatingIfNeeded: pageHash(ProtectionGroupID(0), page))
-  }
   /// Slot of the newest version.
   func head(_ group: ProtectionGroupID, _ page: PageID) -> UInt32? {
-    guard let space = spaceNumbers[Space(group: group, object: page.object)] else { return nil }
-    let slot = table[find(space, page.index)]
-    return slot == Self.none ? nil : slot
+    spaceNumbers[SpaceKey(group: group, object: page.object)].flatMap { spaces[Int($0)].heads.slot(of: page.index) }
   }
   /// LSN of the version in a slot.
   func lsn(_ slot: UInt32) -> LSN { slots[Int(slot)].lsn }
@@ -123,7 +133,7 @@ struct PageTable: Sendable {
     guard Int(slot) < slots.count else { return nil }
     let entry = slots[Int(slot)]
     guard entry.space < Self.taken else { return nil }
-    let space = spaces[Int(entry.space)]
+    let space = spaces[Int(entry.space)].key
     return InstalledPage(
       group: space.group, page: PageID(object: space.object, index: entry.index), lsn: entry.lsn, slot: slot,
       record: RecordPlace(packed: entry.record))
@@ -132,29 +142,32 @@ struct PageTable: Sendable {
   func installed(from slot: Int, limit: Int) -> ([InstalledPage], Int) {
     var pages: [InstalledPage] = []
     var at = slot
-    while at < slots.count, pages.count < limit {
+    while at < min(slots.count, slot + Self.slotsPerStep), pages.count < limit {
       if let page = contents(UInt32(at)) { pages.append(page) }
       at += 1
     }
     return (pages, at)
   }
-  /// Pages of a group, ascending.
-  func pages(of group: ProtectionGroupID) -> [PageID] {
-    var result: [PageID] = []
-    for place in table where place != Self.none {
-      let entry = slots[Int(place)]
-      let space = spaces[Int(entry.space)]
-      if space.group == group { result.append(PageID(object: space.object, index: entry.index)) }
+  /// Appends at most `limit` pages of a group above `cursor`, in ascending order.
+  func pages(of group: ProtectionGroupID, after cursor: PageID?, limit: Int, into pages: inout [PageID]) {
+    guard limit > 0, let place = totalPlaces[group] else { return }
+    var left = limit
+    for (object, space) in totals[place].objects[(cursor.map { totals[place].position(of: $0.object) } ?? 0)...] {
+      let after = cursor?.object == object ? cursor?.index : nil
+      let hasEnded = spaces[Int(space)].heads.forEach(from: after ?? 0) { index in
+        guard index != after else { return true }
+        pages.append(PageID(object: object, index: index))
+        left -= 1
+        return left > 0
+      }
+      guard hasEnded else { return }
     }
-    result.sort()
-    return result
   }
   /// Groups with at least one slot.
   var groups: [ProtectionGroupID] { totals.filter { $0.slots > 0 }.map(\.group) }
   /// Number of pages and of slots of a group.
   func total(of group: ProtectionGroupID) -> (pages: Int, slots: Int) {
-    for total in totals where total.group == group { return (total.pages, total.slots) }
-    return (0, 0)
+    totalPlaces[group].map { (totals[$0].pages, totals[$0].slots) } ?? (0, 0)
   }
 
   // MARK: Changes
@@ -163,10 +176,10 @@ struct PageTable: Sendable {
   ///
   /// - Parameter isHollow: nothing is going to be written there.
   mutating func allocate(isHollow: Bool = false) -> UInt32 {
-    if let slot = (isHollow ? nil : freeSlots.popLast()) ?? hollowSlots.popLast() {
-      ensure(slots[Int(slot)].space == Self.free, "a page slot that is in use was on the free list")
-      slots[Int(slot)] = Slot(space: Self.taken)
-      return slot
+    if let slot = (isHollow ? nil : freeSlots.popLowest()) ?? hollowSlots.popLowest() {
+      ensure(slots[slot].space == Self.free, "a page slot that is in use was on the free list")
+      slots[slot] = Slot(space: Self.taken)
+      return UInt32(slot)
     }
     slots.append(Slot(space: Self.taken))
     return UInt32(slots.count - 1)
@@ -177,37 +190,42 @@ struct PageTable: Sendable {
   mutating func giveBack(_ slot: UInt32, isHollow: Bool = false) {
     ensure(
       slots[Int(slot)].space == Self.taken, "a page slot that is free or holds a version would be put on the free list")
-    guard !isHollow else {
-      slots[Int(slot)] = Slot(index: 1)
-      return hollowSlots.append(slot)
-    }
     slots[Int(slot)] = Slot()
-    freeSlots.append(slot)
+    guard !isHollow else { return hollowSlots.insert(Int(slot)) }
+    freeSlots.insert(Int(slot))
     freedSlots += 1
   }
 
-  private mutating func spaceNumber(_ space: Space) -> UInt32 {
-    if let number = spaceNumbers[space] { return number }
-    if let number = freeSpaces.popLast() {
-      spaces[Int(number)] = space
-      spaceNumbers[space] = number
-      return number
+  private mutating func spaceNumber(_ key: SpaceKey) -> UInt32 {
+    if let number = spaceNumbers[key] { return number }
+    let place = totalPlaces[key.group] ?? totals.count
+    if place == totals.count {
+      totalPlaces[key.group] = place
+      totals.append(GroupTotal(group: key.group))
     }
-    spaces.append(space)
-    spaceSlots.append(0)
-    spaceNumbers[space] = UInt32(spaces.count - 1)
-    return UInt32(spaces.count - 1)
+    let (number, space) = (freeSpaces.popLast() ?? UInt32(spaces.count), Space(key: key, total: place))
+    if number == spaces.count { spaces.append(space) } else { spaces[Int(number)] = space }
+    spaceNumbers[key] = number
+    let position = totals[place].position(of: key.object)
+    totals[place].objects.insert((key.object, number), at: position)
+    return number
   }
   /// Groups and objects that there were at once: what they take of memory.
   var spacesMax: Int { spaces.count }
-  private mutating func count(_ group: ProtectionGroupID, pages: Int, slots: Int) {
-    if group.isAhead { aheadSlots += slots }
-    if let i = totals.firstIndex(where: { $0.group == group }) {
-      totals[i].pages += pages
-      totals[i].slots += slots
-    } else {
-      totals.append(GroupTotal(group: group, pages: pages, slots: slots))
-    }
+  /// Updates the counts of a space and of its group, and gives up a space that has become empty.
+  private mutating func count(_ space: Int, pages: Int, slots: Int) {
+    let (key, place) = (spaces[space].key, spaces[space].total)
+    if key.group.isAhead { aheadSlots += slots }
+    pageCount += pages
+    totals[place].pages += pages
+    totals[place].slots += slots
+    spaces[space].slots += slots
+    guard spaces[space].slots == 0 else { return }
+    let position = totals[place].position(of: key.object)
+    totals[place].objects.remove(at: position)
+    spaceNumbers[key] = nil
+    spaces[space].heads = PageHeads()
+    freeSpaces.append(UInt32(space))
   }
 
   /// Puts a version into a slot that is taken (or, in replay, not known yet).
@@ -219,31 +237,18 @@ struct PageTable: Sendable {
     }
     if contents(page.slot) == page { return }
     remove(page.slot)
-    let space = spaceNumber(Space(group: page.group, object: page.page.object))
+    let space = spaceNumber(SpaceKey(group: page.group, object: page.page.object))
     slots[number] = Slot(lsn: page.lsn, index: page.page.index, space: space, record: page.record?.packed ?? 0)
-    spaceSlots[Int(space)] += 1
-    if (pageCount + 1) * 4 > table.count * 3 { grow() }
-    let place = find(space, page.page.index)
-    let head = table[place]
-    var isNew = false
-    if head == Self.none {
-      isNew = true
-      table[place] = page.slot
-      pageCount += 1
-    } else if slots[Int(head)].lsn <= page.lsn {
-      slots[number].older = head
-      table[place] = page.slot
-    } else {
-      var at = head
-      while true {
-        let next = slots[Int(at)].older
-        if next == Self.none || slots[Int(next)].lsn <= page.lsn { break }
-        at = next
-      }
+    let head = spaces[Int(space)].heads.slot(of: page.page.index)
+    if var at = head, slots[Int(at)].lsn > page.lsn {
+      while let next = older(at), slots[Int(next)].lsn > page.lsn { at = next }
       slots[number].older = slots[Int(at)].older
       slots[Int(at)].older = page.slot
+    } else {
+      slots[number].older = head ?? Self.none
+      spaces[Int(space)].heads.set(page.slot, for: page.page.index)
     }
-    count(page.group, pages: isNew ? 1 : 0, slots: 1)
+    count(Int(space), pages: head == nil ? 1 : 0, slots: 1)
   }
 
   /// Takes the version out of a slot, which stays out of use until `giveBack`; no effect where there is none.
@@ -251,63 +256,27 @@ struct PageTable: Sendable {
     guard Int(slot) < slots.count else { return }
     let entry = slots[Int(slot)]
     guard entry.space < Self.taken else { return }
-    let place = find(entry.space, entry.index)
-    var isGone = false
-    if table[place] == slot {
-      if entry.older == Self.none {
-        removePlace(place)
-        pageCount -= 1
-        isGone = true
-      } else {
-        table[place] = entry.older
-      }
+    let space = Int(entry.space)
+    var at = spaces[space].heads.slot(of: entry.index) ?? Self.none
+    let isGone = at == slot && entry.older == Self.none
+    if isGone {
+      spaces[space].heads.remove(entry.index)
+    } else if at == slot {
+      spaces[space].heads.set(entry.older, for: entry.index)
     } else {
-      var at = table[place]
       while slots[Int(at)].older != slot { at = slots[Int(at)].older }
       slots[Int(at)].older = entry.older
     }
-    count(spaces[Int(entry.space)].group, pages: isGone ? -1 : 0, slots: -1)
+    count(space, pages: isGone ? -1 : 0, slots: -1)
     slots[Int(slot)] = Slot(space: Self.taken)
-    spaceSlots[Int(entry.space)] -= 1
-    if spaceSlots[Int(entry.space)] == 0 {
-      spaceNumbers[spaces[Int(entry.space)]] = nil
-      freeSpaces.append(entry.space)
-    }
-  }
-
-  /// Empties a place of the hash and moves later ones up, so that every search still ends at its place.
-  private mutating func removePlace(_ place: Int) {
-    let mask = table.count - 1
-    var hole = place
-    var at = (place + 1) & mask
-    while table[at] != Self.none {
-      let entry = slots[Int(table[at])]
-      let home = hash(entry.space, entry.index) & mask
-      if (at - home) & mask >= (at - hole) & mask {
-        table[hole] = table[at]
-        hole = at
-      }
-      at = (at + 1) & mask
-    }
-    table[hole] = Self.none
-  }
-  private mutating func grow() {
-    let old = table
-    table = [UInt32](repeating: Self.none, count: old.count * 2)
-    for head in old where head != Self.none {
-      table[find(slots[Int(head)].space, slots[Int(head)].index)] = head
-    }
   }
 
   /// After replay: everything not installed is free.
-  ///
-  /// The lowest slots are taken first.
   mutating func finishReplay() {
     while let last = slots.last, last.space >= Self.taken { slots.removeLast() }
-    freeSlots.removeAll()
-    for i in stride(from: slots.count - 1, through: 0, by: -1) where slots[i].space >= Self.taken {
+    for i in 0..<slots.count where slots[i].space >= Self.taken {
       slots[i] = Slot()
-      freeSlots.append(UInt32(i))
+      freeSlots.insert(i)
     }
     freedSlots = freeSlots.count
   }
@@ -315,46 +284,39 @@ struct PageTable: Sendable {
   /// Cuts free slots off the end where there are at least `least`; whether it did.
   mutating func trim(least: Int) -> Bool {
     var end = slots.count
-    while end > 0, slots[end - 1].space == Self.free { end -= 1 }
+    while end > max(0, slots.count - Self.slotsPerStep), slots[end - 1].space == Self.free { end -= 1 }
+    isTrimming = slots.count - end == Self.slotsPerStep
     guard slots.count - end >= max(1, least) else { return false }
-    while slots.count > end { slots.removeLast() }
-    freeSlots.removeAll { Int($0) >= end }
-    hollowSlots.removeAll { Int($0) >= end }
+    while slots.count > end {
+      slots.removeLast()
+      if !freeSlots.remove(slots.count) { hollowSlots.remove(slots.count) }
+    }
     return true
   }
   /// Counts all free slots as freed just now: what was not worth giving back may be, now that there is little room.
   mutating func lookAtFreeSlotsAgain() { freedSlots = freeSlots.count }
   /// Runs of at least `least` free slots of which some still take space; notes them as given back.
   ///
-  /// A run includes the slots of versions that stand in the log. The search continues where the last call has stopped
-  /// at its limit.
+  /// A run includes the slots of versions that stand in the log. The search continues where the last call has stopped,
+  /// which was after `limit` runs or `slotsPerStep` slots.
   mutating func takeFreeRuns(least: Int, limit: Int) -> [Range<Int>] {
-    func isUnused(_ slot: Slot) -> Bool { slot.space == Self.free || slot.record != 0 }
     if releaseCursor == 0 { freedSlots = 0 }
     var runs: [Range<Int>] = []
     var start = releaseCursor
-    while start < slots.count, runs.count < limit {
-      guard isUnused(slots[start]) else {
-        start += 1
-        continue
-      }
-      var end = start
-      var isKept = false
-      while end < slots.count, isUnused(slots[end]) {
-        if slots[end].space == Self.free, slots[end].index == 0 { isKept = true }
+    let stop = min(slots.count, start + Self.slotsPerStep)
+    while start < stop, runs.count < limit {
+      var (end, takesSpace) = (start, false)
+      while end < stop, slots[end].space == Self.free || slots[end].record != 0 {
+        takesSpace = takesSpace || freeSlots.contains(end)
         end += 1
       }
-      if isKept, end - start >= least {
-        for i in start..<end where slots[i].space == Self.free { slots[i].index = 1 }
+      if takesSpace, end - start >= least {
+        for i in start..<end where freeSlots.remove(i) { hollowSlots.insert(i) }
         runs.append(start..<end)
       }
-      start = end
+      start = max(end, start + 1)
     }
-    releaseCursor = runs.count < limit ? 0 : start
-    if releaseCursor == 0 {
-      hollowSlots += freeSlots.filter { slots[Int($0)].index == 1 }
-      freeSlots = freeSlots.filter { slots[Int($0)].index == 0 }
-    }
+    releaseCursor = start < slots.count && freeSlots.count > 0 ? start : 0
     return runs
   }
 
@@ -362,18 +324,17 @@ struct PageTable: Sendable {
   func checkInvariants() -> [String] {
     var wrong: [String] = []
     var (linked, heads) = (0, 0)
-    for head in table where head != Self.none {
-      heads += 1
-      var at = head
-      while true {
-        linked += 1
-        let next = slots[Int(at)].older
-        if next == Self.none || linked > slots.count { break }
-        if slots[Int(next)].lsn > slots[Int(at)].lsn { wrong.append("pages: versions out of order at slot \(next)") }
-        if slots[Int(next)].space != slots[Int(at)].space || slots[Int(next)].index != slots[Int(at)].index {
-          wrong.append("pages: slot \(next) is another page's")
+    for (number, space) in spaces.enumerated() {
+      _ = space.heads.forEach(from: 0) { index in
+        heads += 1
+        var (at, above) = (space.heads.slot(of: index), LSN.max)
+        while let slot = at, linked <= slots.count {
+          let entry = slots[Int(slot)]
+          if entry.lsn > above { wrong.append("pages: versions out of order at slot \(slot)") }
+          if entry.space != number || entry.index != index { wrong.append("pages: slot \(slot) is another page's") }
+          (linked, above, at) = (linked + 1, entry.lsn, older(slot))
         }
-        at = next
+        return true
       }
     }
     var (used, free) = (0, 0)

@@ -65,8 +65,6 @@ extension StorageNode {
   mutating func tryAnotherSource(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     guard let copy = segments[i].hydration, copy.coalescedThrough == nil else { return }
     endHydration(i)
-    // The next list must include the pages that this source has delivered.
-    if copy.cursor != nil { store.pages.endListing(of: segments[i].group) }
     // This also applies before the first reply, because a recovery may name an unreachable source again. If the copy is
     // no longer needed, the first reply ends it.
     guard diskTrouble == nil, let source = copy.alternative ?? nextSource(i, after: copy.source) else { return }
@@ -113,12 +111,12 @@ extension StorageNode {
   /// Lists the next pages that the segment has; nil if it has none, or if pages cannot be compared.
   ///
   /// The list is twice as long as the last reply, so it stays short while most pages differ.
-  private mutating func heldPages(_ i: Int, _ copy: Segment.Hydration) -> PageList? {
+  private func heldPages(_ i: Int, _ copy: Segment.Hydration) -> PageList? {
     let group = segments[i].group
     guard comparesPages, retention.pins.isEmpty, store.pages.pageCount(of: group) > 0 else { return nil }
     let count = min(max(baselinePages, 2 * copy.lastPageCount), baselinePages * StorageNodeLimits.comparedPagesFactor)
     var listed: [PageID] = []
-    store.pages.pages(of: group, after: copy.cursor, limit: count, reusesList: true, into: &listed)
+    store.pages.pages(of: group, after: copy.cursor, limit: count, into: &listed)
     var list = PageList(hasMore: listed.count == count)
     for page in listed {
       if let lsn = store.pages.version(group, page) { list.entries.append(PageList.Entry(page: page, lsn: lsn)) }
@@ -140,7 +138,6 @@ extension StorageNode {
     if !segments[i].isHydrating, baseline <= segments[i].scl {
       // Gossip was faster, or the source has nothing either. Two new members must not ask each other for ever.
       if wantsBaseline(i) { return tryAnotherSource(i, now: now, into: &out) }
-      if segments[i].holds.isEmpty { store.pages.endListing(of: header.group) }
       return endHydration(i)
     }
     // Asked for as a tail segment, which it no longer is: the pages are asked for when this request is repeated.
@@ -201,7 +198,6 @@ extension StorageNode {
     segments[i].chain.reset(to: max(copy.baseline, segments[i].scl))
     segments[i].staged = segments[i].chain
     segments[i].needsRebuild = true
-    store.pages.endListing(of: segments[i].group)
     counters.baselinesFinished += 1
     rebuildIfNeeded(i)
     journalFacts(i)

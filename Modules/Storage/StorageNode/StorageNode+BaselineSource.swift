@@ -34,17 +34,14 @@ extension StorageNode {
       return reject(header, .damaged, into: &out)
     }
     guard !fetched.isLacking else { return }
-    if reply.next == nil {
-      segments[i].holds[segments[i].holds.count - 1].isCopying = false
-      if !segments[i].isServingCopy(now: now) { store.pages.endListing(of: header.group) }
-    }
+    if reply.next == nil { segments[i].holds[segments[i].holds.count - 1].isCopying = false }
     counters.baselinePagesSent += UInt64(reply.pages.count)
     let message = Message.baseline(baseline: point, after: from, pages: reply.pages, next: reply.next)
     let omitted = held == nil ? nil : PageList(reply.unchanged)
     out.append(Outgoing(to: header.sender, bytes: message.encoded(envelope(header.group), with: omitted)))
   }
 
-  /// Whether the node has capacity for a copy of this segment, which needs a sorted list of its pages.
+  /// Whether the node has capacity for a copy of this segment.
   private func mayServeCopy(_ i: Int, now: Instant) -> Bool {
     segments[i].isServingCopy(now: now) || segments.count { $0.isServingCopy(now: now) } < StorageNodeLimits.copiesMax
   }

@@ -199,11 +199,7 @@ extension StorageNode {
   /// Asks again for what did not come, and goes on with what was held up.
   mutating func repeatRequests(_ i: Int, now: Instant, into out: inout [Outgoing]) {
     rebuildIfNeeded(i)
-    if !segments[i].holds.isEmpty {
-      segments[i].holds.removeAll { $0.deadline <= now }
-      // A peer that has given up does not say so.
-      if segments[i].holds.isEmpty { store.pages.endListing(of: segments[i].group) }
-    }
+    if !segments[i].holds.isEmpty { segments[i].holds.removeAll { $0.deadline <= now } }
     expirePull(i, now: now)
     if segments[i].pull == nil, let waiter = segments[i].catchUps.first {
       pull(i, from: waiter.source, through: waiter.target, now: now, into: &out)

@@ -59,7 +59,6 @@ extension StorageNode {
       }
       export.page = listed.last
       guard listed.isEmpty else { return bytes }
-      store.pages.endListing(of: segment.group)
       export.record = max(after, segment.gcPoint)
       return bytes
     }

@@ -43,7 +43,6 @@ extension StorageNode {
     // Records and pages of an earlier life here are as good as any.
     dropping.removeAll { $0 == new.group }
     droppedThrough = nil
-    store.pages.endListing(of: new.group)
     departures.removeAll { $0.group == new.group }
     store.log.recountChanges(of: new.group)
     segments[at].needsRebuild = true
@@ -75,7 +74,6 @@ extension StorageNode {
     }
     guard listed.isEmpty else { return }
     droppedThrough = nil
-    store.pages.endListing(of: group)
     // What a job that failed was to remove is still there: once more from the first page.
     if store.pages.pageCount(of: group) == 0 { dropping.removeFirst() }
   }

@@ -422,6 +422,7 @@ public struct StorageNode: ~Copyable, Sendable {
     s.isFailed = hasFailedDisk
     s.copy = copyMeter.progress
     (s.logBytes, s.uncoalescedBytes) = (store.log.usedBytes, store.log.uncoalescedBytes)
+    s.indexBytes = UInt64(store.pages.table.memoryBytes)
     s.indexesRead = store.log.indexesRead
     s.scrub = scrubReport
     for segment in segments { s.pageBytes += store.pages.bytes(of: segment.group) }

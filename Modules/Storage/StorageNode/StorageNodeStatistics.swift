@@ -66,6 +66,9 @@ public struct StorageNodeStatistics: Sendable, Hashable {
   public var pageBytes: UInt64 = 0
   /// The bytes of log records that the node has not coalesced yet, or that a tail segment still needs.
   package var uncoalescedBytes: UInt64?
+  /// The memory that the index of its pages takes, and the memory that its process may use; nil if unknown.
+  package var indexBytes: UInt64?
+  package var memoryLimitBytes: UInt64?
   /// The disk space that the node's files take; nil if its backend does not report that.
   package var diskBytes: UInt64?
   /// The progress of the scrubber; nil if it is switched off.

@@ -254,6 +254,7 @@ public final class StorageNodeHost: MessageReceiver, LogLane {
   public var statistics: StorageNodeStatistics {
     guard var now = ask({ $0.statistics }) else { return lastStatistics.withLock { $0 } }
     if case let bytes = diskBytes.load(ordering: .relaxed), bytes > 0 { now.diskBytes = bytes }
+    now.memoryLimitBytes = SystemInfo.memoryBytes
     lastStatistics.withLock { [now] in $0 = now }
     return now
   }

@@ -33,7 +33,8 @@ struct BenchVolumeCommand: ParsableCommand {
     help: ArgumentHelp(
       "Run only these benchmarks, given as comma-separated names or name prefixes.", valueName: "names")) var only:
     String?
-  @Flag(help: "Skip the benchmarks that take minutes: open-1m, repair-256m and rss-4g.") var quick = false
+  @Flag(help: "Skip the benchmarks that take minutes: open-1m, repair-256m and rss-4g. node-256g needs --only.")
+  var quick = false
   @Option(
     help: ArgumentHelp(
       "Measure a temporary volume in Ceph (rados:POOL), and compare it with six copies on local files.",
@@ -58,7 +59,8 @@ struct BenchVolumeCommand: ParsableCommand {
     guard zonePools == nil else { throw ValidationError("--zone-pools requires --storage rados:POOL") }
     let slow = ["open-1m", "repair-256m", "rss-4g"]
     try Benchmark.run(
-      Benchmark.volume, only: only, leavingOut: quick ? slow : [], in: directory, json: json, trial.effort)
+      Benchmark.volume, only: only, leavingOut: (quick ? slow : []) + (trial.trial ? [] : NodeSizeBenchmark.names),
+      in: directory, json: json, trial.effort)
   }
 }
 
@@ -161,5 +163,6 @@ struct Benchmark: Sendable {
     Benchmark(names: ["open-1m"]) { try OpenBenchmark.run("open-1m", records: 1_000_000, in: $0 + "/open1m", $1) },
     Benchmark(names: ["repair-256m"]) { try RepairBenchmark.run(in: $0 + "/repair", $1) },
     Benchmark(names: ["rss-4g"]) { try ResidentBenchmark.run(in: $0 + "/rss", $1) },
+    Benchmark(names: NodeSizeBenchmark.names) { try NodeSizeBenchmark.run(in: $0 + "/node", $1) },
   ]
 }
