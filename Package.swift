@@ -182,7 +182,7 @@ let package = Package(
       ], path: "Modules/Storage/Backup"),
     .target(
       name: "BorealisFileSystem",
-      dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost"],
+      dependencies: ["BorealisCore", "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem"],
       path: "Modules/Storage/FileSystem"),
 
     // MARK: Control plane

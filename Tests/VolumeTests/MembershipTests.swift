@@ -87,7 +87,7 @@ struct MembershipTests {
         let answering = Self.subset(bits, of: 7)
         var driver = MembershipDriver(Self.six, answering: answering)
         try driver.propose(.replace(NodeID(old), with: Self.newcomer(6, for: old)))
-        // Counted by both rules from now on (M2).
+        #expect(!driver.machine.countsAllRules)
         #expect(driver.machine.counted.pending != nil && driver.machine.counted.hydrationTarget == LSN(100))
         driver.run()
         let oldVotes = answering.filter { $0 < 6 }.count
@@ -100,7 +100,7 @@ struct MembershipTests {
           #expect(machine.decided.epoch == MembershipEpoch(4) && machine.decided.geometry == 1)
           #expect(driver.sawDecided.map { $0.pending != nil } == [true, true, false])
         } else {
-          #expect(machine.phase == (canDecide ? .hydrating : .proposing))
+          #expect(machine.phase == (oldVotes >= 4 ? .hydrating : .proposing))
           #expect(machine.decided.rule.members.count == 6 && machine.counted.pending != nil)
         }
       }

@@ -163,7 +163,7 @@ struct RepairPlannerTests {
     #expect(planner.plan(groups: [health(returning)], nodes: lost, now: now).map(\.plan) == [.revert])
   }
 
-  @Test("without a zone, a member that is down is replaced; the zone is taken back when that stops no commits")
+  @Test("without a zone, a member that is down is replaced; a zone that returns is taken back at once")
   func zoneLostAndOneMore() throws {
     let four = try AuroraPolicy().losingZone(ZoneID(2), in: configuration(0), target: LSN(5), by: VolumeEpoch(1))
       .committing(by: VolumeEpoch(1))
@@ -172,9 +172,8 @@ struct RepairPlannerTests {
     let replaced = planner.plan(groups: [health(four)], nodes: nodes(down: zone + [0]), now: now)
     #expect(replaced.map(\.plan) == [.replace(NodeID(0), with: SegmentMember(node: NodeID(2), zone: ZoneID(0)))])
     #expect(planner.plan(groups: [health(four)], nodes: nodes(down: zone + spares + [0]), now: now).isEmpty)
-    // The zone is back, node 0 may come back any moment: three of four and none of the new copies would not be enough.
-    #expect(planner.plan(groups: [health(four)], nodes: nodes(down: spares + [0], silence: 30), now: now).isEmpty)
-    let late = planner.plan(groups: [health(four)], nodes: nodes(down: spares + [0], silence: 60), now: now)
+    // The zone is back while node 0 is down. Three of four go on committing until the new copies have caught up.
+    let late = planner.plan(groups: [health(four)], nodes: nodes(down: spares + [0], silence: 30), now: now)
     guard case .returnZone? = late.first?.plan else {
       Issue.record("no return: \(late)")
       return

@@ -46,6 +46,8 @@ package enum PlantedBug: String, CaseIterable, Sendable, Hashable {
   case countUnhydratedMember
   case skipTruncation
   case epochWithoutOpening
+  case commitsWaitForNewMembers
+  case handOverUncopiedCommits
   // Backup
   case archiveAboveVDL
   case archiveLosesRecord

@@ -107,8 +107,8 @@ public struct QuorumRule: Hashable, Sendable, CustomStringConvertible {
 
 /// The members and quorum rules of one protection group at one membership epoch.
 ///
-/// In a transition `pending` is the rule that will replace `rule`: writes need both, reads (at recovery) only `rule`,
-/// until each new member has reached `hydrationTarget`. A handover epoch follows, and the one after it commits
+/// In a transition, `pending` is the rule that will replace `rule`. Commits and recoveries need only `rule` until the
+/// new members have caught up. A handover epoch with both rules follows, and then the end of the transition
 /// (protocol §8).
 public struct GroupConfiguration: Hashable, Sendable {
   /// The most members a configuration can name (old and new ones during a transition).
@@ -127,8 +127,8 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var rule: QuorumRule
   /// The rule to come, in a transition.
   public var pending: QuorumRule?
-  /// What each new member must hold before the pending rule counts alone: PGCL when the transition began, the group's
-  /// tail after an opening, and `.max` in a handover.
+  /// The least that each new member must hold before the handover: PGCL when the transition began, or the group's tail
+  /// after an opening. It is `.max` in a handover.
   public var hydrationTarget: LSN
   /// The geometry epoch: how many groups the volume has.
   ///

@@ -15,15 +15,14 @@ public enum MembershipPlan: Sendable, Hashable {
   case revert
 }
 
-// A transition keeps `rule` and sets `pending`: writes need both, recovery reads by `rule` alone. Whatever `pending`
-// was before, data is therefore always on a write quorum of `rule`, and `pending` may be replaced by another one at any
-// time: that is how a second failure, or the loss of a zone, is handled in the middle of a transition. Protocol §8.
+// A transition keeps `rule` and sets `pending`. Data is always on a write quorum of `rule`, by which recovery reads, so
+// `pending` may be replaced by another one at any time. That is how a second failure, or the loss of a zone, is handled
+// in the middle of a transition. Protocol §8.
 extension ReplicationPolicy {
   /// The configuration that `plan` leads to, one membership epoch later.
   ///
   /// - Parameters:
-  ///   - target: PGCL at the moment from which the writer counts acknowledgements by both rules; records at or below it
-  ///     may be on a write quorum of the old rule only, and must be hydrated before the commit.
+  ///   - target: The current PGCL. The new members must copy at least the records up to it.
   ///   - epoch: the volume epoch of the proposing writer.
   public func configuration(
     after plan: MembershipPlan, from current: GroupConfiguration, target: LSN, by epoch: VolumeEpoch

@@ -65,7 +65,7 @@ extension StorageFleet {
     var state = LostNodeState.isDown
     for configuration in own?.configurations ?? [] where configuration.index(of: lost) != nil {
       let all = MemberSet.first(configuration.members.count)
-      if configuration.isWriteQuorum(all.filter(configuration.members) { isUp($0.node, soundly: false) }) { continue }
+      if configuration.isCommitQuorum(all.filter(configuration.members) { isUp($0.node, soundly: false) }) { continue }
       let sound = all.filter(configuration.members) { isUp($0.node, soundly: true) }
       if !configuration.isOpeningQuorum(sound) { return .servesReads }
       state = .servesOn

@@ -21,16 +21,17 @@ public enum MembershipPhase: String, Sendable, Hashable {
 ///     hydrating    {r, then p}    -- hydrated --> proposing {p, leaving r}; another plan --> proposing {r, then p'}
 ///     handedOver   {p, leaving r} -- at once --> proposing {p}
 ///
-/// Each arrow is one membership epoch. Writes need both rules of a transition; an opener reads by the rule in force,
-/// and by both after a handover.
+/// Each arrow is one membership epoch. While the new members copy, commits and recoveries need only the rule in force,
+/// so a copy never lowers fault tolerance. In a handover they need both rules.
 ///
 /// - M1: a proposal is *decided* when it is durable on a write quorum of the rule in force of the last decided one, and
-///   on a write quorum of its own. So an opener that knows only the former finds it.
-/// - M2: acknowledgements are counted by both rules from the moment a transition is *proposed*, and `hydrationTarget`
-///   is PGCL at that moment. A proposal that ends a transition changes the counting when it is decided.
-/// - M3: the new rule comes into force only when a write quorum of it, and every new member, has SCL at or above
-///   `hydrationTarget`, and holds the volume's truncation list: else a read quorum of new and lagging members could
-///   miss acknowledged records (or resurrect void ones).
+///   on a commit quorum of its own. So an opener that knows only the former finds it.
+/// - M2: when the new members have nearly caught up, acknowledgements are counted by both rules, so that the new rule
+///   stops falling behind. If the handover does not follow within `jointCountingMax`, the rule in force counts alone
+///   again. A proposal that ends a transition changes the counting when it is decided.
+/// - M3: the new rule comes into force only when a write quorum of it, and every new member, has all records that
+///   were counted without it, and holds the volume's truncation list: else a read quorum of new and lagging members
+///   could miss acknowledged records (or resurrect void ones).
 /// - M4: it does so in two steps. After the first, the *handover*, `rule` is the new one, `pending` the one being left.
 ///   A single step would leave an opener that finds it on a few nodes unable to tell on whom it has to be completed:
 ///   the write quorums of the new rule do not meet the read quorums of the old one.
@@ -52,6 +53,8 @@ struct GroupMembership: Sendable {
 
   /// Requests that were not answered are repeated this often.
   static let resendInterval: UInt64 = 50_000_000
+  /// The longest time for which commits may wait for a new member that is not in force yet.
+  static let jointCountingMax: UInt64 = 2_000_000_000
 
   /// The last decided configuration.
   private(set) var decided: GroupConfiguration
@@ -62,6 +65,12 @@ struct GroupMembership: Sendable {
   private var holders: [NodeID] = []
   /// What members said of themselves during the transition.
   private var heard: [Heard] = []
+  /// The highest LSN that was counted as durable by the rule in force alone.
+  var countedAlone = LSN.zero
+  /// What the new members must have before both rules count.
+  private var roundTarget = LSN.zero
+  /// The time at which the rule in force counts alone again; nil while it does.
+  private var jointUntil: Instant?
   private let epoch: VolumeEpoch
   /// Members must hold a list at least as new before they count as hydrated.
   private let truncationEpoch: VolumeEpoch
@@ -84,6 +93,8 @@ struct GroupMembership: Sendable {
     if decided.isHandedOver { return .handedOver }
     return decided.isHydrating ? .hydrating : .stable
   }
+  /// Whether acknowledgements are counted by all rules of `counted` (M2).
+  var countsAllRules: Bool { !counted.isHydrating || jointUntil != nil || plantedBug == .commitsWaitForNewMembers }
   /// What is proposed and not decided.
   var proposed: GroupConfiguration? { proposal?.configuration }
 
@@ -174,7 +185,7 @@ struct GroupMembership: Sendable {
       heard.append(Heard(node: node, scl: status.scl, truncationEpoch: status.truncationEpoch))
     }
     goOn(envelope: envelope, now: now, into: &out)
-    return phase != .hydrating
+    return phase != .hydrating || jointUntil != nil
   }
 
   /// Repeats what was not answered, and goes on by itself; cheap when there is no change.
@@ -205,11 +216,13 @@ struct GroupMembership: Sendable {
   // MARK: Helpers
 
   /// M3: whether the pending rule may come into force.
-  private var isHydrated: Bool {
+  private var isHydrated: Bool { hasReached(plantedBug == .handOverUncopiedCommits ? .zero : countedAlone) }
+  /// Whether all new members and a write quorum of the pending rule are complete up to an LSN and `hydrationTarget`.
+  private func hasReached(_ lsn: LSN) -> Bool {
     guard let pending = decided.pending, decided.isHydrating else { return false }
     if plantedBug == .countUnhydratedMember { return true }
     var complete = MemberSet()
-    for said in heard where said.scl >= decided.hydrationTarget && said.truncationEpoch >= truncationEpoch {
+    for said in heard where said.scl >= max(lsn, decided.hydrationTarget) && said.truncationEpoch >= truncationEpoch {
       if let index = decided.index(of: said.node) { complete.insert(MemberSet(member: index)) }
     }
     return pending.isWriteQuorum(complete) && newMembers.isSubset(of: complete)
@@ -227,7 +240,7 @@ struct GroupMembership: Sendable {
       return set
     }
     return decided.rule.isWriteQuorum(holders(in: decided))
-      && proposal.configuration.isWriteQuorum(holders(in: proposal.configuration))
+      && proposal.configuration.isCommitQuorum(holders(in: proposal.configuration))
   }
   private var handover: GroupConfiguration {
     var next = decided
@@ -243,7 +256,13 @@ struct GroupMembership: Sendable {
     switch phase {
     case .stable, .proposing: return
     case .hydrating:
-      if isHydrated { send(proposing: handover, envelope: envelope, now: now, into: &out) }
+      if isHydrated {
+        send(proposing: handover, envelope: envelope, now: now, into: &out)
+      } else if let jointUntil {
+        if now >= jointUntil { (self.jointUntil, roundTarget) = (nil, countedAlone) }
+      } else if hasReached(roundTarget) {
+        jointUntil = now.advanced(byNanoseconds: GroupMembership.jointCountingMax)
+      }
     case .handedOver:
       // The rule in force stays: the handover has made that the new one. It cannot fail short of 4 billion changes.
       guard let next = try? decided.reverting(by: epoch) else { return }
@@ -254,6 +273,7 @@ struct GroupMembership: Sendable {
     proposing next: GroupConfiguration, envelope: MessageHeader, now: Instant, into out: inout [Outgoing]
   ) {
     proposal = Proposal(configuration: next)
+    (jointUntil, roundTarget) = (nil, .zero)
     // M2. What is still counted when a transition ends includes what will be.
     if next.pending != nil || counted.pending == nil { counted = next }
     if next.isHydrating { heard.removeAll(keepingCapacity: true) }

@@ -4,13 +4,16 @@ import BorealisWire
 /// Whether sets of members are write quorums, looked up by bits: the rules of a configuration, evaluated once.
 struct QuorumTable: Sendable {
   private let configuration: GroupConfiguration
+  /// Whether the pending rule of a transition must be met too.
+  let countsAllRules: Bool
   private let memberCount: Int
   private let plantedBug: PlantedBug?
   /// Bit `set` of the table; empty where there are too many members for one.
   private var bits: [UInt64] = []
   private static let tabledMembersMax = 10
 
-  init(_ configuration: GroupConfiguration, plantedBug: PlantedBug?) {
+  init(_ configuration: GroupConfiguration, countsAllRules: Bool = true, plantedBug: PlantedBug?) {
+    self.countsAllRules = countsAllRules
     self.configuration = configuration
     self.plantedBug = plantedBug
     memberCount = configuration.members.count
@@ -22,7 +25,7 @@ struct QuorumTable: Sendable {
   }
   private func evaluate(_ set: MemberSet) -> Bool {
     if plantedBug == .quorumThreeOfSix { return set.count >= min(3, memberCount) }
-    return configuration.isWriteQuorum(set)
+    return countsAllRules ? configuration.isWriteQuorum(set) : configuration.rule.isWriteQuorum(set)
   }
   func isWriteQuorum(_ set: MemberSet) -> Bool {
     bits.isEmpty ? evaluate(set) : bits[Int(set.rawValue) >> 6] >> (UInt64(set.rawValue) & 63) & 1 == 1

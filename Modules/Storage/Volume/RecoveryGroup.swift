@@ -94,6 +94,8 @@ extension GroupConfiguration {
   }
   /// Whether this is a transition that only has to be settled.
   var isHandedOver: Bool { pending != nil && hydrationTarget == GroupConfiguration.handedOver }
+  /// Whether these members can make commits durable: by the rule in force, and in a handover by both rules.
+  package func isCommitQuorum(_ set: MemberSet) -> Bool { isHydrating ? rule.isWriteQuorum(set) : isWriteQuorum(set) }
   /// Whether an opener may conclude from these members' answers.
   ///
   /// A read quorum of the rule in force; after a handover one of both rules, because the handover may not be decided,

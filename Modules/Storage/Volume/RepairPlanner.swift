@@ -175,8 +175,7 @@ public struct RepairPlanner: Sendable {
       if let taken = takeBack(group, pending, up: up, view) { return (.revert, taken) }
     }
     if group.isProposing { return nil }
-    // Nothing can be decided without a write quorum of the rule in force; and a proposal that waits for one would make
-    // commits wait for the newcomer too, once the quorum is back.
+    // Nothing can be decided without a write quorum of the rule in force.
     guard configuration.rule.isWriteQuorum(up) else { return nil }
     let target = configuration.targetMembers
     if target.count == policy.copies, !keepsLostZones, let lost = lostZone(group, up: up, view) {
@@ -199,7 +198,7 @@ public struct RepairPlanner: Sendable {
       }
     }
     guard configuration.pending == nil else { return nil }
-    if target.count < policy.copies { return returnZone(group, up: up, view, load: load) }
+    if target.count < policy.copies { return returnZone(group, view, load: load) }
     // I18: a member that works is given up only by a group that is otherwise whole.
     let healthy = view.healthyMembers(of: group)
     let ailing = target.subtracting(healthy)
@@ -233,8 +232,7 @@ public struct RepairPlanner: Sendable {
     if areLeavingBack, isStillCopying, group.isRepair {
       return "the members that were being replaced are available again"
     }
-    // Without the coming members writes would stall as soon as one more is missing; where the old rule can go on alone,
-    // it does.
+    // The transition cannot finish, and it would keep the group from any other change.
     if !pending.isWriteQuorum(up), configuration.rule.isWriteQuorum(up) { return "the new members are not responding" }
     return nil
   }
@@ -260,17 +258,8 @@ public struct RepairPlanner: Sendable {
 
   /// Brings a group back to all copies once nodes of the lost zone are back: those that placement would choose, if they
   /// are among them, because they are likely to hold an old copy.
-  ///
-  /// Commits need copies of the full rule from then on: where one more is missing they wait for the first new copy. So
-  /// a member that may come back by itself is waited for, as long as a zone is.
-  private func returnZone(
-    _ group: GroupHealth, up: MemberSet, _ view: View, load: [Int]
-  ) -> (MembershipPlan, String)? {
+  private func returnZone(_ group: GroupHealth, _ view: View, load: [Int]) -> (MembershipPlan, String)? {
     let configuration = group.configuration
-    let mayComeBack = configuration.members.indices.contains { i in
-      !up.contains(MemberSet(member: i)) && !view.isLongGone(configuration.members[i].node)
-    }
-    guard !mayComeBack else { return nil }
     let present = configuration.targetMembers.filter(configuration.members) { _ in true }
     let presentZones = configuration.members.indices.filter { present.contains(MemberSet(member: $0)) }.map {
       configuration.members[$0].zone
@@ -340,11 +329,6 @@ private struct View {
   func isBack(_ node: NodeID) -> Bool {
     guard isUp(node), let at = index(of: node) else { return false }
     return now.nanoseconds(since: nodes[at].upSince) >= settings.backAfter
-  }
-  /// Whether it has been silent for as long as a zone that is given up.
-  func isLongGone(_ node: NodeID) -> Bool {
-    guard let at = index(of: node) else { return true }
-    return now.nanoseconds(since: nodes[at].lastHeard) >= settings.zoneLostAfter
   }
   /// Whether no node of the zone was heard of for long, while most of the others were.
   func isLost(_ zone: ZoneID) -> Bool {

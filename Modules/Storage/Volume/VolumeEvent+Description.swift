@@ -14,7 +14,8 @@ extension VolumeEvent: CustomStringConvertible {
     case .growthStalled(_, let reason): "the volume could not grow and will retry: \(reason)"
     case .configured(let configuration): configuration.sentence
     case .readerAttached: "a reader has attached to the volume's log stream"
-    case .readerExpired: "a reader's heartbeat timed out; storage no longer retains old page versions for it"
+    case .readerExpired:
+      "a reader has not reported in time, or its read point is too old; storage no longer retains page versions for it"
     case .readPointsExpired(let lsn):
       "a reader fell too far behind the writer; page versions before LSN \(lsn) are no longer retained, and "
         + "the reader must attach again"

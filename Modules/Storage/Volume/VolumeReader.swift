@@ -125,10 +125,14 @@ public struct VolumeReader: ~Copyable, Sendable {
   package mutating func trackChanges() {
     if changes == nil { changes = ChangedPages(since: phase == .attached ? appliedVDL : nil) }
   }
-  /// Returns all pages that were changed after an open read point, or nil if the stream has had a gap since then.
-  package mutating func pagesChanged(after readPoint: LSN) -> [PageID]? {
+  /// Forgets the changes that no open read point precedes.
+  package mutating func forgetChanges() {
     let lowest = lowestReadPoint
     changes?.forget(upTo: lowest)
+  }
+  /// Returns all pages that were changed after an open read point, or nil if the stream has had a gap since then.
+  package mutating func pagesChanged(after readPoint: LSN) -> [PageID]? {
+    forgetChanges()
     return changes?.pages(after: readPoint)
   }
 

@@ -152,6 +152,19 @@ extension VolumeRecovery {
     }
   }
 
+  /// The nodes of which the first group without a quorum needs more.
+  package var awaitedNodes: [NodeID] {
+    guard phase != .learning else { return nodes.filter { !inventoried.contains($0) } }
+    guard let id = groups.prefix(geometry).firstIndex(where: { !$0.isReady }),
+      let configuration = groups[id].configuration
+    else { return [] }
+    let present = chain.map { groups[id].members(completeTo: $0.tails[id]) } ?? groups[id].answered
+    return configuration.members.indices.filter {
+      configuration.openingMembers.subtracting(present).contains(MemberSet(member: $0))
+    }
+    .map { configuration.members[$0].node }
+  }
+
   private var unknownGroups: [Int] {
     var unknown: [Int] = []
     for id in 0..<geometry where !isKnown(id) { unknown.append(id) }
@@ -162,7 +175,8 @@ extension VolumeRecovery {
     guard let configuration = groups[id].configuration else { return "\(phase): pg\(id) is not known" }
     let missing = configuration.members.enumerated().filter { !present.contains(MemberSet(member: $0.offset)) }
     let lost = missing.filter { groups[id].lacking.contains($0.element.node) }.map(\.element.node)
-    return "\(phase): pg\(id) needs \(needs) (\(configuration.rule)); it has \(present) and is missing "
+    let found = configuration.members.map(\.node).filter { node in !missing.contains { $0.element.node == node } }
+    return "\(phase): pg\(id) needs \(needs); it has \(VolumeRecovery.list(found)) and is missing "
       + VolumeRecovery.list(missing.map(\.element.node))
       + (lost.isEmpty ? "" : "; nodes without a segment: \(VolumeRecovery.list(lost))")
   }

@@ -210,23 +210,13 @@ extension VolumeRecovery {
     case .truncating:
       guard let chain else { return false }
       if !group.isPredecessorTold { return false }
-      if !isWritten(group.members { group.configured.contains($0) }, configuration) { return false }
+      if !configuration.isCommitQuorum(group.members { group.configured.contains($0) }) { return false }
       if plantedBug == .skipTruncation { return true }
-      guard isWritten(group.members { group.truncated.contains($0) }, configuration) else { return false }
+      guard configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) else { return false }
       // Once more: a segment that adopted some other list between its answer and ours may have dropped records.
       if plantedBug == .skipRepairBeforeOpening { return true }
-      return isWritten(group.members(completeTo: chain.tails[id]), configuration)
+      return configuration.isCommitQuorum(group.members(completeTo: chain.tails[id]))
     }
-  }
-
-  /// A write quorum of both rules of a transition; after some patience, of the rule in force alone.
-  ///
-  /// The latter is all that a later recovery needs, since it reads by the rule in force. (Not so once the new rule has
-  /// been handed over to: openers that have not heard of it read by the rule being left.)
-  private func isWritten(_ set: MemberSet, _ configuration: GroupConfiguration) -> Bool {
-    if configuration.isWriteQuorum(set) { return true }
-    return configuration.isHydrating && ticksTruncating >= VolumeRecovery.patienceTicks
-      && configuration.rule.isWriteQuorum(set)
   }
 
   /// Looks at one group's condition again.
@@ -288,8 +278,7 @@ extension VolumeRecovery {
 
   /// Puts the group's configuration, or what it becomes without lost copies, under this epoch's ballot (R4).
   ///
-  /// What lies at or below the tail may be on the rule in force alone, if the transition was not known to the writers
-  /// between its first proposal and now: so its hydration target rises to the tail.
+  /// The records up to the tail may be on the rule in force alone, so the hydration target rises to the tail.
   private mutating func propose(in id: Int) {
     adoptSuccessor(of: id)
     guard var configuration = groups[id].configuration else { return }
@@ -308,7 +297,7 @@ extension VolumeRecovery {
       guard let configuration = group.configuration else { return }
       ensure(chain.tails[id] <= chain.vdl, "recovery would keep a record above VDL")
       ensure(
-        isWritten(group.members { group.truncated.contains($0) }, configuration) || plantedBug != nil,
+        configuration.isCommitQuorum(group.members { group.truncated.contains($0) }) || plantedBug != nil,
         "the volume would open before its truncation is durable on a write quorum")
       var scls = [LSN](repeating: .zero, count: configuration.members.count)
       for (i, answer) in group.answers.enumerated() {

@@ -55,11 +55,6 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   static let resendInterval: UInt64 = 50_000_000
   /// Ticks that it waits for more answers than a read quorum.
   static let graceTicks = 4
-  /// Ticks for which a transition's coming rule is waited for, besides the rule in force, before the volume is opened.
-  ///
-  /// The rule in force alone is safe, since the transition's hydration begins anew; the wait spares that where all are
-  /// up.
-  static let patienceTicks = 200
   /// Ticks without progress in repairing after which nodes are asked again what they hold.
   static let stallTicks = 400
 
@@ -89,8 +84,6 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   var ticksReady = 0
   /// Ticks in the phase `repairing` without any progress.
   var ticksStalled = 0
-  /// Ticks in the phase `truncating`.
-  var ticksTruncating = 0
   /// Whether group 0's configuration may be told (R8).
   var isFirstProposed = false
   var nextResend: Instant
@@ -194,14 +187,11 @@ public struct VolumeRecovery: ~Copyable, Sendable {
   /// Repeats what was not answered; call every 5 ms or so.
   public mutating func tick(now: Instant, into out: inout [Outgoing]) {
     switch phase {
-    case .learning: break
+    case .learning, .truncating: break
     case .repairing:
       ticksStalled += 1
       if ticksStalled >= VolumeRecovery.stallTicks { sampleAgain(into: &out) }
     case .preparing: if isEveryGroupReady { ticksReady += 1 }
-    case .truncating:
-      ticksTruncating += 1
-      if ticksTruncating == VolumeRecovery.patienceTicks { recount() }
     case .opened, .failed: return
     }
     advance(into: &out)

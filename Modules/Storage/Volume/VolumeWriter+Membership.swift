@@ -83,7 +83,11 @@ extension VolumeWriter {
   mutating func adoptCounted(_ number: Int, now: Instant, into e: inout VolumeEffects) {
     let counted = groups[number].membership.counted
     if groups[number].membership.phase != .stable { activate(number) }
-    guard counted != groups[number].configuration else { return }
+    guard counted != groups[number].configuration else {
+      let isOutdated = groups[number].quorum.countsAllRules != groups[number].membership.countsAllRules
+      if isOutdated, groups[number].recount() { advance(now: now, into: &e) }
+      return
+    }
     activate(number)
     memberNodes.update(number, from: groups[number].configuration, to: counted)
     repair?.reviewAllGroups()

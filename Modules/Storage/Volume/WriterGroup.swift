@@ -84,7 +84,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     membership = GroupMembership(
       opened.configuration, epoch: epoch, truncationEpoch: truncationEpoch, plantedBug: plantedBug)
     self.plantedBug = plantedBug
-    quorum = QuorumTable(opened.configuration, plantedBug: plantedBug)
+    quorum = QuorumTable(opened.configuration, countsAllRules: membership.countsAllRules, plantedBug: plantedBug)
     members = opened.configuration.members.map { _ in WriterMember(since: .zero) }
     // A segment may hold void records for a moment: they count for nothing.
     scls = opened.scls.map { min($0, opened.tail) }
@@ -116,6 +116,7 @@ struct WriterGroup: ReadableGroup, Sendable {
     for i in scls.indices where scls[i] >= complete { holders.insert(MemberSet(member: i)) }
     ensure(quorum.isWriteQuorum(holders), "records would count as durable without a write quorum")
     pgcl = complete
+    if !quorum.countsAllRules { membership.countedAlone = complete }
     return true
   }
   /// Whether the member is one that only the rule to come names.
@@ -138,7 +139,11 @@ struct WriterGroup: ReadableGroup, Sendable {
     configuration = new
     members = newMembers
     scls = newSCLs
-    quorum = QuorumTable(new, plantedBug: plantedBug)
+    return recount()
+  }
+  /// Counts by the rules that `membership` asks for now; true when PGCL has advanced.
+  mutating func recount() -> Bool {
+    quorum = QuorumTable(configuration, countsAllRules: membership.countsAllRules, plantedBug: plantedBug)
     return raisePGCL()
   }
   /// Measures how long a member has needed for an acknowledgement that advances its SCL.

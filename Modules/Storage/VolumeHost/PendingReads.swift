@@ -30,6 +30,18 @@ final class PendingReads: Sendable {
     return try result.get()
   }
 
+  /// Blocks until all of the `count` reads that `begin` starts have completed; those that have failed are nil.
+  func wait(count: Int, _ begin: ([ReadID]) -> Void) -> [PageImage?] {
+    let callers = (0..<count).compactMap { _ in
+      let blocked = Blocked()
+      return add(.thread(blocked)).map { (id: $0, blocked: blocked) }
+    }
+    begin(callers.map(\.id))
+    // The last answer usually comes last, so this thread wakes only once.
+    for caller in callers.reversed() { caller.blocked.signal.wait() }
+    return callers.map { try? $0.blocked.result.withLock { $0 }?.get() }
+  }
+
   /// Suspends the calling task until the read that `begin` starts has completed.
   func value(_ begin: @Sendable (ReadID) -> Void) async throws(VolumeError) -> PageImage {
     let result: Result<PageImage, VolumeError> = await withCheckedContinuation { continuation in

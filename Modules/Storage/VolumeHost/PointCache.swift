@@ -12,7 +12,10 @@ struct PointCache: Sendable {
   }
   private var images: ClockCache<Key, PageImage>
 
-  init(capacity: Int) { images = ClockCache(capacity: max(8, capacity)) }
+  /// The number of pages that are fetched together for a sequential reader.
+  let runLength: Int
+
+  init(capacity: Int) { (images, runLength) = (ClockCache(capacity: max(8, capacity)), min(32, capacity / 4)) }
 
   mutating func find(_ page: PageID, at point: LSN) -> PageImage? { images.find(Key(page: page, point: point)) }
   mutating func insert(_ page: PageID, at point: LSN, _ image: PageImage) {

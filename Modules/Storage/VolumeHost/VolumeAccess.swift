@@ -3,6 +3,7 @@ import BorealisMetadataStore
 import BorealisReplicationPolicy
 import BorealisTransport
 import BorealisVolume
+import BorealisSystem
 import Synchronization
 
 /// How writers and readers reach the storage nodes of a volume: by messages alone.
@@ -56,6 +57,13 @@ public struct VolumeAccess: Sendable {
   /// It is nil where no backup can be reached.
   package var openInherited: (@Sendable ([UInt8]) throws(VolumeError) -> any InheritedPages)?
   let peers = PeerNumbers()
+  /// The nodes for which a recovery in this process was last seen waiting.
+  let recoveryWait = Guarded((nodes: [NodeID](), at: Instant.zero))
+  /// The nodes for which a recovery waits; the answer bridges the pause between two attempts.
+  package var awaitedNodes: [NodeID]? {
+    let (nodes, at) = recoveryWait.withLock { $0 }
+    return nodes.isEmpty || SystemClock.now > at.advanced(byMilliseconds: 10_000) ? nil : nodes
+  }
 
   /// A number that nobody else has on the transport, for somebody who asks the nodes.
   package func newPeer() -> PeerID { peers.next() }

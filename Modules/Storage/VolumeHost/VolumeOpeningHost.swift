@@ -30,7 +30,12 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
   }
 
   /// Blocks until the volume is opened, the machine gives up (fenced), or the time is over.
-  func run(as instance: PeerID, timeoutMilliseconds: UInt64) throws(VolumeError) -> OpenedVolume {
+  ///
+  /// After three seconds, `onWait` is called regularly with the nodes for which it waits.
+  func run(as instance: PeerID, timeoutMilliseconds: UInt64, onWait: ([NodeID]) -> Void) throws(VolumeError)
+    -> OpenedVolume
+  {
+    var nextReport = SystemClock.now.advanced(byMilliseconds: 3000)
     transport.register(instance, self)
     defer { transport.unregister(instance) }
     let deadline = SystemClock.now.advanced(byMilliseconds: timeoutMilliseconds)
@@ -45,6 +50,10 @@ final class VolumeOpeningHost<Machine: OpeningMachine & ~Copyable>: MessageRecei
       }
       if let outcome { return outcome }
       if let failure { throw failure }
+      if SystemClock.now >= nextReport {
+        nextReport = SystemClock.now.advanced(byMilliseconds: 500)
+        onWait(machine.withLock { $0.awaitedNodes })
+      }
       refusedSince = refusals.isEmpty ? nil : refusedSince ?? SystemClock.now
       if let since = refusedSince,
         SystemClock.now >= min(deadline, since.advanced(byMilliseconds: refusalMilliseconds))
@@ -84,7 +93,10 @@ protocol OpeningMachine: ~Copyable, Sendable {
   var refusedFor: VolumeEpoch? { get }
   var progress: String { get }
   var refusals: DiskRefusals { get }
+  var awaitedNodes: [NodeID] { get }
 }
 
 extension VolumeRecovery: OpeningMachine {}
-extension VolumeCreation: OpeningMachine {}
+extension VolumeCreation: OpeningMachine {
+  var awaitedNodes: [NodeID] { [] }
+}

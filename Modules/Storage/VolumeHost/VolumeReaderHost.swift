@@ -170,6 +170,11 @@ public final class VolumeReaderHost: MessageReceiver {
   private func readRaw(_ page: PageID, at readPoint: LSN?, into buffer: UnsafeMutableRawBufferPointer)
     throws(VolumeError) -> LSN
   {
+    // This comes first, so that a scan of old versions does not make the head read ahead.
+    if let readPoint, let known = points.withLock({ $0.find(page, at: readPoint) }) {
+      buffer.copyBytes(from: known.bytes)
+      return known.lsn
+    }
     let (lsn, wantsAhead) = reader.withLock { reader in
       guard readPoint.map({ reader.isAttached && $0 <= reader.appliedVDL }) ?? true else { return (LSN?.none, false) }
       return (reader.readCached(page, into: buffer), reader.takeReadAheadWish())
@@ -193,7 +198,7 @@ public final class VolumeReaderHost: MessageReceiver {
   ///
   /// Most pages have not changed since: those come by way of the head, which has a cache and is read ahead.
   private func read(_ page: PageID, at readPoint: LSN, isNewer: Bool) throws(VolumeError) -> PageImage {
-    if let known = points.withLock({ $0.find(page, at: readPoint) }) { return known }
+    if let image = readRun(from: page, at: readPoint) { return image }
     if !isNewer, reader.withLock({ $0.isAttached && readPoint <= $0.appliedVDL }) {
       let head = try reads.wait { begin(page, nil, $0) }
       if isSame(head.lsn, at: readPoint) { return head }
@@ -201,6 +206,29 @@ public final class VolumeReaderHost: MessageReceiver {
     let image = try reads.wait { begin(page, readPoint, $0) }
     if image.lsn > .zero { points.withLock { $0.insert(page, at: readPoint, image) } }
     return image
+  }
+
+  /// Fetches the next old versions together if the two pages before this one were needed as old versions, too.
+  private func readRun(from page: PageID, at readPoint: LSN) -> PageImage? {
+    guard (2..<UInt64.max / 2).contains(page.index) else { return nil }
+    func neighbor(_ distance: Int) -> PageID { PageID(object: page.object, index: UInt64(Int(page.index) + distance)) }
+    let count = points.withLock { cache in
+      [-1, -2].allSatisfy { cache.find(neighbor($0), at: readPoint) != nil } ? cache.runLength : 0
+    }
+    guard count > 1 else { return nil }
+    let images = reads.wait(count: count) { ids in
+      step { reader, effects in
+        for (distance, id) in ids.enumerated() {
+          reader.read(neighbor(distance), at: readPoint, id: id, now: SystemClock.now, into: &effects)
+        }
+      }
+    }
+    points.withLock { cache in
+      for (distance, image) in images.enumerated() {
+        if let image, image.lsn > .zero { cache.insert(neighbor(distance), at: readPoint, image) }
+      }
+    }
+    return images.first ?? nil
   }
 
   /// Reads a page: suspends instead of blocking.
@@ -245,8 +273,12 @@ public final class VolumeReaderHost: MessageReceiver {
     }
   }
 
+  /// The size of the records after which the writer gives up a read point.
+  package var readPointBytes: UInt64 { access.limits.logBytes / 2 }
   /// Records from now on which pages the stream changes; call it before you open the first read point.
   package func trackChanges() { reader.withLock { $0.trackChanges() } }
+  /// Forgets the changes that no open read point precedes.
+  package func forgetChanges() { reader.withLock { $0.forgetChanges() } }
   /// Returns at least the pages that were changed after an open read point, except for those of discarded objects.
   ///
   /// The result is nil if the stream has had a gap since then, or if the volume has stopped inheriting pages. Blocks.

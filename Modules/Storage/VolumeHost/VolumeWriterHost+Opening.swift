@@ -101,7 +101,11 @@ extension VolumeWriterHost {
       let driver = VolumeOpeningHost(machine(epoch, opening), transport: access.transport)
       let left = deadline.nanoseconds(since: SystemClock.now) / 1_000_000
       do throws(VolumeError) {
-        return try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left)
+        let opened = try driver.run(as: .instance(epoch.value), timeoutMilliseconds: left) { nodes in
+          access.recoveryWait.withLock { $0 = (nodes, SystemClock.now) }
+        }
+        access.recoveryWait.withLock { $0 = ([], .zero) }
+        return opened
       } catch {
         guard let named = driver.refusedFor, SystemClock.now < deadline else { throw explained(error, access) }
         guard let next = try advanceEpoch(on: access, past: max(named, epoch), since: epoch) else { throw error }

@@ -472,7 +472,7 @@ public final class VolumeWriterHost: MessageReceiver {
       for (i, member) in group.members.enumerated() where access.transport.isListening(.node(member.node)) {
         running.formUnion(MemberSet(member: i))
       }
-      return group.isWriteQuorum(running)
+      return group.isCommitQuorum(running)
     }
   }
 

@@ -1,4 +1,5 @@
 import BorealisCore
+import BorealisVolume
 import BorealisWire
 
 /// I7: write and read quorums of adjacent configurations meet, and a new member counts only once hydrated.
@@ -62,9 +63,9 @@ struct QuorumChecker {
     }
     let all = 1 << union.count
     for set in 0..<all {
-      guard a.isWriteQuorum(map(set, a)) else { continue }
+      guard a.isCommitQuorum(map(set, a)) else { continue }
       let rest = map(all - 1 - set, b)
-      if b.isReadQuorum(rest) || b.isWriteQuorum(rest) {
+      if b.isOpeningQuorum(rest) || b.isCommitQuorum(rest) {
         verdicts.report(
           .i7,
           "\(a.group): write quorum \(map(set, a)) of membership epoch \(a.epoch) (\(a.rule)) misses quorum \(rest) of"

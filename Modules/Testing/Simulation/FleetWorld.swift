@@ -36,6 +36,13 @@ final class FleetWorld {
   var loss: UInt64 = 0
   /// Whether the writer replaces lost nodes; it takes effect with the next writer.
   var repairs = true
+  /// The machines over which the writer balances the segments, and its planted bug; they apply to every writer.
+  var machines: [StorageMachine] = [] { didSet { writer?.machine.machines = machines } }
+  var plantedBug: PlantedBug?
+  /// The nodes that receive at most `slowBytesPerSecond` of the data that they fetch from other nodes.
+  var slowNodes: [NodeID] = []
+  var slowBytesPerSecond: UInt64 = 1
+  private var slowLink: [(arrival: Instant, message: Outgoing)] = []
   private let policy: any ReplicationPolicy
   private let disks: [InMemoryStorageBackend]
   private var chance: DeterministicGenerator
@@ -62,8 +69,9 @@ final class FleetWorld {
   }
   func stopNode(_ i: Int) { nodes[i] = nil }
 
-  /// Gives the nodes their segments, and opens the new volume.
-  func create(groups: Int) throws {
+  /// Gives the first `nodes` nodes, or all of them, their segments, and opens the new volume.
+  func create(groups: Int, nodes: Int = .max) throws {
+    let topology = Array(topology.prefix(nodes))
     var opened: [OpenedGroup] = []
     for number in 0..<UInt32(groups) {
       let group = try policy.firstConfiguration(
@@ -96,9 +104,10 @@ final class FleetWorld {
     (configuration.pageSize, configuration.cacheBytes) = (Self.pageSize, 16 * Self.pageSize)
     (configuration.extentPages, configuration.groupPages) = (Self.groupPages, Self.groupPages)
     (configuration.policy, configuration.topology) = (policy, topology)
-    configuration.repair = repairs ? RepairPlanner.Settings() : nil
+    (configuration.repair, configuration.plantedBug) = (repairs ? RepairPlanner.Settings() : nil, plantedBug)
     writer = WriterProcess(
       VolumeWriter(opened: opened, configuration: configuration, instance: .instance(epoch.value), now: now))
+    writer?.machine.machines = machines
     stepWriter { $0.start(now: now, into: &$1) }
   }
   /// Runs one step of the writer, and performs its effects.
@@ -118,7 +127,8 @@ final class FleetWorld {
     let (arriving, millisecond) = (wire, now.nanoseconds / 1_000_000)
     wire = []
     var hasWork = nodes.map { _ in false }
-    for message in arriving { deliver(message, &hasWork) }
+    for message in arriving where !delay(message) { deliver(message, &hasWork) }
+    while let first = slowLink.first, first.arrival <= now { deliver(slowLink.removeFirst().message, &hasWork) }
     for i in nodes.indices where millisecond % 10 == 0 || hasWork[i] {
       guard let node = nodes[i] else { continue }
       let first = wire.count
@@ -138,6 +148,16 @@ final class FleetWorld {
     guard let writer, now >= writer.machine.restsUntil ?? now else { return }
     counts.writerTicks += 1
     stepWriter { $0.tick(now: now, into: &$1) }
+  }
+  /// Queues a message on the slow link if it carries fetched data to a slow node, and returns whether it does.
+  private func delay(_ message: Outgoing) -> Bool {
+    guard message.bytes.count > 1024, let node = message.to.node, slowNodes.contains(node),
+      (try? Message.decode(message.bytes))?.0.sender.node != nil
+    else { return false }
+    let start = max(now, slowLink.last?.arrival ?? now)
+    slowLink.append(
+      (start.advanced(byNanoseconds: UInt64(message.bytes.count) * 1_000_000_000 / slowBytesPerSecond), message))
+    return true
   }
   private func deliver(_ message: Outgoing, _ hasWork: inout [Bool]) {
     let envelope = Envelope(message.bytes)

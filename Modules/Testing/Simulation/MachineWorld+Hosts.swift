@@ -1,5 +1,6 @@
 import BorealisCore
 import BorealisLeadership
+import BorealisVolume
 import BorealisWire
 
 // A host around the production `RoleController`: it reports its state, and opens and closes its writer.
@@ -95,7 +96,7 @@ extension MachineWorld {
       for (k, member) in group.members.enumerated() where heard[Int(member.node.value) - 1] {
         set.insert(MemberSet(member: k))
       }
-      return group.isWriteQuorum(set)
+      return group.isCommitQuorum(set)
     }
   }
 

@@ -55,10 +55,6 @@ final class FleetTruth {
   func holders(_ configuration: GroupConfiguration, of lsn: LSN) -> MemberSet {
     members(configuration) { $0[configuration.group].highest >= lsn }
   }
-  /// Members that hold, or held in this or an earlier segment of the group, everything up to `lsn` durably.
-  func formerHolders(_ configuration: GroupConfiguration, of lsn: LSN) -> MemberSet {
-    members(configuration) { $0[configuration.group].highestEver >= lsn }
-  }
   /// Members that promised `epoch` or a higher one.
   func promised(_ configuration: GroupConfiguration, _ epoch: VolumeEpoch) -> MemberSet {
     members(configuration) { $0.epochTold >= epoch }

@@ -74,6 +74,8 @@ public enum PlantedBugCampaign {
     case .skipTruncation: [.i4, .i9, .i3, .i2, .liveness]
     // Two writers of one epoch give the same LSNs out.
     case .epochWithoutOpening: [.i17, .i16, .i3]
+    case .commitsWaitForNewMembers: [.liveness]
+    case .handOverUncopiedCommits: [.i7, .i1]
     case .archiveAboveVDL, .archiveLosesRecord, .cutTakenForCommit, .archiveVoidRecord: [.i23]
     // Whatever reads the wrong pages first shows them.
     case .baseGoodFromItsBegin: [.i13, .i12, .i14]
@@ -149,7 +151,9 @@ public enum PlantedBugCampaign {
   package static func hunt(_ bug: PlantedBug, from first: UInt64 = 1, seedsMax: Int) -> Finding {
     var finding = Finding(bug: bug, expected: expected(bug))
     for i in 0..<seedsMax {
-      let report = Simulation.run(options(bug, seed: first &+ UInt64(i)))
+      let options = options(bug, seed: first &+ UInt64(i))
+      let isOfMoves = bug == .commitsWaitForNewMembers || bug == .handOverUncopiedCommits
+      let report = isOfMoves ? MoveSimulation.run(options) : Simulation.run(options)
       if !report.passed {
         finding.seeds = i + 1
         finding.report = report

@@ -15,8 +15,8 @@ final class SimulatedSink {
   var underWay: [Put] = []
   /// The newest writer that has begun to archive: it has ended the collectors of those before it.
   var collectingEpoch = VolumeEpoch.zero
-  /// The sizes of the parts of each base backup, by the name of its list.
-  var partSizes: [String: [Int]] = [:]
+  /// The list of each base backup, by its name.
+  var lists: [String: BaseList] = [:]
   /// The time of the last loss, and the number of times that objects have vanished or returned.
   var lostAt: Instant?
   private(set) var changes = 0

@@ -157,7 +157,7 @@ extension Simulation {
     archiver.base = copy
     guard copy.nextPage == oracle.indices.count, archiver.archived.lsn >= copy.base.end else { return }
     let part = copy.images.finish(commits: [])
-    sink.partSizes[copy.base.name] = [part.count]
+    sink.lists[copy.base.name, default: BaseList()].parts = [BaseList.Part(last: VolumeLineage.page, size: part.count)]
     store(copy.base.partName(0), part)
     store(copy.base.name, [])
     (archiver.base, archiver.isRestorable) = (nil, true)

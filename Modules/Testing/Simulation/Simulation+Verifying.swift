@@ -34,7 +34,7 @@ extension Simulation {
     guard options.plantedBug == nil else { return }
     if let (head, begin) = archiver.listing.take() {
       for name in archiver.verifier.unknownBases(in: sink.all) {
-        archiver.verifier.learn(base: name, partSizes: sink.partSizes[name] ?? [])
+        archiver.verifier.learn(base: name, sink.lists[name] ?? BaseList())
       }
       let report = archiver.verifier.verify(
         sink.all, announced: sink.announced, upTo: head, since: wallClock - Self.window)

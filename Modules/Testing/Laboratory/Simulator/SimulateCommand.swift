@@ -33,11 +33,12 @@ struct SimulateCommand: ParsableCommand {
   var machines = false
   @Flag(help: "Simulate a global database instead, with partitions, Region failures and switchovers.")
   var regions = false
+  @Flag(help: "Simulate the loss of a machine while segments move over a slow link instead.") var moves = false
   @Option(help: "Simulate a volume with this many protection groups instead, and report its message rates and memory.")
   var groups: Int?
   @Option(help: "The number of storage nodes for --groups.") var nodes = 100
   @Option(help: "Run consecutive seeds for this many minutes. This option overrides --seeds.") var minutes: Double?
-  @Option(help: "The number of seeds to run in parallel. --large-commits, --machines and --regions use one thread.")
+  @Option(help: "The number of parallel seeds. --large-commits, --machines, --moves and --regions use one thread.")
   var threads = max(1, ProcessInfo.processInfo.activeProcessorCount)
   @Flag(help: "Print one JSON object per line: one for each failed run, and one for the summary.") var json = false
   @Flag(help: "Print every event of the run. This option applies only to a single seed.") var verbose = false
@@ -56,6 +57,7 @@ struct SimulateCommand: ParsableCommand {
     if machines { return try simulateMachines() }
     if regions { return try simulateRegions() }
     if plantedBugs { return try huntBugs() }
+    if moves { return try simulateMoves() }
     var chosen: (any ReplicationPolicy)?
     if let policy {
       guard let found = BuiltInPolicies.named(policy) else {

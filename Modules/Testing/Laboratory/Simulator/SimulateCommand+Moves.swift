@@ -1,0 +1,22 @@
+import ArgumentParser
+import BorealisSimulation
+
+// `borealis sim --moves`.
+extension SimulateCommand {
+  func simulateMoves() throws {
+    let deadline = minutes.map { ContinuousClock.now + .milliseconds(Int64($0 * 60_000)) }
+    var (runs, failed, commits, changes) = (UInt64(0), 0, 0, 0)
+    while deadline.map({ ContinuousClock.now < $0 }) ?? (runs < seeds) {
+      let report = MoveSimulation.run(SimulationOptions(seed: seed &+ runs))
+      if let violation = report.violations.first {
+        print("seed \(report.seed): \(violation)")
+        failed += 1
+      }
+      commits += report.counts.acknowledged
+      changes += report.counts.membershipChanges
+      runs += 1
+    }
+    print("\(runs) runs, \(failed) failed; \(commits) commits, \(changes) membership changes")
+    if failed > 0 { throw ExitCode.failure }
+  }
+}
