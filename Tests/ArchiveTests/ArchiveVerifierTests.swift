@@ -30,7 +30,9 @@ import Testing
     mutating func verify(since start: UInt64 = 0) -> ArchiveVerifier.Report {
       verifier.beginListing()
       let listing = ArchiveMap(sizes)
-      for name in verifier.unknownBases(in: listing) { verifier.learn(base: name, partSizes: [100, 100]) }
+      var list = BaseList()
+      list.parts = (0..<2).map { BaseList.Part(last: PageID(object: ObjectID(1), index: $0), size: 100) }
+      for name in verifier.unknownBases(in: listing) { verifier.learn(base: name, list) }
       return verifier.verify(listing, announced: [], upTo: at(40), since: start * second)
     }
   }
@@ -80,6 +82,38 @@ import Testing
     history.verifier.willDelete([Self.log(0)])
     history.sizes[Self.log(0)] = nil
     #expect(history.verify().lost.isEmpty)
+  }
+
+  /// The bytes are those of version 2 of the list, and never change.
+  private static let incrementalList =
+    "425244430200020002000000010000000000000000000000000000006400000001000000000000000100000000000000"
+    + "c800000001000000010000000a000000000000000000000000000000000000000000000000000000b4745518"
+
+  @Test func theListOfAnIncrementalBaseBackupHasAFixedFormat() throws {
+    let (digits, base) = (Array(Self.incrementalList), Self.base(25))
+    let bytes = stride(from: 0, to: digits.count, by: 2).compactMap { UInt8(String(digits[$0...($0 + 1)]), radix: 16) }
+    let list = try BaseList(decoding: bytes)
+    #expect(list.generation == 1 && list.parts.map(\.size) == [100, 200] && list.encoded == bytes)
+    #expect([0, 1].map { list.name(ofPart: $0, of: base) } == [Self.base(10).partName(0), base.partName(1)])
+  }
+
+  @Test("a reused part stays, also if its list is unread or its run is forgotten", arguments: [true, false])
+  func reusedParts(isListRead: Bool) {
+    var (old, new, list) = (Self.base(10), Self.base(25), BaseList())
+    (old.run, new.isIncremental, list.generation) = (9, true, 1)
+    list.parts = (0..<2).map { BaseList.Part(last: PageID(object: ObjectID(1), index: $0), size: 100) }
+    list.parts[0] = list.reusing(0, of: old)
+    func deleted(_ others: [String]) -> Set<String> {
+      let names = [0, 10, 20, 30].map(Self.log) + [new.name, new.partName(1), old.partName(0)] + others
+      var map = ArchiveMap(Dictionary(uniqueKeysWithValues: names.map { ($0, 100) }))
+      if isListRead { map.lists[new.name] = list }
+      return ArchiveCollection(
+        of: map, upTo: Self.at(40), keeping: .window(since: 39 * Self.second, budget: .max),
+        runs: others.isEmpty ? [1, 9] : [1], underWay: [], number: 1
+      ).doomed
+    }
+    #expect(deleted([]) == [Self.log(0), Self.log(10)])
+    #expect(deleted([Self.base(35).name, Self.base(35).partName(0)]).contains(old.partName(0)) == isListRead)
   }
 
   @Test func aDamagedBaseBackupIsKeptUntilItExpiresAndReplacesNoOther() {

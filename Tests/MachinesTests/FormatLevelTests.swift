@@ -15,7 +15,7 @@ import Testing
     "Message+Coding": .envelope, "RecordHeader": .recordHeader, "RPCMessage": .rpcMessage,
     "RegionMessage": .regionMessage, "JournalCoding": .journalHeader, "FlushBlock": .flushBlock,
     "IndexBlock": .indexBlock, "PageSlot": .pageSlot, "Superblock": .superblock, "InodeRecord": .inodeRecord,
-    "Layer": .layerFoot, "MirrorMark": .mirrorMark, "RegionState": .regionState,
+    "Layer": .layerFoot, "MirrorMark": .mirrorMark, "RegionState": .regionState, "BaseList": .baseList,
   ]
 
   /// Whether the decoder of a format knows a kind; nil for formats that have versions instead of kinds.

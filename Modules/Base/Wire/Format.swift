@@ -13,6 +13,7 @@ package enum Format: CaseIterable, Sendable {
   case envelope, recordHeader, rpcMessage, regionMessage
   // Versions of stored structures.
   case journalHeader, flushBlock, indexBlock, pageSlot, superblock, inodeRecord, layerFoot, mirrorMark, regionState
+  case baseList
 
   /// The format level that a kind or version needs, or nil if this release does not know it.
   package func level(of number: UInt8) -> Int? {
@@ -31,7 +32,9 @@ package enum Format: CaseIterable, Sendable {
     case (.recordHeader, 1), (.rpcMessage, 1), (.regionMessage, 1): 1
     case (.journalHeader, 1), (.flushBlock, 1), (.indexBlock, 1), (.pageSlot, 1): 1
     case (.superblock, 1), (.inodeRecord, 1), (.layerFoot, 1), (.mirrorMark, 1), (.regionState, 1): 1
+    case (.baseList, 1): 1
     case (.layerFoot, 2), (.recordHeader, 2): 2
+    case (.baseList, 2): 3
     default: nil
     }
   }
@@ -49,7 +52,7 @@ package enum FormatLevel {
   /// The level of release 0.2.0, and of processes that report none.
   package static let first = 1
   /// The highest level that this release can read and write.
-  package static let supported = 2
+  package static let supported = 3
   /// The release of processes that report none.
   package static let firstRelease = "0.2.0"
 

@@ -10,6 +10,11 @@ if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0; then
   install -D /usr/bin/borealis /usr/lib/borealis/borealis
   echo "borealis: to restart the services with release $2, run '/usr/lib/borealis/borealis upgrade DIRECTORY'"
 fi
+if [ "$1" = upgrade ] && dpkg --compare-versions "$2" lt 0.3.0+915 &&
+  grep -qsE '"format": ?([3-9]|1[0-9])' /var/lib/borealis/*.node/node.json; then
+  echo "borealis: release $2 cannot run this machine's storage nodes, because their format level is above 2" >&2
+  exit 1
+fi
 if [ "$1" = remove ] && [ -d /run/systemd/system ]; then
   # The clusters of `borealis serve` keep running without their unit, so they are stopped one by one.
   deb-systemd-invoke stop 'borealis-serve@*.service' || true

@@ -54,7 +54,10 @@ package struct ArchiveCollection: Sendable {
     // An archiver that was replaced may have had the list of a base on its way, which came when its parts had been
     // collected. It must not count in the place of a base that is whole.
     let bases = listed.allBases
-    let hollow = bases.filter { $0.run != head.run && listed.names(in: $0.partPrefix).isEmpty }.map(\.name)
+    let hollow = bases.filter { base in
+      guard base.run != head.run else { return false }
+      return listed.lists[base.name].map { !listed.hasParts(of: base, $0) } ?? listed.names(in: base.partPrefix).isEmpty
+    }.map(\.name)
     let all = listed.without(unusable.union(hollow))
     let withUnusable = unusable.isEmpty ? nil : listed.without(Set(hollow).subtracting(unusable))
     (self.all, self.withUnusable) = (all, withUnusable)

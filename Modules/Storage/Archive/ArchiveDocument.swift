@@ -6,8 +6,8 @@ package protocol ArchiveDocument: Sendable {
   static var kind: UInt16 { get }
   /// The version with which the document is written; the default is 1.
   var version: UInt16 { get }
-  /// Takes the version that was read, and returns whether it is known.
-  mutating func adopt(version: UInt16) -> Bool
+  /// Takes the version that was read and any fields that it adds, and returns whether it is known.
+  mutating func adopt(version: UInt16, from r: inout ByteReader) throws(DecodeError) -> Bool
   init(from r: inout ByteReader) throws(DecodeError)
   func encode(into b: inout [UInt8])
 }
@@ -15,7 +15,7 @@ package protocol ArchiveDocument: Sendable {
 extension ArchiveDocument {
   private static var magic: UInt32 { 0x4344_5242 }
   package var version: UInt16 { 1 }
-  package func adopt(version: UInt16) -> Bool { version == 1 }
+  package func adopt(version: UInt16, from r: inout ByteReader) -> Bool { version == 1 }
 
   package var encoded: [UInt8] {
     var b: [UInt8] = []
@@ -33,7 +33,7 @@ extension ArchiveDocument {
       let (version, unknown) = (try r.u16(), DecodeError(.unsupportedVersion, r.structure, offset: 6))
       guard version <= 2 else { throw unknown }
       var document = try Self(from: &r)
-      guard document.adopt(version: version) else { throw unknown }
+      guard try document.adopt(version: version, from: &r) else { throw unknown }
       let checksum = CRC32C.checksum(Array(bytes[..<r.offset]))
       guard try r.u32() == checksum else { throw DecodeError(.checksumMismatch, r.structure) }
       return document
@@ -51,7 +51,7 @@ package struct HistoryCard: ArchiveDocument, Hashable {
   package var isEncrypted = false
   package var version: UInt16 { isEncrypted ? 2 : 1 }
 
-  package mutating func adopt(version: UInt16) -> Bool {
+  package mutating func adopt(version: UInt16, from r: inout ByteReader) -> Bool {
     isEncrypted = version == 2
     return version > 0
   }
@@ -65,29 +65,6 @@ package struct HistoryCard: ArchiveDocument, Hashable {
     b.append(text: cluster)
     b.append(text: engine)
     b.appendInteger(UInt32(pageSize))
-  }
-}
-
-/// The parts of a base, in the order of their pages.
-package struct BaseList: ArchiveDocument {
-  package struct Part: Sendable {
-    package let last: PageID
-    package let size: Int
-    package init(last: PageID, size: Int) { (self.last, self.size) = (last, size) }
-  }
-  package static let kind: UInt16 = 2
-  package var parts: [Part] = []
-
-  package init() {}
-  package init(from r: inout ByteReader) throws(DecodeError) {
-    for _ in 0..<(try r.count(itemSize: 20)) { parts.append(Part(last: try r.page(), size: Int(try r.u32()))) }
-  }
-  package func encode(into b: inout [UInt8]) {
-    b.appendInteger(UInt32(parts.count))
-    for part in parts {
-      b.append(part.last)
-      b.appendInteger(UInt32(part.size))
-    }
   }
 }
 
@@ -201,7 +178,7 @@ extension ByteReader {
   fileprivate mutating func text() throws(DecodeError) -> String {
     String(decoding: try raw(try count(itemSize: 1)), as: UTF8.self)
   }
-  fileprivate mutating func page() throws(DecodeError) -> PageID {
+  mutating func page() throws(DecodeError) -> PageID {
     PageID(object: ObjectID(try u64()), index: try u64())
   }
 }

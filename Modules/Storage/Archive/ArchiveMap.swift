@@ -29,6 +29,8 @@ package struct ArchiveMap: Sendable {
   private var bases: [UInt32: [ArchiveBase]] = [:]
   private var layers: [LogLayer] = []
   package var plantedBug: PlantedBug?
+  /// The lists of incremental bases that have been read, by name.
+  package var lists: [String: BaseList] = [:]
 
   package init(_ sizes: [String: Int]) {
     self.sizes = sizes
@@ -49,7 +51,7 @@ package struct ArchiveMap: Sendable {
     for name in gone { rest[name] = nil }
     guard rest.count < sizes.count else { return self }
     var map = ArchiveMap(rest)
-    map.plantedBug = plantedBug
+    (map.plantedBug, map.lists) = (plantedBug, lists)
     return map
   }
   /// The names that begin with `prefix`.
@@ -106,7 +108,12 @@ package struct ArchiveMap: Sendable {
   }
   /// The objects of a plan.
   package func names(of plan: Plan) -> [String] { names(of: plan.base) + plan.steps.map(\.layer.name) }
-  package func names(of base: ArchiveBase) -> [String] { [base.name] + names(in: base.partPrefix) }
+  /// The objects of a base. An incremental one whose list has not been read may need any part.
+  package func names(of base: ArchiveBase) -> [String] {
+    guard base.isIncremental else { return [base.name] + names(in: base.partPrefix) }
+    guard let list = lists[base.name] else { return [base.name] + names(in: "pages/") }
+    return [base.name] + list.parts.indices.map { list.name(ofPart: $0, of: base) }
+  }
 
   /// All that is archived up to a position, the newest stretch first.
   package func stretches(upTo head: ArchivePosition?) -> [Stretch] {
@@ -147,7 +154,7 @@ extension ArchiveMap {
         let begin = plantedBug == .collectLogOfBase ? base.end : base.begin
         let first = firstPlace(steps.count) { steps[$0].upTo > begin || steps[$0].upTo >= base.end }
         let more = names(of: base) + steps[first...].map(\.layer.name)
-        bytes += self.bytes(of: more)
+        bytes += self.bytes(of: more.lazy.filter { [needed] in !needed.contains($0) })
         if isRestorable, bytes > budget { return needed }
         needed.formUnion(more)
         (isRestorable, steps) = (true, steps[..<first])
@@ -162,11 +169,13 @@ extension ArchiveMap {
   }
   /// The layers and bases that `runs` wrote, and the parts of their bases.
   package func objects(of runs: Set<UInt32>) -> [String] {
-    names.filter { name in
+    // A reused part can be older than all runs that the volume remembers.
+    let reused = Set(allBases.filter { runs.contains($0.run) && lists[$0.name] != nil }.flatMap { names(of: $0) })
+    return names.filter { name in
       let run =
         LogLayer(name: name, size: 0)?.through.run ?? ArchiveBase(name: name)?.run
         ?? ArchiveName.numbers(name, in: "pages/")?.first.map { UInt32(truncatingIfNeeded: $0) }
-      return run.map(runs.contains) ?? false
+      return run.map(runs.contains) ?? false || reused.contains(name)
     }
   }
 

@@ -50,17 +50,22 @@ package struct ArchiveBase: Hashable, Sendable {
   package var run: UInt32
   /// When its last page was read, in nanoseconds since 1970.
   package var time: UInt64
+  /// Whether its list also names parts of earlier bases. The name of such a list has a fifth number, which is 2.
+  package var isIncremental = false
 
   package init(begin: LSN, end: LSN, run: UInt32, time: UInt64) {
     (self.begin, self.end, self.run, self.time) = (begin, end, run, time)
   }
   init?(name: String) {
-    guard let n = ArchiveName.numbers(name, in: "base/"), n.count == 4 else { return nil }
+    guard let n = ArchiveName.numbers(name, in: "base/"), n.count == 4 || n.dropFirst(4) == [2] else { return nil }
     self.init(begin: LSN(n[1]), end: LSN(n[0]), run: UInt32(truncatingIfNeeded: n[2]), time: n[3])
+    isIncremental = n.count == 5
   }
   /// The name of the list of its parts, which is written last and makes it a base.
-  package var name: String { ArchiveName.make("base/", [end.value, begin.value, UInt64(run), time]) }
-  /// What the names of its parts begin with.
+  package var name: String {
+    ArchiveName.make("base/", [end.value, begin.value, UInt64(run), time] + (isIncremental ? [2] : []))
+  }
+  /// What the names of the parts that were written for it begin with.
   package var partPrefix: String { ArchiveName.make("pages/", [UInt64(run), begin.value]) + "-" }
   package func partName(_ number: Int) -> String { partPrefix + hexadecimal(UInt64(number), digits: 16) }
 }

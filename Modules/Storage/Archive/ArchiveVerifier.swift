@@ -35,8 +35,10 @@ package struct ArchiveVerifier: Sendable {
   private var expected: [String: Int] = [:]
   /// The objects that were written after the current listing began.
   private var written: [String: Int] = [:]
-  /// The sizes of the parts of each base backup, by the name of its list.
-  private var parts: [String: [Int]] = [:]
+  /// The list of each base backup, by its name.
+  private var parts: [String: BaseList] = [:]
+  /// The lists that `ArchiveMap` needs in order to know the objects of each base backup.
+  package var incrementalLists: [String: BaseList] { parts.filter { $0.value.generation > 0 } }
   /// The sizes of corrupt objects, which stay unusable for as long as they are listed with that size.
   private var corrupt: [String: Int] = [:]
   /// The objects that the latest collection deletes, and those of all collections that overlap with the listing.
@@ -64,8 +66,8 @@ package struct ArchiveVerifier: Sendable {
   package func unknownBases(in listing: ArchiveMap) -> [String] {
     listing.names(in: "base/").filter { parts[$0] == nil && !removed.contains($0) }
   }
-  /// Takes the sizes of a base backup's parts; a base backup whose list cannot be read is left unknown.
-  package mutating func learn(base name: String, partSizes: [Int]) { parts[name] = partSizes }
+  /// Takes the list of a base backup; a base backup whose list cannot be read is left unknown.
+  package mutating func learn(base name: String, _ list: BaseList) { parts[name] = list }
 
   /// Completes a verification.
   ///
@@ -83,8 +85,10 @@ package struct ArchiveVerifier: Sendable {
     for (name, size) in expected where listing.sizes[name] ?? size != size { corrupt[name] = listing.sizes[name] }
     corrupt = corrupt.filter { listing.sizes[$0.key] == $0.value }
     parts = parts.filter { listing.sizes[$0.key] != nil }
+    listing.lists = incrementalLists
+    let intact = listing.without(corrupt.keys)
     let incomplete = listing.allBases.filter { base in
-      plantedBug != .ignoresMissingParts && !(parts[base.name].map { listing.hasParts(of: base, sizes: $0) } ?? false)
+      plantedBug != .ignoresMissingParts && !(parts[base.name].map { intact.hasParts(of: base, $0) } ?? false)
     }
     let unusable = Set(corrupt.keys).union(incomplete.map(\.name))
     let usable = listing.without(unusable)
@@ -110,8 +114,8 @@ extension ArchiveMap {
   /// The base backups whose lists exist, whether or not their parts do.
   package var allBases: [ArchiveBase] { names(in: "base/").compactMap(ArchiveBase.init(name:)) }
   /// Whether every part of a base backup exists with the size that its list gives.
-  package func hasParts(of base: ArchiveBase, sizes expected: [Int]) -> Bool {
-    expected.indices.allSatisfy { sizes[base.partName($0)] == expected[$0] }
+  package func hasParts(of base: ArchiveBase, _ list: BaseList) -> Bool {
+    list.parts.indices.allSatisfy { sizes[list.name(ofPart: $0, of: base)] == list.parts[$0].size }
   }
 }
 

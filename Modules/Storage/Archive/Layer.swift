@@ -206,6 +206,17 @@ package struct LayerIndex: Sendable {
     let at = place(of: page)
     return at < count && self[at].page == page ? self[at] : nil
   }
+  /// The page that follows the first `count` distinct ones of some indexes from `first` on; nil if there is none.
+  package static func page(after count: Int, from first: PageID, in indexes: [LayerIndex]) -> PageID? {
+    let places = indexes.map { $0.place(of: first) }
+    // No index can contribute more than `count` pages, which keeps the set small.
+    let bound = zip(indexes, places).compactMap { $1 + count < $0.count ? $0[$1 + count].page : nil }.min()
+    var pages: Set<PageID> = []
+    for (index, place) in zip(indexes, places) {
+      pages.formUnion((place..<index.count).lazy.map { index[$0].page }.prefix { $0 <= bound ?? $0 })
+    }
+    return pages.sorted().dropFirst(count).first
+  }
   /// The first pages from `page` on that it has, one after the other and 256 at most.
   package func span(from page: PageID) -> PageSpan? {
     let at = place(of: page)
@@ -232,10 +243,17 @@ package struct PageChange: Sendable {
   package let kind: RecordKind
   package let payload: ArraySlice<UInt8>
 
-  /// The page that `changes`, the newest first, make; nil where it is absent.
-  package static func page(from changes: [PageChange], size: Int) throws(DecodeError) -> [UInt8]? {
-    guard let newest = changes.first, newest.kind != .discard else { return nil }
-    var (page, failure): ([UInt8], DecodeError?) = ([UInt8](repeating: 0, count: size), nil)
+  /// The bytes of a change without its payload.
+  package static let headerSize = 12
+
+  /// The page that `changes`, the newest first, make of an absent page or of `old`; nil where it is absent.
+  package static func page(from changes: [PageChange], size: Int, onto old: consuming [UInt8]? = nil)
+    throws(DecodeError) -> [UInt8]?
+  {
+    guard let newest = changes.first else { return old }
+    guard newest.kind != .discard else { return nil }
+    var page = old.take() ?? [UInt8](repeating: 0, count: size)
+    var failure: DecodeError?
     page.withUnsafeMutableBytes { page in
       for change in changes.reversed() {
         change.payload.withUnsafeBytes { payload in

@@ -74,7 +74,7 @@ extension BackupHistory {
 
 extension ArchiveMap {
   fileprivate func isWhole(_ base: ArchiveBase, _ list: BaseList?) -> Bool {
-    list.map { hasParts(of: base, sizes: $0.parts.map(\.size)) } ?? false
+    list.map { hasParts(of: base, $0) } ?? false
   }
 }
 

@@ -111,9 +111,11 @@ extension BackupHistory {
       problems.append("the archived log has a gap from \(utc(end.layer.lastTime)) to \(utc(begin.layer.firstTime))")
     }
     var layers = stretches.flatMap { $0.steps.map(\.layer.name) }
+    var parts: Set<String> = []
     for base in stretches.flatMap(\.bases) {
       do throws(BackupError) {
-        layers += try await (document(base.name) as BaseList?)?.parts.indices.map(base.partName) ?? []
+        guard let list: BaseList = try await document(base.name) else { continue }
+        layers += list.parts.indices.map { list.name(ofPart: $0, of: base) }.filter { parts.insert($0).inserted }
       } catch { problems.append("\(error)") }
     }
     layers += map.names(in: Self.sourceFolder).filter { $0.contains("/pages/") || $0.contains("/log/") }

@@ -70,8 +70,11 @@ struct Collector {
         unusable: inventory.unusable)
     }
     let before = await underWay()
-    let all = ArchiveMap(try await history.sizes())
+    var all = ArchiveMap(try await history.sizes())
     let bases = [before, await underWay()].compactMap(\.self)
+    for (name, list) in try await history.baseLists(all.allBases.filter(\.isIncremental).map(\.name)) {
+      all.lists[name] = list
+    }
     let unusable = Set(all.allBases.map(\.name)).subtracting(try await history.wholeMap().names)
     return ArchiveCollection(
       of: all, upTo: head, keeping: kept, runs: runs, underWay: bases, number: number, unusable: unusable)

@@ -72,11 +72,12 @@ extension LogArchiverHost {
     }
     verifier.beginListing()
     let listed = try await history.listing()
-    let (objects, underWay) = (ArchiveMap(listed.sizes), [baseBefore, baseUnderWay].compactMap(\.self))
+    var objects = ArchiveMap(listed.sizes)
+    let underWay = [baseBefore, baseUnderWay].compactMap(\.self)
     let readable = objects.without(listed.archived)
     let announced = Set(try await history.announcedNames(in: readable))
     for (name, list) in try await history.baseLists(verifier.unknownBases(in: readable)) {
-      verifier.learn(base: name, partSizes: list.parts.map(\.size))
+      verifier.learn(base: name, list)
     }
     let pins = isPeriodic ? try await history.readPins(in: objects) : nil
     if isPeriodic { await verifySource() }
@@ -86,7 +87,7 @@ extension LogArchiverHost {
 
     let report = verifier.verify(readable, announced: announced, upTo: current.head, since: retentionStart)
     let unusable = report.unusable.union(listed.archived)
-    objectCount = objects.names.count
+    (objectCount, objects.lists) = (objects.names.count, verifier.incrementalLists)
     if wasCardLost {
       notify(.damaged("the entry of backup \(history.identifier) in \(history.place.address) was lost and rewritten"))
     }
@@ -126,7 +127,7 @@ extension LogArchiverHost {
     // After a gap, the head belongs to the log before the gap until the run has a log file of its own.
     let plan = current.archived.run == 0 ? nil : report.plan
     (restorableHead, isBaseExpired) = (plan.map { _ in current.archived }, plan != nil && report.isBaseExpired)
-    verifiedRun = current.number
+    (verifiedRun, verifiedBase) = (current.number, plan?.base)
     if let plan {
       baseBytes = report.usable.bytes(of: report.usable.names(of: plan.base))
       logBytes = report.usable.bytes(of: plan.steps.map(\.layer.name))
@@ -180,7 +181,7 @@ extension LogArchiverHost {
 }
 
 extension BackupNotice {
-  fileprivate static func damaged(_ message: String) -> BackupNotice {
+  static func damaged(_ message: String) -> BackupNotice {
     BackupNotice(name: "backupDamaged", message: message)
   }
 }

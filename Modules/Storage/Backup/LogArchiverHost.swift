@@ -37,6 +37,8 @@ package struct ArchiverSettings: Sendable {
   package var (collectionInterval, baseInterval) = (Duration.seconds(60), Duration.seconds(600))
   /// Bytes of log for which no base is written, however small the volume is.
   package var logBytesMin: UInt64 = 256 << 20
+  /// The most log from which a base backup is built without reading the volume; its indexes are held in memory.
+  package var mergedLogBytesMax = SystemInfo.memoryBytes / 2
   /// Whether a clone stores a copy of its source in its own destination, if the source is in another one.
   package var copiesSource = false
   /// Receives the identifier of the history, if known, and the volume's last LSN if the writer has stopped; may block.
@@ -91,6 +93,10 @@ package actor LogArchiverHost {
   var verifications: (wanted: UInt64, done: UInt64) = (0, 0)
   /// The run during which the last verification took place.
   var verifiedRun: UInt32?
+  /// The base backup from which the head could be restored then.
+  var verifiedBase: ArchiveBase?
+  /// Whether the backup had damaged contents, so that the next base backup must be read from the volume.
+  var needsFullBase = false
   /// The end of the run's log at the last verification, or nil if it could not be restored.
   var restorableHead: ArchivePosition?
   var isRestorable: Bool { restorableHead != nil }
@@ -151,10 +157,10 @@ package actor LogArchiverHost {
     volume.holdLog(after: volume.vdl)
   }
   /// Whether new layers are compressed.
-  var compresses: Bool {
+  var compresses: Bool { settings.compresses && Format.layerFoot.allows(2, at: formatLevel) }
+  var formatLevel: Int {
     let machines = (volume.access.transport as? any FormatLevelSource)?.formatLevel ?? FormatLevel.first
-    let level = max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
-    return settings.compresses && Format.layerFoot.allows(2, at: level)
+    return max(machines, volume.metadata.formatLevel, settings.raisedFormatLevel.withLock { $0 })
   }
   /// How the backup is; never waits.
   package nonisolated var status: BackupStatus {

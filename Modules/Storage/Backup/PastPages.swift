@@ -59,7 +59,9 @@ final class PastPages: Sendable {
         .damaged, "\(history.place.address) no longer contains LSN \(position.lsn) of backup \(history.identifier)")
     }
     var layers = Layers()
-    layers.base = list.parts.enumerated().map { (Source(name: plan.base.partName($0), size: $1.size), $1.last) }
+    layers.base = list.parts.enumerated().map { number, part in
+      (Source(name: list.name(ofPart: number, of: plan.base), size: part.size), part.last)
+    }
     do throws(BackupError) {
       let indexes = try await sideBySide(plan.steps) { step async throws(BackupError) in
         try await history.index(of: step.layer.name, size: step.layer.size)
@@ -105,6 +107,53 @@ final class PastPages: Sendable {
         try index(of: part).span(from: page)
       }
       return ([first] + layers.log.map { $0.index.span(from: page) }).compactMap(\.self).min { $0.first < $1.first }
+    }
+  }
+
+  /// Returns the present pages among the next `count` from `first` up to `last`, and the page at which to continue.
+  ///
+  /// It reads one object after the other, whereas `page` would visit every log file for each page.
+  func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
+    images: [PageID: [UInt8]], next: PageID?
+  ) {
+    try patiently { layers throws(BackupError) in
+      var (sources, found) = ([(source: Source, index: LayerIndex, upTo: LSN)](), 0)
+      var at = firstPlace(layers.base.count) { layers.base[$0].last >= first }
+      while at < layers.base.count, found <= count, at == 0 || layers.base[at - 1].last < last {
+        let index = try index(of: layers.base[at].source)
+        sources.append((layers.base[at].source, index, .max))
+        (at, found) = (at + 1, found + index.count - index.place(of: first))
+      }
+      sources += layers.log.reversed()
+      let next = LayerIndex.page(after: count, from: first, in: sources.map(\.index)).flatMap { $0 <= last ? $0 : nil }
+      func entries(_ index: LayerIndex) -> [LayerIndex.Entry] {
+        (index.place(of: first)..<index.count).lazy.map { index[$0] }.prefix { entry in
+          next.map { entry.page < $0 } ?? (entry.page <= last)
+        }.map(\.self)
+      }
+      func changes(_ entry: LayerIndex.Entry, _ number: Int) throws(BackupError) -> [PageChange] {
+        let (source, index, upTo) = sources[number]
+        let bytes = try contents(entry.range, of: source, index)
+        return try history.decoding(source.name) { () throws(DecodeError) in try entry.changes(in: bytes) }
+          .filter { $0.lsn <= upTo }
+      }
+      // The pages of deleted files are not read at all. Their discards are the entries without any payload.
+      var discardedIn: [PageID: Int] = [:]
+      for number in sources.indices {
+        for entry in entries(sources[number].index) where entry.range.count == PageChange.headerSize {
+          if try changes(entry, number).first?.kind == .discard { discardedIn[entry.page] = number }
+        }
+      }
+      var images: [PageID: [UInt8]] = [:]
+      for number in sources.indices {
+        for entry in entries(sources[number].index) where number > discardedIn[entry.page] ?? -1 {
+          let (new, old) = (try changes(entry, number), images.removeValue(forKey: entry.page))
+          images[entry.page] = try history.decoding(sources[number].source.name) { () throws(DecodeError) in
+            try PageChange.page(from: new.reversed(), size: pageSize, onto: old)
+          }
+        }
+      }
+      return (images, next)
     }
   }
 

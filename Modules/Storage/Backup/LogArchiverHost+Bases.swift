@@ -1,0 +1,193 @@
+import BorealisArchive
+import BorealisBackupSink
+import BorealisCore
+import BorealisSystem
+import BorealisVolume
+import BorealisVolumeHost
+import BorealisWire
+
+// Base backups. The first one is read from the volume, and each later one is built from its predecessor and the log.
+extension LogArchiverHost {
+  /// Each incremental base backup verifies the contents of one in so many of the parts that it reuses, in rotation.
+  private static let verifiedShare = 16
+
+  /// Writes a base backup whenever one is due.
+  ///
+  /// One is due if the head cannot be restored, if the newest one is older than the retention period, if the
+  /// destination is nearly full, or if the log since the newest one has become larger than it. The last rule bounds
+  /// both the space for base backups and the log that a restore reads.
+  func keepBases() async throws(BackupError) {
+    var last = SystemClock.now
+    while !Task.isCancelled {
+      let isWritten = try await retrying("base") { () async throws(BackupError) in
+        let isLate = SystemClock.now.nanoseconds(since: last) >= settings.baseInterval.nanoseconds
+        guard let run, run.number == verifiedRun,
+          !isRestorable || isBaseExpired || isCrowded || isLate && logBytes > max(settings.logBytesMin, baseBytes)
+        else { return false }
+        try await writeBase(in: run)
+        return true
+      }
+      let pause = isRestorable ? SystemClock.untilNextSecond : .milliseconds(500)
+      if isWritten { last = SystemClock.now } else { await nap("base", for: pause) }
+    }
+  }
+  private func writeBase(in run: Run) async throws(BackupError) {
+    // A base backup needs the log file that contains its first LSN. A new commit makes that a new file, which neither
+    // has been lost nor contains expired data.
+    if isDamaged || isBaseExpired { try await write(run.lineage) }
+    var base = ArchiveBase(begin: volume.vdl, end: .zero, run: run.number, time: SystemClock.wallClock)
+    // The parts of a second base that begins at the same LSN would have the names of the first one's.
+    guard base.partPrefix != newestBase else {
+      logBytes = 0
+      if !isRestorable { try await confirmBase(in: run) }
+      return
+    }
+    baseUnderWay = base.partPrefix
+    defer {
+      baseUnderWay = nil
+      shown.withLock { $0.fullCopyBytes = nil }
+    }
+    let list = try await writeParts(of: &base, in: run.history)
+    try await waitForLog(upTo: base.end)
+    // After a gap the log from the base's begin is not all there.
+    guard self.run?.number == run.number else { return }
+    // A write that fails may have been stored, so from here on the parts stay as they are.
+    try await retrying("base") { [base] () async throws(BackupError) in
+      try await run.history.write(base.name, list.encoded)
+    }
+    (newestBase, needsFullBase) = (base.partPrefix, false)
+    try await confirmBase(in: run)
+    isUpkeepWanted = true
+    wake("verify")
+  }
+  /// Verifies the destination, and throws if the base backup that was just written has not made the head restorable.
+  private func confirmBase(in run: Run) async throws(BackupError) {
+    try await waitForVerification()
+    guard self.run?.number == run.number, !isRestorable else { return }
+    isDamaged = true
+    throw BackupError(
+      .damaged,
+      "objects of a new base backup disappeared from \(settings.place.address) while it was written; check the "
+        + "destination's lifecycle rules and what else deletes from it")
+  }
+  /// The pages of the volume, from now on; the caller closes their reader.
+  func livePages() async throws(BackupError) -> LivePages {
+    let (volume, begin) = (volume, volume.vdl)
+    let reader = try await onThread(throwing: { () throws(BackupError) -> VolumeReaderHost in
+      do throws(VolumeError) {
+        let reader = try VolumeReaderHost(
+          rawOn: volume.access, following: volume.epoch, cacheBytes: .mebibytes(16), timeoutMilliseconds: 10_000)
+        guard reader.waitUntilApplied(begin) else { throw VolumeError(.unavailable, operation: "attach", lsn: begin) }
+        return reader
+      } catch { throw BackupError(error) }
+    })
+    return LivePages(volume: volume, objects: volume.objects, reader: reader)
+  }
+  /// Writes the parts of a base backup, and completes its description.
+  private func writeParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError) -> BaseList {
+    let prefix = base.partPrefix
+    func deleteParts() async throws(BackupError) {
+      for name in try await history.sizes(prefix).keys { try await history.delete(name) }
+    }
+    // An attempt that has failed at the same LSN may have left parts under the same names.
+    try await deleteParts()
+    do throws(BackupError) {
+      if let list = try await writeChangedParts(of: &base, in: history) { return list }
+      let pages = try await livePages()
+      defer { pages.reader?.close() }
+      let list = try await history.writeParts(of: base, from: pages, compresses: compresses) { bytes in
+        shown.withLock { $0.fullCopyBytes = bytes }
+      }
+      // The writer's VDL: pages that it has given back meanwhile were left out.
+      (base.end, base.time) = (volume.vdl, SystemClock.wallClock)
+      return list
+    } catch {
+      if error.code == .damaged, !needsFullBase {
+        needsFullBase = true
+        notify(.damaged("\(error); the next base backup is read from the volume"))
+      }
+      // Nobody reads parts without their list, and they may have taken the room for a collector's announcement.
+      if error.sinkError?.code == .full { try await deleteParts() }
+      throw error
+    }
+  }
+
+  // MARK: Incremental base backups
+
+  /// Writes only the ranges of pages that have changed since the previous base backup; nil if that cannot be used.
+  private func writeChangedParts(of base: inout ArchiveBase, in history: BackupHistory) async throws(BackupError)
+    -> BaseList?
+  {
+    guard isRestorable, !needsFullBase, Format.baseList.allows(2, at: formatLevel) else { return nil }
+    let position = ArchivePosition(base.begin, run: base.run)
+    try await waitForLog(upTo: position.lsn)
+    guard let (plan, old, isChanged) = try await history.changes(upTo: position), plan.base == verifiedBase else {
+      return nil
+    }
+    let isMerged = plan.steps.reduce(0) { $0 + UInt64($1.layer.size) } <= settings.mergedLogBytesMax
+    let (past, live) = isMerged ? (try await PastPages(history, at: position), nil) : (nil, try await livePages())
+    defer { live?.reader?.close() }
+    var (list, number, written) = (BaseList(), 0, UInt64(0))
+    (list.generation, base.isIncremental) = (old.generation % .max + 1, true)
+    while number < old.parts.count {
+      guard isChanged[number] else {
+        if number % Self.verifiedShare == Int(list.generation) % Self.verifiedShare {
+          try await verify(part: old.name(ofPart: number, of: plan.base), size: old.parts[number].size, in: history)
+        }
+        list.parts.append(old.reusing(number, of: plan.base))
+        number += 1
+        continue
+      }
+      let (end, before) = (isChanged[number...].firstIndex(of: false) ?? old.parts.count, written)
+      let last = end < old.parts.count ? old.parts[end - 1].last : PageID.backedUp.upperBound
+      guard let source: any PageSource = past.map({ MergedPages($0, through: last) }) ?? live else { return nil }
+      list = try await history.writeParts(
+        of: base, from: source, in: old.first(ofPart: number)...last, after: list, compresses: compresses
+      ) { bytes in
+        written = before + bytes
+        shown.withLock { [written] in $0.fullCopyBytes = written }
+      }
+      number = end
+    }
+    (base.end, base.time) = isMerged ? (base.begin, base.time) : (volume.vdl, SystemClock.wallClock)
+    return list
+  }
+  /// Reads a part that is about to be reused, because nothing else would notice that its contents have decayed.
+  private func verify(part name: String, size: Int, in history: BackupHistory) async throws(BackupError) {
+    do throws(BackupError) { _ = try await history.wholeLayer(name) } catch {
+      if error.code == .damaged, error.sinkError == nil {
+        verifier.foundCorrupt(name, size: size)
+        requestVerification()
+      }
+      throw error
+    }
+  }
+}
+
+extension BackupHistory {
+  /// Returns the base backup from which a position is restored, and for each of its parts whether the log changes it.
+  fileprivate func changes(upTo position: ArchivePosition) async throws(BackupError) -> (
+    ArchiveMap.Plan, BaseList, [Bool]
+  )? {
+    try await repeatingAfterJoins { () async throws(BackupError) in
+      guard let (plan, list) = try await wholePlan(to: position), !list.parts.isEmpty else { return nil }
+      // The last part is always written, so that every base backup has a part of its own.
+      var isChanged = list.parts.indices.map { $0 == list.parts.count - 1 }
+      for layer in plan.steps.map(\.layer) where layer.through.lsn > plan.base.begin {
+        guard !Task.isCancelled else { throw BackupError(.cluster, "the base backup was cancelled") }
+        // The base backup already contains the first changes of the log file in which it begins.
+        let whole = layer.after.lsn < plan.base.begin ? try await wholeLayer(layer.name) : nil
+        let index = if let whole { whole.index } else { try await self.index(of: layer.name, size: layer.size) }
+        var at = 0
+        while at < index.count {
+          let (page, number) = (index[at].page, list.position(of: index[at].page))
+          at += 1
+          guard whole?.changes(of: page).last?.lsn ?? .max > plan.base.begin else { continue }
+          isChanged[number] = true
+          at = number + 1 < list.parts.count ? max(at, index.place(of: list.first(ofPart: number + 1))) : index.count
+        }
+      }
+      return (plan, list, isChanged)
+    }
+  }
+}

@@ -1,0 +1,137 @@
+import Borealis
+import BorealisArchive
+import BorealisSystem
+import BorealisTestSupport
+import Testing
+
+@testable import BorealisBackup
+
+/// Base backups that reuse the parts of their predecessor, on a volume of seven parts.
+@Suite(.serialized) struct IncrementalBaseTests {
+  private final class Trial: @unchecked Sendable {
+    // @unchecked: one task uses it, and waits for each thread that it hands it to.
+    static let (pages, pageSize) = (UInt64(7000), 8192)
+    let sink = InMemoryBackupSink()
+    let notices = Guarded<[String]>([])
+    var settings: ArchiverSettings
+    let fleet: StorageFleet
+    var volume: Volume
+    var archiver: LogArchiverHost
+    /// The first byte of each page; zero for a page that is absent.
+    var model = [UInt8](repeating: 0, count: Int(pages))
+
+    init(merges: Bool = true) async throws {
+      let place = BackupDestination("memory", sink: sink)
+      settings = ArchiverSettings(
+        place: place, places: KnownPlaces([place]), cluster: "parts", engine: "none", window: .days(1),
+        interval: .milliseconds(10))
+      (settings.collectionInterval, settings.compresses) = (.milliseconds(100), false)
+      if !merges { settings.mergedLogBytesMax = 0 }
+      (fleet, volume) = try await onThread(throwing: { () throws -> (StorageFleet, Volume) in
+        var options = VolumeOptions()
+        options.policy = SingleCopyPolicy()
+        let fleet = try StorageFleet.inMemory(policy: options.policy)
+        return (fleet, try Volume.create(on: fleet, options: options))
+      })
+      archiver = LogArchiverHost(volume, settings) { _ in }
+      try await write(0..<Self.pages, value: 1, bytes: Self.pageSize)
+      archiver = LogArchiverHost(volume, settings) { _ in
+      } onNotice: { [notices] notice in
+        notices.withLock { $0.append(notice.message) }
+      }
+      await archiver.start()
+      _ = try await archiver.flush()
+    }
+    static func page(_ index: UInt64) -> PageID { PageID(object: ObjectID(1), index: index) }
+
+    /// Changes the first bytes of some pages, or discards them if the value is zero.
+    func write(_ range: Range<UInt64>, value: UInt8, bytes: Int = 1) async throws {
+      try await onThread(throwing: { [volume] () throws in
+        for first in stride(from: range.lowerBound, to: range.upperBound, by: 100) {
+          let lsn = try volume.write { transaction in
+            for page in (first..<min(first + 100, range.upperBound)).map(Self.page) {
+              let data = [UInt8](repeating: value, count: bytes)
+              if value == 0 { transaction.discard(page) } else { transaction.write(page, at: 0, data) }
+            }
+          }
+          try volume.waitUntilDurable(lsn)
+        }
+      })
+      for index in range { model[Int(index)] = value }
+    }
+    /// Lets the current base backup expire, and returns the objects when the next one has replaced it.
+    func nextBase() async throws -> ArchiveMap {
+      let (history, old) = (try await archiver.flush().history, Set(try await map().allBases))
+      try await write(6999..<7000, value: model[6999] + 1)
+      settings.changeWindow(to: .milliseconds(1))
+      defer { settings.changeWindow(to: .days(1)) }
+      try await eventually("the old base backup is deleted", seconds: 120) {
+        let all = ArchiveMap(try await history.sizes())
+        return all.allBases.count == 1 && old.isDisjoint(with: all.allBases) && all.names(in: "trash/").isEmpty
+      }
+      return try await map()
+    }
+    func map() async throws -> ArchiveMap { try await archiver.flush().history.wholeMap() }
+    func compareRestore() async throws {
+      let (history, head) = try await archiver.flush()
+      let past = try await PastPages(history, at: head)
+      let restored = try await onThread(throwing: { () throws in
+        try (0..<Self.pages).map { try past.page(Self.page($0)).map { [$0[0], $0[Self.pageSize - 1]] } }
+      })
+      #expect(restored == model.map { $0 == 0 ? nil : [$0, 1] })
+      #expect(try await history.verify() == [])
+    }
+    func end() async {
+      await archiver.stop(isOrderly: false)
+      volume.close()
+      await onThread { [fleet] in fleet.stop() }
+    }
+  }
+
+  @Test("only the changed parts are written, and the others outlive their base backup", arguments: [true, false])
+  func changedParts(merges: Bool) async throws {
+    let trial = try await Trial(merges: merges)
+    let first = try await trial.map().names(in: "pages/")
+    try await trial.write(2100..<2170, value: 2)
+    try await trial.write(2200..<2210, value: 0)
+    let served = trial.fleet.host(trial.fleet.topology[0].node)?.statistics.pagesServed
+    let second = try await trial.nextBase().names(in: "pages/")
+    // The last part has the backup's own state, which changes with every base backup.
+    #expect(first.count >= 7 && Set(first).subtracting(second).count == 2)
+    #expect((trial.fleet.host(trial.fleet.topology[0].node)?.statistics.pagesServed == served) == merges)
+    try await trial.compareRestore()
+    try await trial.write(0..<1030, value: 0)
+    try await trial.write(3000..<4500, value: 3)
+    let third = try await trial.nextBase().names(in: "pages/")
+    #expect(!Set(first).isDisjoint(with: third) && !third.contains(first[first.startIndex]))
+    try await trial.compareRestore()
+    #expect(trial.notices.withLock { $0 } == [])
+    await trial.end()
+  }
+
+  @Test("a reused part that is lost or has decayed leads to a full base backup", arguments: [true, false])
+  func damagedPart(isLost: Bool) async throws {
+    let trial = try await Trial()
+    try await trial.write(6000..<6001, value: 2)
+    let history = try await trial.archiver.flush().history
+    // The rotation reaches this part with one of the next base backups.
+    let name = Array(try await trial.nextBase().names(in: "pages/"))[5]
+    var bytes = try await history.read(name)
+    bytes[1000] ^= 1
+    try await history.delete(name)
+    if !isLost { try await history.write(name, bytes) }
+    for _ in 0..<16 where trial.notices.withLock({ $0.isEmpty }) { _ = try await trial.nextBase() }
+    #expect(trial.notices.withLock { $0.contains { $0.contains("missing or unreadable") || $0.contains(name) } })
+    try await eventually("a base backup does without the part", seconds: 120) {
+      let (map, head) = (try await trial.map(), try await trial.archiver.flush().head)
+      return try await history.wholePlan(to: head).map { plan, list in
+        map.sizes[plan.base.name] != nil
+          && !list.parts.indices.contains { list.name(ofPart: $0, of: plan.base) == name }
+      } ?? false
+    }
+    try await trial.write(0..<1, value: 9)
+    _ = try await trial.nextBase()
+    try await trial.compareRestore()
+    await trial.end()
+  }
+}
