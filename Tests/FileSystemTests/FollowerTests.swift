@@ -23,7 +23,7 @@ struct FollowerTests {
         Issue.record("seed \(seed): \(error)")
         continue
       }
-      #expect(world.moves > 10, "seed \(seed)")
+      #expect(world.moves > 10 && world.movesAhead > 0, "seed \(seed)")
       moves += world.moves
       dropped += world.dropped
     }
@@ -44,6 +44,15 @@ struct FollowerTests {
     #expect(noticed > 3)
   }
 
+  @Test func aViewThatMovesAheadOfReplayWithoutCopiesIsNoticed() throws {
+    let noticed = try (1...6 as ClosedRange<UInt64>).count { seed in
+      var world = try FollowerWorld(seed: seed)
+      world.preserves = false
+      return (try? (0..<Self.steps).forEach { _ in try world.step() }) == nil
+    }
+    #expect(noticed > 2)
+  }
+
   @Test func whatBothHaveWrittenIsGivenBack() throws {
     var world = try FollowerWorld(seed: 77)
     for _ in 0..<FollowerTests.steps { try world.step() }
@@ -52,7 +61,8 @@ struct FollowerTests {
     #expect(world.live.contains { $0 < FollowerWorld.files })
     #expect(world.live.contains { $0 >= FollowerWorld.files })
     let root = try world.standby.files.attributes(at: "/rel").inode
-    _ = try world.follower.trim(most: .max) { own, below in own.prefix(16).elementsEqual(below.prefix(16)) }
+    // The first call continues where an earlier one has stopped.
+    for _ in 0..<2 { _ = try world.follower.trim(most: .max) { $0.prefix(16).elementsEqual($1.prefix(16)) } }
     // Nothing is left in the overlay, neither of files that were there when the view was made nor of newer ones.
     for file in world.live {
       let attributes = try world.standby.files.lookup(FileName("\(file)"), in: root)

@@ -37,6 +37,11 @@ struct FollowerWorld {
   /// A file that is not followed, as the standby knows it.
   private var own: [UInt8]
   private var candidate: (base: InMemoryPageSpace, position: Int)?
+  /// The LSN of the view's base.
+  private var baseLSN: LSN
+  /// Whether a move ahead of replay copies the old versions, which a faulty follower would not do.
+  var preserves = true
+  var movesAhead = 0
   var moves = 0
   var dropped = 0
   var refused = 0
@@ -62,7 +67,7 @@ struct FollowerWorld {
       live.append(file)
     }
     nextFile = live.count
-    applied = log.count
+    (applied, baseLSN) = (log.count, shared.lastLSN)
     overlay = OverlaySpace(on: shared.prefix(upTo: shared.lastLSN), limit: .mebibytes(64))
     standby = FollowerModel.Side(files: try VolumeFileSystem.mount(overlay, options: options), truth: writer.truth)
     guard let follower = ViewFollower(standby.files) else { throw Failure(description: "no overlay") }
@@ -213,18 +218,27 @@ struct FollowerWorld {
       candidate = (base, log.count)
       return
     }
-    guard applied >= position || !waits else { return }
+    let hasPassed = applied >= position || !waits
+    guard hasPassed || random.chance(1, in: 3) else { return }
     candidate = nil
     if !follower.isFollowing {
       let directory = try standby.files.attributes(at: "/rel").inode
       try follower.begin(following: Set(try standby.files.list(directory).map(\.inode)))
+    }
+    guard hasPassed else {
+      let changed = preserves ? shared.changes(after: baseLSN).flatMap(\.self) : []
+      // Now and then the copy is given up, as when replay overtakes it.
+      var left = random.chance(1, in: 4) ? random.index(10) : .max
+      let hasMoved = try follower.preserve(movingTo: base, changed: changed) { exchange(&left, with: left - 1) > 0 }
+      if hasMoved { (baseLSN, movesAhead) = (base.lastLSN, movesAhead + 1) }
+      return
     }
     do throws(FileSystemError) { try follower.advance(to: base) } catch {
       guard error.code == .noSpace else { throw error }
       refused += 1
       return
     }
-    moves += 1
+    (baseLSN, moves) = (base.lastLSN, moves + 1)
     try followNewFiles(in: base)
     dropped += try follower.trim(most: random.index(60)) { own, below in
       func lsn(_ page: UnsafeRawBufferPointer) -> UInt64 { page.loadUnaligned(as: UInt64.self) }

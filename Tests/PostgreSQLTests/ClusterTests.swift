@@ -415,8 +415,8 @@ extension PostgreSQLTests {
     @Test func aReaderThatCannotGoOnBeginsAgainAtAFreshReadPoint() async throws {
       try await Self.withDirectory { directory in
         var options = PostgreSQLOptions()
-        options.parameters = ["wal_keep_size": "0", "wal_sender_timeout": "1s"]
-        options.overlayLimit = .mebibytes(96)
+        options.parameters = ["wal_keep_size": "0"]
+        (options.overlayLimit, options.temporaryLimit) = (.mebibytes(96), ByteCount(0))
         let engine = try PostgreSQLEngine(at: directory, mounter: FUSEMounter(), options: options)
         let cluster = try await Cluster.start(
           ClusterConfiguration("orders") {

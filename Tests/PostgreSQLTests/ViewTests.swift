@@ -314,25 +314,43 @@ extension PostgreSQLTests {
       return told
     }
 
-    /// Storage keeps what a read point needs for so much log: half of what a node's may take.
-    @Test func aReaderWhoseReadPointStorageHasGivenUpBeginsAgainAtAFreshOne() async throws {
-      try await Self.withPair(nodes: StorageNodeConfiguration(chunkSize: 4 << 20, logLimit: 128 << 20)) {
-        $0.trimMilliseconds = 600_000
+    /// Storage keeps a read point for half of a node's log, and the overlay has room in memory for much less.
+    @Test func aReaderWhoseReadPointWouldExpireMovesAheadOfItsReplay() async throws {
+      let limit: UInt64 = 128 << 20
+      try await Self.withPair(nodes: StorageNodeConfiguration(chunkSize: 4 << 20, logLimit: limit)) {
+        $0.overlayLimit = .mebibytes(32)
       } _: { pair in
         let connection = try await pair.writer.connect()
         defer { connection.close() }
-        _ = try await connection.execute("CREATE TABLE t (id int, pad text)", parameters: [])
+        let rows = "SELECT i, repeat(md5(i::text), 30) FROM generate_series(1, 3000) i"
+        _ = try await connection.execute(
+          "CREATE TABLE t (id, pad) AS \(rows); CREATE TABLE gone AS TABLE t; CHECKPOINT", parameters: [])
         let reader = try await pair.reader()
-        try await reader.checkHealth(timeoutMilliseconds: 5000)
-        // Its view does not move meanwhile.
         let there = try await reader.connect()
+        defer { there.close() }
         _ = try await there.rows("SELECT pg_wal_replay_pause()", parameters: [])
-        there.close()
-        let told = try await Self.end(of: reader) {
-          _ = try await connection.execute(
-            "INSERT INTO t SELECT i, repeat(md5(i::text), 30) FROM generate_series(1, 12000) i", parameters: [])
+        let total = "SELECT count(*), sum(id)::bigint FROM t"
+        let before = try await connection.rows(total, parameters: [])
+        _ = try await connection.execute("UPDATE t SET id = -id; DROP TABLE gone; CHECKPOINT", parameters: [])
+        // The load waits for the view, so that the test does not depend on the speed of the machine.
+        var looked = (at: pair.volume.statistics.recordBytes, point: reader.readPoint)
+        while pair.volume.statistics.recordBytes < limit {
+          _ = try await connection.execute("INSERT INTO t \(rows)", parameters: [])
+          guard pair.volume.statistics.recordBytes - looked.at > limit / 6 else { continue }
+          try await eventually("its view moves", seconds: 120) { reader.readPoint != looked.point }
+          looked = (pair.volume.statistics.recordBytes, reader.readPoint)
         }
-        #expect(told?.contains("too much was written") == true, "\(told ?? "")")
+        try await reader.checkHealth(timeoutMilliseconds: 20_000)
+        #expect(reader.viewStatistics?.movesAheadOfReplay ?? 0 > 2)
+        #expect(try await there.rows(total, parameters: []) == before)
+        #expect(try await there.rows("SELECT count(*), sum(id)::bigint FROM gone", parameters: []) == before)
+        _ = try await there.rows("SELECT pg_wal_replay_resume()", parameters: [])
+        _ = try await connection.execute("CHECKPOINT", parameters: [])
+        #expect(await reader.waitUntilVisible(.zero, timeoutMilliseconds: 120_000))
+        try await eventually("pages in the file are dropped", seconds: 120) {
+          reader.viewStatistics?.pagesGivenBack ?? 0 > (32 << 20) / 8192
+        }
+        #expect(try await there.rows(total, parameters: []) == connection.rows(total, parameters: []))
         await pair.end(reader)
       }
     }

@@ -48,7 +48,7 @@ public struct MountOptions: Sendable {
   public var bypassesKernelCache = false
   /// The files whose blocks must never be torn by a crash, or nil for none.
   public var wholeBlocks: WholeBlocks?
-  /// Returns whether random reads of those files may fill the kernel's cache with their surroundings; must not block.
+  /// Returns whether random reads of those files may prefetch nearby blocks into the kernel's cache; must not block.
   package var prefetches: (@Sendable () -> Bool)?
   /// The files that are kept on the local disk because they are not needed after a crash, or nil for none.
   public var scratch: ScratchFiles?

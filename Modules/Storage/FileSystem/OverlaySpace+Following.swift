@@ -18,16 +18,19 @@ extension OverlaySpace {
   /// Copies a page of the base into the overlay, where it is to be seen and holds anything; whether it was copied.
   ///
   /// With `next`, the base that is to follow, the page is copied exactly if it differs there, even if it holds zeros.
+  /// With `evenZeros`, it is always copied.
   ///
   /// - Throws: `.tooLarge` with `isFull` where that would leave less than a quarter of the limit for changes.
   @discardableResult
-  func keep(_ page: PageID, unlessSameIn next: (any PageSpace)? = nil) throws(VolumeError) -> Bool {
+  func keep(_ page: PageID, unlessSameIn next: (any PageSpace)? = nil, evenZeros: Bool = false) throws(VolumeError)
+    -> Bool
+  {
     let (there, base) = state.withLock { ($0.toCopy(page), $0.base) }
     guard let there else { return false }
     let image = try TreeStore.read(base, there).0
     if let next, try TreeStore.read(next, there).0 == image { return false }
     let bytes = try store(image)
-    guard bytes != nil || next != nil else { return false }
+    guard bytes != nil || next != nil || evenZeros else { return false }
     return try turn.withLock { _ throws(VolumeError) in
       try state.withLock { state throws(VolumeError) in
         guard state.toCopy(page) == there else { return false }
@@ -46,11 +49,16 @@ extension OverlaySpace {
     }
   }
   /// Copies what is seen of an object in the base below the page `end`, and fails at the `most`th page.
-  func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max) throws(FileSystemError) {
+  ///
+  /// It stops early if `goesOn`, which is called before each page, returns false.
+  func keep(_ object: ObjectID, upTo end: UInt64, most: Int = .max, while goesOn: () -> Bool = { true })
+    throws(FileSystemError)
+  {
     var (at, left) = (UInt64(0), most)
     do throws(VolumeError) {
       while at < end, let range = try pagesInUse(of: object, from: at), range.lowerBound < end {
         for index in range.lowerBound..<min(end, range.upperBound) {
+          guard goesOn() else { return }
           guard try keep(PageID(object: object, index: index)) else { continue }
           left -= 1
           if left == 0 {
@@ -92,27 +100,34 @@ extension OverlaySpace {
   func rebase(on base: any PageSpace) {
     turn.withLock { _ in state.withLock { $0.base = base } }
   }
-  /// Pages of followed objects that were written here after `lsn`, in the order of their last change.
-  func changedPages(since lsn: LSN = .zero, most: Int) -> [(page: PageID, lsn: LSN)] {
-    var all = state.withLock { state -> [(page: PageID, lsn: LSN)] in
-      var all: [(page: PageID, lsn: LSN)] = []
-      for (object, _) in state.followed ?? [:] {
-        for (index, page) in state.objects[object]?.pages ?? [:] where page.bytes != nil && page.lsn > lsn {
-          all.append((PageID(object: object, index: index), page.lsn))
+  /// The first pages of followed objects from `first` on that were written here, in ascending order.
+  func changedPages(from first: PageID = PageID(object: ObjectID(0), index: 0), most: Int) -> [(page: PageID, lsn: LSN)]
+  {
+    state.withLock { state in
+      var found: [(page: PageID, lsn: LSN)] = []
+      for object in state.objects.keys.filter({ $0 >= first.object && state.followed?[$0] != nil }).sorted() {
+        guard let changed = state.objects[object] else { continue }
+        var at = object == first.object ? first.index : 0
+        while found.count < most, let index = changed.data.next(from: at), let page = changed.pages[index] {
+          found.append((PageID(object: object, index: index), page.lsn))
+          at = index + 1
         }
       }
-      return all
+      return found
     }
-    all.sort { $0.lsn < $1.lsn }
-    return Array(all.prefix(most))
   }
   /// The bytes of a page that was written here, where it is still the one of `lsn`, and where the base has it.
-  func ownBytes(of page: PageID, at lsn: LSN) -> (bytes: [UInt8], there: PageID)? {
-    state.withLock { state in
-      guard let found = state.objects[page.object]?.pages[page.index], found.lsn == lsn,
-        case .memory(let bytes)? = found.bytes, let object = state.below(page.object)
-      else { return nil }
-      return (bytes, PageID(object: object, index: page.index))
+  func ownBytes(of page: PageID, at lsn: LSN) throws(VolumeError) -> (bytes: [UInt8], there: PageID)? {
+    let (found, object) = state.withLock { ($0.objects[page.object]?.pages[page.index], $0.below(page.object)) }
+    guard let found, found.lsn == lsn, let object else { return nil }
+    let there = PageID(object: object, index: page.index)
+    switch found.bytes {
+    case .memory(let bytes)?: return (bytes, there)
+    case .spilled(let spilled)?:
+      var bytes = [UInt8](repeating: 0, count: pageSize)
+      try bytes.withUnsafeMutableBytes { raw in Result { () throws(VolumeError) in try spilled.read(into: raw) } }.get()
+      return (bytes, there)
+    case nil: return nil
     }
   }
   /// Forgets what was done to a page, unless it was changed since `lsn` (nil: whatever it is); whether it did.

@@ -75,12 +75,15 @@ public final class OverlaySpace: WritablePageSpace {
   let state: Mutex<State>
   /// Commits one after the other.
   let turn = Mutex<Void>(())
-  private let spill: SpillFile?
+  package let spill: SpillFile?
+  /// The size of the pages that stay in memory although there is a file.
+  private let memoryBytes: UInt64
 
   /// Creates an empty overlay that keeps its pages in memory.
   public convenience init(on base: any PageSpace, limit: ByteCount) { self.init(on: base, limit: limit, spill: nil) }
-  /// Creates an empty overlay that keeps its pages in `spill`, or in memory if that is nil.
-  package init(on base: any PageSpace, limit: ByteCount, spill: SpillFile?) {
+  /// Creates an empty overlay that keeps its pages beyond `memoryBytes` in `spill`, or all in memory if that is nil.
+  package init(on base: any PageSpace, limit: ByteCount, spill: SpillFile?, memoryBytes: UInt64 = 0) {
+    self.memoryBytes = memoryBytes
     state = Mutex(State(base: base))
     self.spill = spill
     self.limit = limit
@@ -113,7 +116,9 @@ public final class OverlaySpace: WritablePageSpace {
   func store(_ bytes: [UInt8]?) throws(VolumeError) -> Contents? {
     // Servers make files grow by writing zeros, long before they write what belongs there.
     guard let bytes, !isZero(bytes) else { return nil }
-    guard let spill else { return .memory(bytes) }
+    guard let spill, UInt64(statistics.pages * pageSize) >= spill.usedBytes + memoryBytes || memoryBytes == 0 else {
+      return .memory(bytes)
+    }
     return .spilled(try spill.add(bytes))
   }
   private func zero(_ buffer: UnsafeMutableRawBufferPointer) {

@@ -1,5 +1,6 @@
 import BorealisSystem
 import BorealisVolume
+import CBorealisSystem
 
 /// Holds the pages of an overlay in a local file that has no name, so that it disappears with the process.
 ///
@@ -11,7 +12,7 @@ package final class SpillFile: Sendable {
     private let offset: Int
 
     fileprivate init(_ file: SpillFile, offset: Int) { (self.file, self.offset) = (file, offset) }
-    deinit { file.places.withLock { $0.free.append(offset) } }
+    deinit { file.release(offset) }
 
     func read(into buffer: UnsafeMutableRawBufferPointer) throws(VolumeError) {
       let count = pread(file.descriptor, buffer.baseAddress, file.pageSize, off_t(offset))
@@ -23,10 +24,23 @@ package final class SpillFile: Sendable {
   private let directory: String
   private let pageSize: Int
   private let cipher = ProcessKeys.temporaryCipher()
-  private let places = Guarded((free: [Int](), end: 0))
+  private let places = Guarded(Places())
+  /// The size beyond which the file grows only while its disk has enough free space.
+  private let grantedBytes: UInt64
+
+  /// The file grows and shrinks in extents of this size.
+  private static let extentBytes = 4 << 20
+  private struct Places: Sendable {
+    /// The free offsets of each extent.
+    var free: [[Int]] = []
+    /// The extents that have both free and used slots, and those that take no space.
+    var (partial, holes) = ([Int](), [Int]())
+    var usedBytes: UInt64 = 0
+  }
 
   /// Creates the file on the disk that holds `directory`.
-  package init(in directory: String, pageSize: Int) throws(SystemError) {
+  package init(in directory: String, pageSize: Int, grantedBytes: UInt64 = .max) throws(SystemError) {
+    self.grantedBytes = grantedBytes
     let path = "\(directory)/view-\(UInt64.random(in: 0...UInt64.max))"
     let descriptor = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
     guard descriptor >= 0 else {
@@ -37,12 +51,55 @@ package final class SpillFile: Sendable {
   }
   deinit { close(descriptor) }
 
-  func add(_ bytes: [UInt8]) throws(VolumeError) -> Page {
-    let offset = places.withLock { places in
-      if let free = places.free.popLast() { return free }
-      places.end += pageSize
-      return places.end - pageSize
+  /// The size of the pages in the file.
+  package var usedBytes: UInt64 { places.withLock { $0.usedBytes } }
+  /// The space that the file can still take without endangering storage nodes on the same disk, and that reserve.
+  package var room: (bytes: UInt64, reserve: UInt64) {
+    var disk = statvfs()
+    guard fstatvfs(descriptor, &disk) == 0 else { return (0, 0) }
+    let (free, total) = (UInt64(disk.f_bavail) * UInt64(disk.f_frsize), UInt64(disk.f_blocks) * UInt64(disk.f_frsize))
+    let reserve = min(total / 5, 8 << 30)
+    return (free - min(free, reserve), reserve)
+  }
+
+  private func allocate() -> Int? {
+    places.withLock { places in
+      if places.partial.isEmpty {
+        guard places.usedBytes < grantedBytes || room.bytes >= Self.extentBytes else { return nil }
+        let extent = places.holes.popLast() ?? places.free.count
+        if extent == places.free.count { places.free.append([]) }
+        let start = extent * Self.extentBytes
+        places.free[extent] = stride(from: start, to: start + Self.extentBytes, by: pageSize).reversed()
+        places.partial.append(extent)
+      }
+      let extent = places.partial[places.partial.count - 1]
+      let offset = places.free[extent].removeLast()
+      if places.free[extent].isEmpty { places.partial.removeLast() }
+      places.usedBytes += UInt64(pageSize)
+      return offset
     }
+  }
+  private func release(_ offset: Int) {
+    let extent = offset / Self.extentBytes
+    let isEmpty = places.withLock { places in
+      places.usedBytes -= UInt64(pageSize)
+      if places.free[extent].isEmpty { places.partial.insert(extent, at: 0) }
+      places.free[extent].append(offset)
+      // The extent that is being filled stays, so that a small overlay does not punch a hole for every page.
+      guard places.free[extent].count == Self.extentBytes / pageSize, places.partial.last != extent else {
+        return false
+      }
+      places.partial.removeAll { $0 == extent }
+      places.free[extent] = []
+      return true
+    }
+    guard isEmpty else { return }
+    _ = borealis_punch_hole(descriptor, Int64(extent * Self.extentBytes), Int64(Self.extentBytes))
+    places.withLock { $0.holes.append(extent) }
+  }
+
+  func add(_ bytes: [UInt8]) throws(VolumeError) -> Page {
+    guard let offset = allocate() else { throw error("write", ENOSPC) }
     let page = Page(self, offset: offset)
     var stored = bytes
     if let cipher { stored.withUnsafeMutableBytes { cipher.encrypt($0, at: UInt64(offset), stream: 0) } }

@@ -1,4 +1,4 @@
-import BorealisCore
+package import BorealisCore
 import BorealisVolume
 import Synchronization
 
@@ -33,8 +33,8 @@ public final class ViewFollower {
   private let overlay: OverlaySpace
   /// By the object that the view has for it.
   private var followed: [ObjectID: Source] = [:]
-  /// Pages changed up to here were compared.
-  private var compared = LSN.zero
+  /// The page at which `trim` continues.
+  private var cursor = PageID(object: ObjectID(0), index: 0)
   /// Whether it has begun.
   public private(set) var isFollowing = false
 
@@ -82,6 +82,41 @@ public final class ViewFollower {
   /// - Throws: `.noSpace` where the writer has removed a file that the view still has, and it is too great to be
   ///   copied: the view stays where it is, and a later read point may do. `.volume`, `.corrupt`.
   public func advance(to base: any PageSpace) throws(FileSystemError) {
+    try keepRemovedFiles(in: base, most: ViewFollower.keptPagesMax) { true }
+    overlay.rebase(on: base)
+  }
+  /// Puts a newer read point below the view although replay has not reached it, without changing what the view shows.
+  ///
+  /// The old versions of the pages that the writer has changed are copied into the overlay. Until the next `advance`,
+  /// the base is ahead of replay, so neither `follow` nor `trim` may be called.
+  ///
+  /// - Parameters:
+  ///   - base: The new read point.
+  ///   - changed: At least the pages in which the two read points differ, except for those of removed files.
+  ///   - isNeeded: Is called before each page, and ends the work if it returns false.
+  /// - Returns: Whether the view has moved.
+  /// - Throws: `.noSpace` if the copies do not fit, or `.volume`. The view then stays at its read point.
+  package func preserve(movingTo base: any PageSpace, changed: [PageID], while isNeeded: () -> Bool)
+    throws(FileSystemError) -> Bool
+  {
+    guard try keepRemovedFiles(in: base, most: .max, while: isNeeded) else { return false }
+    let own = Dictionary(grouping: followed, by: \.value.object)
+    for page in changed.filter({ own[$0.object] != nil }).sorted() {
+      guard isNeeded() else { return false }
+      for (object, _) in own[page.object] ?? [] {
+        do { try overlay.keep(PageID(object: object, index: page.index), evenZeros: true) } catch {
+          throw FileSystemError(error, operation: "preserve")
+        }
+      }
+    }
+    overlay.rebase(on: base)
+    return true
+  }
+  /// Copies the files that `base` lacks and the view still has; returns false if `goesOn` has ended that early.
+  @discardableResult
+  private func keepRemovedFiles(in base: any PageSpace, most: Int, while goesOn: () -> Bool) throws(FileSystemError)
+    -> Bool
+  {
     guard isFollowing else {
       throw FileSystemError(
         .invalidArgument, operation: "follow", detail: "the view has not started following the writer")
@@ -90,12 +125,17 @@ public final class ViewFollower {
     for (object, source) in followed.sorted(by: { $0.key < $1.key }) {
       if try new.object(of: source.inode) == source.object { continue }
       if try files.object(of: source.own) == object {
-        try overlay.keep(object, upTo: pages(VolumeFileSystem.fileSizeMax), most: ViewFollower.keptPagesMax)
+        var isComplete = true
+        try overlay.keep(object, upTo: pages(VolumeFileSystem.fileSizeMax), most: most) {
+          isComplete = goesOn()
+          return isComplete
+        }
+        guard isComplete else { return false }
       }
       overlay.unfollow(object)
       followed[object] = nil
     }
-    overlay.rebase(on: base)
+    return true
   }
   /// Follows files that were made since the view began, by its writer and by the caller's replay of that.
   ///
@@ -114,8 +154,7 @@ public final class ViewFollower {
     }
   }
 
-  /// Drops pages of followed files that the base has as well: those that were not changed for the longest time first,
-  /// and the next time those behind them.
+  /// Drops pages of followed files that the base has as well, in the order of the files, from where it last stopped.
   ///
   /// - Parameters:
   ///   - most: pages to look at.
@@ -127,19 +166,19 @@ public final class ViewFollower {
   ) throws(FileSystemError) -> (looked: Int, dropped: Int) {
     guard isFollowing else { return (0, 0) }
     let base = overlay.base
-    let changed = overlay.changedPages(since: compared, most: most)
+    let (changed, start) = (overlay.changedPages(from: cursor, most: most), PageID(object: ObjectID(0), index: 0))
     // Pages that have to stay must not keep others from being looked at.
-    compared = changed.count < most ? .zero : changed.last?.lsn ?? .zero
+    let next = changed.last.map { PageID(object: $0.page.object, index: $0.page.index + 1) }
+    cursor = changed.count < most ? start : next ?? start
     var dropped = 0
-    for (page, lsn) in changed {
-      guard let (own, there) = overlay.ownBytes(of: page, at: lsn) else { continue }
-      let below: [UInt8]
-      do throws(VolumeError) { below = try TreeStore.read(base, there).0 } catch {
-        throw FileSystemError(error, operation: "trim")
+    do throws(VolumeError) {
+      for (page, lsn) in changed {
+        guard let (own, there) = try overlay.ownBytes(of: page, at: lsn) else { continue }
+        let below = try TreeStore.read(base, there).0
+        let does = own.withUnsafeBytes { own in below.withUnsafeBytes { isReplaced(own, $0) } }
+        if does, overlay.drop(page, ifStillAt: lsn) { dropped += 1 }
       }
-      let does = own.withUnsafeBytes { own in below.withUnsafeBytes { isReplaced(own, $0) } }
-      if does, overlay.drop(page, ifStillAt: lsn) { dropped += 1 }
-    }
+    } catch { throw FileSystemError(error, operation: "trim") }
     return (changed.count, dropped)
   }
 }

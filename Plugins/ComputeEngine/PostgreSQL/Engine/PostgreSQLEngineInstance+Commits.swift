@@ -24,8 +24,8 @@ extension PostgreSQLEngineInstance {
   }
   /// Records the last two columns of the answer to `healthQuery(countingSince:)`.
   func countCommits(_ row: SQLRow, since old: String?, on attachment: Attachment) {
-    guard case .writer(let volume) = attachment.database.storage, let new: String = try? row.get(6),
-      let count: Int = try? row.get(7), new.allSatisfy("0123456789:,".contains)
+    guard case .writer(let volume) = attachment.database.storage, let new: String = try? row.get(7),
+      let count: Int = try? row.get(8), new.allSatisfy("0123456789:,".contains)
     else { return }
     let statistics = volume.statistics
     state.withLock { state in

@@ -75,7 +75,8 @@ extension PostgreSQLEngineInstance {
     state.withLock { state in
       state.own.otherConnections = others
       if active > 0 { state.statistics.lastUse = now }
-      state.own.replay.note(showsAll: (try? row.get(3)) ?? false, lastCommit: (try? row.get(4)) ?? 0)
+      state.own.replay.note(
+        end: try? row.get(3), replayed: (try? row.get(6)) ?? 0, lastCommit: (try? row.get(4)) ?? 0)
       // Lines of the log said so before, and clients have a hand in them: what the server does counts.
       if wasStale, (try? row.get(5, as: Bool.self)) != true { state.own.staleness = nil }
     }
@@ -127,17 +128,18 @@ extension PostgreSQLEngineInstance {
   /// What a health check wants to know.
   ///
   /// Whether it replays; clients that are not of this process, and those of them that do something. Of a reader,
-  /// whether it has replayed all that its writer has sent, when the last commit that it shows was made, in microseconds
-  /// since 1970, and whether it does not go on.
+  /// the end of the WAL that its writer has announced, when the last commit that it shows was made, in microseconds
+  /// since 1970, whether it does not go on, and how far it has replayed.
   ///
   /// Of the view `pg_stat_activity` only the function beneath: the view needs two catalogs, and waits where somebody
   /// has locked them.
   static let healthQuery = """
     select pg_is_in_recovery(), count(*), count(*) filter (where state <> 'idle'),
-      (select latest_end_lsn <= pg_last_wal_replay_lsn() from pg_stat_wal_receiver),
+      (select (latest_end_lsn - '0/0')::bigint from pg_stat_wal_receiver),
       (extract(epoch from pg_last_xact_replay_timestamp()) * 1000000)::bigint,
       case when pg_is_in_recovery() then pg_is_wal_replay_paused()
-        or not exists (select from pg_stat_wal_receiver where status = 'streaming') end
+        or not exists (select from pg_stat_wal_receiver where status = 'streaming') end,
+      (pg_last_wal_replay_lsn() - '0/0')::bigint
     from pg_stat_get_activity(null)
     where \(OwnConnection.isOther)
     """
@@ -271,4 +273,8 @@ extension PostgreSQLEngineInstance: EndReportingEngineInstance {
   package func whenEnded(_ body: @escaping @Sendable () -> Void) {
     state.attachment?.database.server.onExit.current = body
   }
+}
+
+extension PostgreSQLEngineInstance: RestartRequestingEngineInstance {
+  package var restartReason: String? { state.attachment?.database.upkeep?.restartReason }
 }

@@ -47,9 +47,10 @@ public struct PostgreSQLOptions: Sendable {
   public var domain = "cluster.local"
   /// Additional names and addresses for every instance's certificate, such as those of a machine that runs a proxy.
   public var serverNames: [String] = []
-  /// The memory limit for one reader's private changes.
+  /// The limit for one reader's private changes in memory.
   ///
-  /// A reader that exceeds it restarts at a new read point.
+  /// Further changes go to a local file of up to `temporaryLimit`, and at most half of the free disk space. A reader
+  /// that exceeds both restarts at a new read point.
   public var overlayLimit = ByteCount.gibibytes(1)
   /// Returns the capacity of the storage nodes' disks, divided by the number of copies, and must not block.
   ///
@@ -80,7 +81,7 @@ public struct PostgreSQLOptions: Sendable {
   public var temporaryLimit: ByteCount?
   /// The interval in milliseconds at which a reader advances its read point and trims its overlay.
   ///
-  /// The reader does so sooner if the overlay is half full or if much has been written.
+  /// The reader does so sooner if the overlay holds half of `overlayLimit`, or if much has been written.
   public var trimMilliseconds: UInt64 = 10_000
   /// The maximum time in milliseconds that a reader's read point may stay behind an active writer.
   ///

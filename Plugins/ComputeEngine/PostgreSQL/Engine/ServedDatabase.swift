@@ -149,11 +149,15 @@ private struct View {
         try VolumeFileSystem.exists(on: volume)
         ? try VolumeFileSystem.mount(volume) : try VolumeFileSystem.format(on: volume)
     case .reader(let reader, _):
-      let (limit, folder) = (order.engine.options.overlayLimit, order.engine.directories.secrets(of: order.cluster))
-      // With little memory, the pages go to a file, which the kernel caches only while it can.
-      let isSpilled = limit.value > SystemInfo.memoryBytes / 16
-      let spill = isSpilled ? try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize) : nil
-      let overlay = OverlaySpace(on: ReadPointSpace(reader), limit: limit, spill: spill)
+      let (options, folder) = (order.engine.options, order.engine.directories.secrets(of: order.cluster))
+      let usual = options.overlayLimit.value
+      let spill = try? SpillFile(in: Files.parent(of: folder), pageSize: reader.pageSize, grantedBytes: usual)
+      let overflow = spill.map { min(options.temporaryLimit?.value ?? .max, $0.room.bytes / 2) } ?? 0
+      reader.trackChanges()
+      // With little memory, more pages go to the file, which the kernel caches only while it can.
+      let overlay = OverlaySpace(
+        on: ReadPointSpace(reader), limit: ByteCount(usual + min(overflow, .max - usual)), spill: spill,
+        memoryBytes: min(usual, SystemInfo.memoryBytes / 32))
       files = try VolumeFileSystem.mount(overlay)
       self.overlay = overlay
     }

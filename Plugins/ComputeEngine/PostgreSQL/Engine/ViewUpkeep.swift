@@ -17,6 +17,8 @@ public struct ViewStatistics: Sendable, Hashable {
   public var pagesGivenBack: UInt64 = 0
   /// Files of replayed log that were emptied.
   public var logFilesEmptied: UInt64 = 0
+  /// The moves ahead of replay, for which old page versions were copied into the overlay.
+  package var movesAheadOfReplay: UInt64 = 0
   /// What went wrong the last time that something did.
   public var lastProblem: String?
 }
@@ -29,7 +31,8 @@ final class ViewUpkeep: Sendable {
   /// A read point that the view may move to when the standby has replayed up to a position of the writer's log.
   private struct Candidate {
     let space: ReadPointSpace
-    let position: SQLValue
+    /// Nil if the writer has not answered.
+    var position: SQLValue?
     /// Bytes of records that the reader had been sent before.
     let streamed: UInt64
   }
@@ -44,14 +47,25 @@ final class ViewUpkeep: Sendable {
     /// A writer sends it log.
     var isStreaming = false
   }
+  /// What the thread remembers between its rounds.
+  private struct Work {
+    let follower: ViewFollower
+    let log: LogEmptier
+    var candidate: Candidate?
+    var progress = Progress()
+    /// The segment that replay had reached when the view last moved ahead of it; nil once replay has caught up.
+    var aheadAt: UInt64?
+    /// Whether the last round has dropped so many pages that the next one should follow at once.
+    var isTrimming = false
+    /// The number of moves when new relations were last looked for.
+    var followedAt: UInt64 = 0
+  }
   /// How often it is looked whether there is anything to do, in milliseconds.
-  private static let tickMilliseconds: UInt64 = 250
+  private static let tickMilliseconds: UInt64 = 100
   /// How long a round waits for the standby, in milliseconds; the next one goes on with the same read point.
   private static let waitMilliseconds: UInt64 = 2000
   /// Pages compared in one round.
   private static let pagesMax = 8192
-  /// A view that so many bytes of records have come after is moved without delay: storage gives it up after 512 MiB.
-  private static let streamMax: UInt64 = 32 << 20
 
   private let reader: VolumeReaderHost
   private let files: VolumeFileSystem
@@ -91,79 +105,153 @@ final class ViewUpkeep: Sendable {
     let moved = movedAt.withLock { $0 }
     return (SystemClock.now.nanoseconds - min(moved.nanoseconds, SystemClock.now.nanoseconds)) / 1_000_000
   }
+  /// Why the reader should restart soon, before it reaches a limit and has to.
+  var restartReason: String? {
+    let (bytes, usual) = (overlay.statistics.bytes, options.overlayLimit.value)
+    if heldMilliseconds > options.readPointMillisecondsMax / 5 * 4 {
+      return "the reader's read point has not advanced toward the writer for \(heldMilliseconds / 1000) s"
+    }
+    guard bytes > usual else { return nil }
+    let isShort = bytes > usual + (overlay.limit.value - usual) / 3 * 2
+    guard isShort || overlay.spill.map({ $0.room.bytes < $0.room.reserve / 4 }) == true else { return nil }
+    return "the local disk is running out of space for the \(ByteCount(bytes)) by which the reader is behind"
+  }
+  /// The records after which the view moves as soon as replay allows. After three times as many, it moves regardless.
+  private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
+  /// The size of the records that have been written since the view's read point.
+  private var bytesBehind: UInt64 { reader.statistics.streamBytes - streamed.load(ordering: .relaxed) }
+  private var isOverdue: Bool { bytesBehind > 3 * stepBytes }
   private var hasEnded: Bool { isEnded.load(ordering: .acquiring) }
 
   private func run() {
     guard let follower = ViewFollower(files) else { return }
-    let log = LogEmptier(files)
-    var candidate: Candidate?
-    var last = SystemClock.now
+    var (work, last) = (Work(follower: follower, log: LogEmptier(files)), SystemClock.now)
     while true {
-      signal.wait(milliseconds: Self.tickMilliseconds)
+      let isHurried = work.isTrimming || bytesBehind > stepBytes && reader.isAttached
+      signal.wait(milliseconds: work.isTrimming ? 1 : isHurried ? 20 : Self.tickMilliseconds)
       if hasEnded { return }
-      // An overlay that fills up is looked after without delay, and a view that falls behind.
-      let behind = reader.statistics.streamBytes - streamed.load(ordering: .relaxed)
-      let isUrgent = overlay.statistics.bytes > overlay.limit.value / 2 || candidate != nil || behind > Self.streamMax
+      let isUrgent =
+        overlay.statistics.bytes > options.overlayLimit.value / 2 || work.candidate != nil || work.aheadAt != nil
       let pause = isUrgent ? min(options.trimMilliseconds, 1000) : options.trimMilliseconds
-      guard SystemClock.now >= last.advanced(byMilliseconds: pause) else { continue }
-      do { try round(follower, log, &candidate) } catch {
+      do {
+        if bytesBehind > stepBytes || SystemClock.now >= last.advanced(byMilliseconds: pause) {
+          defer { last = SystemClock.now }
+          try move(&work)
+        } else if !work.isTrimming {
+          continue
+        }
+        try trim(&work)
+      } catch {
         let text = "\(error)"
         counters.withLock { $0.lastProblem = text }
+        work.isTrimming = false
+        signal.wait(milliseconds: 250)
       }
-      last = SystemClock.now
     }
   }
 
-  private func round(_ follower: ViewFollower, _ log: LogEmptier, _ candidate: inout Candidate?) throws {
+  /// Moves the view if replay has passed the next read point, or if storage would soon give up the current one.
+  private func move(_ work: inout Work) throws {
     var failure: (any Error)?
-    if candidate == nil { do { candidate = try nextCandidate() } catch { failure = error } }
-    let progress = try self.progress(candidate?.position ?? .text("0/0"))
+    if work.candidate?.position == nil {
+      work.candidate = nextCandidate(isAhead: work.aheadAt != nil)
+      do { if work.candidate != nil { work.candidate?.position = try writerPosition() } } catch { failure = error }
+    }
+    var progress = Progress()
+    do {
+      progress = try self.progress(work.candidate?.position, waits: true)
+      work.progress = progress
+    } catch { failure = failure ?? error }
     if !progress.isStreaming {
       // Without a writer there is nothing that the view could be behind, and nobody by whom to begin at a fresh read
       // point.
       let silence = (failure as? SQLError)?.code
-      if silence == .unavailable || silence == .connectionLost { movedAt.withLock { $0 = SystemClock.now } }
-      // That position may never come: whether there is a writer shows when it is asked for the next one.
-      if !progress.hasPassed { candidate = nil }
+      if work.candidate?.position == nil, silence == .unavailable || silence == .connectionLost { noteProgress() }
     }
-    if let failure { throw failure }
     if !progress.isLogRead {
-      let emptied = try log.empty(before: progress.segment, segmentSize: progress.segmentSize)
+      let emptied = try work.log.empty(before: progress.segment, segmentSize: progress.segmentSize)
       counters.withLock { $0.logFilesEmptied += UInt64(emptied) }
     }
-    if let next = candidate {
-      guard progress.hasPassed else { return }
+    if let next = work.candidate, progress.hasPassed || isOverdue {
       // Whatever comes of it, another try is made with a newer one.
-      candidate = nil
-      if !follower.isFollowing {
-        let layout = try DataLayout(of: .readOnly(on: overlay.base))
-        let old = layout.logFiles(before: progress.segment, segmentSize: progress.segmentSize)
-        try follower.begin(
-          following: Set(layout.relations.values), forgetting: layout.spaceMaps.union(progress.isLogRead ? [] : old))
-      }
-      try follower.advance(to: next.space)
-      streamed.store(next.streamed, ordering: .relaxed)
-      movedAt.withLock { $0 = SystemClock.now }
-      counters.withLock { $0.moves += 1 }
+      work.candidate = nil
+      try move(to: next, hasPassed: progress.hasPassed, &work)
+    } else if !progress.isStreaming || work.candidate?.position == nil {
+      // That position may never come: whether there is a writer shows when it is asked for the next one.
+      work.candidate = nil
     }
-    guard follower.isFollowing, overlay.statistics.bytes > overlay.limit.value / 8, files.pageSize % Block.size == 0
+    if let failure { throw failure }
+  }
+  private func move(to next: Candidate, hasPassed: Bool, _ work: inout Work) throws {
+    let (follower, progress) = (work.follower, work.progress)
+    if !follower.isFollowing {
+      let layout = try DataLayout(of: .readOnly(on: overlay.base))
+      let old = layout.logFiles(before: progress.segment, segmentSize: progress.segmentSize)
+      try follower.begin(
+        following: Set(layout.relations.values), forgetting: layout.spaceMaps.union(progress.isLogRead ? [] : old))
+    }
+    if try hasPassed || !moveAheadOfReplay(to: next, follower) {
+      try follower.advance(to: next.space)
+      work.aheadAt = nil
+      noteProgress()
+    } else {
+      if progress.segment > work.aheadAt ?? .max { noteProgress() }
+      work.aheadAt = progress.segment
+      counters.withLock { $0.movesAheadOfReplay += 1 }
+    }
+    streamed.store(next.streamed, ordering: .relaxed)
+    counters.withLock { $0.moves += 1 }
+    reader.forgetChanges()
+  }
+  /// Returns false without moving the view if replay passes the read point meanwhile, which makes the copies needless.
+  private func moveAheadOfReplay(to next: Candidate, _ follower: ViewFollower) throws -> Bool {
+    guard let old = overlay.base as? ReadPointSpace, let changed = reader.pagesChanged(after: old.readPoint) else {
+      throw FileSystemError(.volume, operation: "follow", detail: "the stream of the volume's changes was interrupted")
+    }
+    var (lookAt, hasPassed) = (SystemClock.now.advanced(byMilliseconds: 250), false)
+    let hasMoved = try follower.preserve(movingTo: next.space, changed: changed) {
+      guard SystemClock.now >= lookAt else { return true }
+      hasPassed = (try? progress(next.position, waits: false))?.hasPassed == true
+      lookAt = SystemClock.now.advanced(byMilliseconds: 250)
+      return !hasPassed && !hasEnded
+    }
+    guard hasMoved || hasPassed else { throw CancellationError() }
+    return hasMoved
+  }
+  private func noteProgress() { movedAt.withLock { $0 = SystemClock.now } }
+
+  /// Drops some of the overlay's pages that the shared volume has, too.
+  private func trim(_ work: inout Work) throws {
+    let (follower, wasTrimming) = (work.follower, exchange(&work.isTrimming, with: false))
+    guard follower.isFollowing, work.aheadAt == nil, overlay.statistics.bytes > options.overlayLimit.value / 8,
+      files.pageSize % Block.size == 0
     else { return }
     // Tables and indexes that both have made since.
-    try follower.follow(try DataLayout(of: files).pairs(with: DataLayout(of: .readOnly(on: overlay.base))))
+    if !wasTrimming || work.followedAt != counters.withLock({ $0.moves }) {
+      try follower.follow(try DataLayout(of: files).pairs(with: DataLayout(of: .readOnly(on: overlay.base))))
+      work.followedAt = counters.withLock { $0.moves }
+    }
     let (looked, dropped) = try follower.trim(most: Self.pagesMax) { Block.areReplaced($0, by: $1) }
+    work.isTrimming = looked == Self.pagesMax && dropped > looked / 4
     counters.withLock { counters in
       counters.pagesCompared += UInt64(looked)
       counters.pagesGivenBack += UInt64(dropped)
     }
   }
-  /// A read point, and what the writer had logged when it was open; nil where nothing has happened since the view's.
-  private func nextCandidate() throws -> Candidate? {
+
+  /// A new read point; nil where nothing has happened since the view's, and replay has passed that one.
+  private func nextCandidate(isAhead: Bool) -> Candidate? {
     let streamed = reader.statistics.streamBytes
     let space = ReadPointSpace(reader)
-    if let now = overlay.base as? ReadPointSpace, now.readPoint >= space.readPoint {
-      movedAt.withLock { $0 = SystemClock.now }
-      return nil
+    guard !isAhead, let now = overlay.base as? ReadPointSpace, now.readPoint >= space.readPoint else {
+      return Candidate(space: space, streamed: streamed)
     }
+    self.streamed.store(streamed, ordering: .relaxed)
+    noteProgress()
+    return nil
+  }
+  /// What the writer has logged by now.
+  private func writerPosition() throws -> SQLValue? {
     // The position is asked for when the read point is open: all that its pages say was logged before. What was
     // inserted counts, not what was flushed: a file may be gone before the log that says so is durable.
     let session = try PQSession(writer, instance: instance.name, timeoutMilliseconds: Self.waitMilliseconds)
@@ -172,8 +260,7 @@ final class ViewUpkeep: Sendable {
       "select pg_current_wal_insert_lsn()::text, setting::int8 from pg_settings where name = 'wal_segment_size'",
       parameters: [])
     guard let row = rows.first, let text: String = try? row.get(0), let size: Int = try? row.get(1) else { return nil }
-    let position = Self.endOfRecord(text, segmentSize: UInt64(size))
-    return Candidate(space: space, position: .text(position), streamed: streamed)
+    return .text(Self.endOfRecord(text, segmentSize: UInt64(size)))
   }
   /// Where the last record ends that a position is behind.
   ///
@@ -198,24 +285,27 @@ final class ViewUpkeep: Sendable {
       (select count(*) from pg_stat_wal_receiver where status = 'streaming')
     from pg_settings where name = 'wal_segment_size'
     """
-  /// Waits a while until the standby has replayed up to `position`.
-  private func progress(_ position: SQLValue) throws -> Progress {
+  /// Asks whether the standby has replayed up to `position`; with `waits`, for as long as the view can afford.
+  private func progress(_ position: SQLValue?, waits: Bool) throws -> Progress {
     let session = try PQSession(
       server.ownTarget(for: .view), instance: instance.name,
       timeoutMilliseconds: Self.waitMilliseconds)
     defer { session.close() }
     let deadline = SystemClock.now.advanced(byMilliseconds: Self.waitMilliseconds)
     while true {
-      let rows = try session.query(Self.progressQuery, parameters: [position])
+      let rows = try session.query(Self.progressQuery, parameters: [position ?? .text("0/0")])
       var progress = Progress()
       if let row = rows.first, let passed: Int = try? row.get(0), let segment: Int = try? row.get(1),
         let size: Int = try? row.get(2), let users: Int = try? row.get(3), let senders: Int = try? row.get(4)
       {
         progress = Progress(
-          hasPassed: passed == 1, segment: UInt64(max(0, segment)), segmentSize: UInt64(max(0, size)),
+          hasPassed: passed == 1 && position != nil, segment: UInt64(max(0, segment)),
+          segmentSize: UInt64(max(0, size)),
           isLogRead: users > 0, isStreaming: senders > 0)
       }
-      if progress.hasPassed || SystemClock.now >= deadline || hasEnded { return progress }
+      guard waits, position != nil, !progress.hasPassed, SystemClock.now < deadline, !hasEnded, !isOverdue else {
+        return progress
+      }
       signal.wait(milliseconds: 20)
     }
   }

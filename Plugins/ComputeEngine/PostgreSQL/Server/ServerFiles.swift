@@ -154,6 +154,8 @@ struct ServerFiles: Sendable {
       ("application_name", configuration.instance.name), ("connect_timeout", "2"), ("gssencmode", "disable"),
       // Not what the servers' user has in its home directory.
       ("sslcert", "/dev/null/none"), ("sslcrl", "/dev/null/none"),
+      // Other consumers of the WAL keep PostgreSQL's longer default.
+      ("options", "-c wal_sender_timeout=10s"),
       // A writer that is gone without a word is noticed after about five seconds.
       ("keepalives_idle", "2"), ("keepalives_interval", "1"), ("keepalives_count", "3"), ("tcp_user_timeout", "5000"),
     ]

@@ -217,7 +217,6 @@ extension ServerParameter {
       name: "wal_retrieve_retry_interval", value: "100ms",
       reason: "a reader reconnects promptly when the writer returns"),
     ServerParameter(name: "wal_receiver_timeout", value: "10s", reason: "detects broken replication connections"),
-    ServerParameter(name: "wal_sender_timeout", value: "10s", reason: "see wal_receiver_timeout"),
   ]
 
   /// What would keep readers from following their writer: it is in their files, too, since those are the volume's.
