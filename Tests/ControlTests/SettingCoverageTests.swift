@@ -18,7 +18,7 @@ import Testing
     "readerScaling": #""1-2""#, "superuser": #""a""#, "database": #""a""#, "key": #""file:/a.key""#,
     "otherKeys": #"["file:/a.key"]"#, "allow": "[]", "iamCredentials": #""/a""#, "proxy": #"{"port": 6432}"#,
     "initialVersion": "15", "multipleWriters": "true", "parallelQuery": "true", "auditSQL": "true", "auditDays": "7",
-    "models": #"{"embed": "openai:http://user:hunter2@127.0.0.1"}"#, "isBegun": "true",
+    "models": #"{"embed": "openai:http://user:hunter2@127.0.0.1"}"#, "isBegun": "true", "maxReaderLag": "2.5",
   ]
   /// What a replacement does not take from a backup: the machines, the keys, and the addresses that receive data.
   private static let notRestored: Set = [

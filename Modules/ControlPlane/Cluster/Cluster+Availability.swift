@@ -58,7 +58,7 @@ extension Cluster {
         guard let (machine, report) = usable[member.node], report.segments[group.group] != nil else { continue }
         copies[machine, default: []].formUnion(MemberSet(member: index))
       }
-      func suffices(_ set: MemberSet) -> Bool { group.isWriteQuorum(set) && group.isReadQuorum(set) }
+      func suffices(_ set: MemberSet) -> Bool { group.isCommitQuorum(set) && group.isOpeningQuorum(set) }
       let available = copies.values.reduce(MemberSet(rawValue: 0)) { $0.union($1) }
       guard suffices(available) else { return all.sorted() }
       for (machine, own) in copies where !suffices(available.subtracting(own)) { critical.insert(machine) }

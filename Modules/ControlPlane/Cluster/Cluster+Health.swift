@@ -33,6 +33,8 @@ extension Cluster {
       }
     }
     noteLag()
+    noteWaitingCommits()
+    restartReadersInTurn()
     endAbandoned()
     restartFailed(SystemClock.now)
     return true
@@ -56,6 +58,12 @@ extension Cluster {
       directory.setAvailable(name, false)
       fail(name, failure.detail)
       if hosts == nil { log.add(.volumeTaken) }
+    case .terminated where members[i].role == .reader && writerToFollow == nil && (hosts != nil || isChanging):
+      // A new writer ends the readers of the previous one, which is no failure of theirs.
+      members[i].become(.changing)
+      (members[i].needsStart, members[i].silence) = (true, 0)
+      directory.setAvailable(name, false)
+      log.add(.waiting(name.name, for: "the new writer"))
     case .terminated:
       // It has ended, whatever it left unanswered before: nothing has to be waited for.
       members[i].silence = 0
@@ -116,28 +124,5 @@ extension Cluster {
     for i in abandoned.indices { abandoned[i].ticks += 1 }
     for entry in abandoned where entry.ticks > Cluster.abandonedTicksMax { host.terminate(entry.run) }
     abandoned.removeAll { $0.ticks > Cluster.abandonedTicksMax }
-  }
-
-  // MARK: Lag
-
-  private func noteLag() {
-    guard let vdl = volume?.vdl ?? hosts?.writer?.vdl else { return }
-    let now = SystemClock.wallClock
-    for i in members.indices {
-      guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }
-      members[i].caughtUpAt = now
-    }
-  }
-  /// How far a reader is behind its writer, in milliseconds; nil for the writer.
-  ///
-  /// The age of the last mini-transaction that it shows, as long as it does not show all; never more than the time
-  /// since it was seen to show all.
-  func lagMilliseconds(_ member: Member, vdl: LSN) -> Double? {
-    guard let position = member.run.flatMap(host.position) else { return nil }
-    if let lag = report(of: member).lagMilliseconds { return lag }
-    guard position.applied < vdl else { return 0 }
-    let now = SystemClock.wallClock
-    let age = now &- min(now, max(position.timestamp, member.caughtUpAt))
-    return Double(age) / 1_000_000
   }
 }

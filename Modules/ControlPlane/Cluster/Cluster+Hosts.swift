@@ -24,11 +24,14 @@ package struct OfferedInstance: Sendable {
   package let member: EndpointMember
   /// Whether transactions that were begun may end there, though nobody is led there any more.
   package let isDraining: Bool
+  /// Whether it is a reader that lags too much for the reader endpoint.
+  package let isStale: Bool
   /// Tells the engine from others that the instance has had.
   package let run: UInt64
   package let engine: any EngineInstance
 
-  package init(_ member: EndpointMember, isDraining: Bool, run: UInt64, engine: any EngineInstance) {
+  package init(_ member: EndpointMember, isDraining: Bool, isStale: Bool, run: UInt64, engine: any EngineInstance) {
+    self.isStale = isStale
     (self.member, self.isDraining, self.run, self.engine) = (member, isDraining, run, engine)
   }
 }
@@ -84,7 +87,8 @@ extension Cluster {
   /// The instances of this host.
   package nonisolated var offered: [OfferedInstance] {
     directory.entries.map {
-      OfferedInstance($0.member, isDraining: $0.isDraining, run: $0.run?.number ?? 0, engine: $0.engine)
+      OfferedInstance(
+        $0.member, isDraining: $0.isDraining, isStale: $0.isStale, run: $0.run?.number ?? 0, engine: $0.engine)
     }
   }
   /// Has the endpoints lead to these instances of other hosts, too.

@@ -5,6 +5,7 @@ import BorealisReplicationPolicy
 import BorealisStorageFleet
 import BorealisStorageNode
 import BorealisSystem
+import BorealisVolume
 import BorealisWire
 
 /// Tracks for how long each storage node has been behind the other copies, and how much disk space it has.
@@ -23,6 +24,9 @@ struct NodeMonitor: Sendable {
   /// The alerts of the last measurement, and all that have been posted as events.
   fileprivate(set) var alerts: [StorageAlert] = []
   fileprivate var postedAlerts: Set<StorageAlert> = []
+
+  /// The VDL behind which commits are waiting, since when they have, and whether that has been posted.
+  fileprivate var stall: (vdl: LSN, since: Instant, isPosted: Bool)?
 
   /// Records the progress of the nodes.
   ///
@@ -79,6 +83,24 @@ extension Cluster {
     }
   }
 
+  /// Notes for how long commits have waited without any progress, and posts the beginning and the end of a long wait.
+  func noteWaitingCommits() {
+    let vdl = volume.flatMap { !$0.isFenced && !$0.hasEnded && $0.statistics.waiters > 0 ? $0.vdl : nil }
+    if vdl != nodeMonitor.stall?.vdl {
+      if nodeMonitor.stall?.isPosted == true { post("commitsContinue", "commits no longer wait for a write quorum") }
+      nodeMonitor.stall = vdl.map { ($0, SystemClock.now, false) }
+    }
+    guard commitWaitSeconds != nil, nodeMonitor.stall?.isPosted == false else { return }
+    nodeMonitor.stall?.isPosted = true
+    post("commitsWaiting", "commits are waiting for a write quorum; `borealis check` says what to do", level: .error)
+  }
+  /// The time for which no commit has become durable although some are waiting; nil if that is less than 5 s.
+  private var commitWaitSeconds: UInt64? {
+    guard let stall = nodeMonitor.stall, stall.vdl == volume?.vdl else { return nil }
+    let seconds = SystemClock.now.nanoseconds(since: stall.since) / 1_000_000_000
+    return seconds >= 5 ? seconds : nil
+  }
+
   /// Counts the copies that could store a commit now; nil unless this process has the volume open for writing.
   func redundancy(_ reports: [NodeReport]) -> ClusterStatus.Redundancy? {
     guard let volume, !volume.isFenced, !volume.hasEnded else { return nil }
@@ -96,8 +118,9 @@ extension Cluster {
         let full = available.intersection(group.rule.members).filter(group.members) { $0.kind == .full }
         result.availableFullCopies = min(result.availableFullCopies ?? required, full.count)
       }
-      if !group.isWriteQuorum(available) { result.hasWriteQuorum = false }
+      if !group.isCommitQuorum(available) { result.hasWriteQuorum = false }
     }
+    result.commitWaitSeconds = commitWaitSeconds
     result.criticalMachines = criticalMachines(reports, volume.groups, now: SystemClock.now)
     return result
   }

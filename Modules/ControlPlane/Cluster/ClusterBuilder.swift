@@ -73,6 +73,15 @@ public struct Balancing: ClusterPart {
   public func add(to configuration: inout ClusterConfiguration) { configuration.balancing = resolver }
 }
 
+/// The replica lag above which the reader endpoint avoids a reader while another one is current; the default is 10 s.
+public struct MaxReaderLag: ClusterPart {
+  private let lag: Duration
+  /// Chooses the limit, which must be above zero.
+  public init(_ lag: Duration) { self.lag = lag }
+  /// Sets the limit for all readers.
+  public func add(to configuration: inout ClusterConfiguration) { configuration.maxReaderLag = lag }
+}
+
 /// The instance that is the writer when the cluster starts.
 ///
 /// A configuration has at most one. If it lists none, a writer of the class `local.small` is added.

@@ -51,6 +51,7 @@ extension ClusterConfiguration {
       note("backup.window", "is \(backup.window / .days(1)) days", "specify 1 to 35 days")
     }
     if backup.interval < .milliseconds(10) { note("backup.interval", "is \(backup.interval)", "specify 10 ms or more") }
+    if maxReaderLag <= .zero { note("maxReaderLag", "is \(maxReaderLag)", "specify a duration above zero") }
     let checks = healthChecks
     if checks.intervalMilliseconds < 10 || checks.timeoutMilliseconds < 10 {
       note(

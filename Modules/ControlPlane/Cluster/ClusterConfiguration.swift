@@ -52,6 +52,8 @@ public struct ClusterConfiguration: Sendable {
   public var customEndpoints: [CustomEndpoint] = []
   /// The resolver that distributes connections over instances.
   public var balancing: any EndpointResolver = RoundRobinResolver()
+  /// The replica lag above which the reader endpoint avoids a reader for as long as another one is current.
+  public var maxReaderLag = Duration.seconds(10)
   /// How instance failures are detected.
   public var healthChecks = HealthChecks()
   /// The backup destination and the retention period.

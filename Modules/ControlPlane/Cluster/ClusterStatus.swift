@@ -126,6 +126,10 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var diskUsedBytes: UInt64?
     /// The bytes of log that the node has not coalesced into pages yet; nil if the node does not report them.
     public var uncoalescedBytes: UInt64?
+    /// The memory that the index of the node's pages takes; nil if the node does not report it.
+    public var indexBytes: UInt64?
+    /// The memory that the node's process may use, which its other nodes share; nil if the node does not report it.
+    public var memoryLimitBytes: UInt64?
   }
   /// The copies of the protection group that has the fewest.
   public struct Redundancy: Sendable, Codable, Hashable {
@@ -141,6 +145,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
     public var criticalMachines: [String]?
     /// The number of available copies that store pages; nil if every copy does.
     public var availableFullCopies: Int?
+    /// The time for which commits have waited for a write quorum without any progress; nil below five seconds.
+    public var commitWaitSeconds: UInt64?
   }
   /// An endpoint.
   public struct Endpoint: Sendable, Codable, Hashable {
@@ -183,6 +189,8 @@ public struct ClusterStatus: Sendable, Codable, Hashable {
   public var nodes: [Node]
   /// The redundancy of the volume; nil unless a writer or a secondary Region has the volume open.
   public var redundancy: Redundancy?
+  /// The storage nodes without which a new writer cannot recover the volume; nil unless a recovery waits for them.
+  public var awaitedNodes: [String]?
   /// True from the start of a pause until the writer has resumed; otherwise nil.
   public var isPaused: Bool?
   /// Endpoints.
@@ -266,6 +274,7 @@ extension Cluster {
       hostTroubles: remote.flatMap { $0.problems.isEmpty ? nil : $0.problems }, release: ProcessStatus.currentRelease,
       formatLevel: max(host.openedVolume?.metadata.formatLevel ?? 0, remote?.formatLevel ?? raisedFormatLevel),
       processes: remote?.processes)
+    status.awaitedNodes = fleet.access.awaitedNodes?.map { "\($0)" }
     (status.proxy, status.resources) = (proxy.withLock { $0 }?.status, describeResources())
     if let key = configuration.encryption?.keyName {
       status.security = ClusterStatus.Security()
@@ -329,7 +338,8 @@ extension Cluster {
         lagMilliseconds: nodeMonitor.lagMilliseconds(of: place.node, now: now), diskFreeBytes: disk?.free,
         diskTotalBytes: disk?.total, scrubPercent: statistics?.scrub?.percent,
         scrubAgeSeconds: statistics?.scrub?.ageSeconds, copy: statistics?.copy.map(ClusterStatus.Copy.init),
-        diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes)
+        diskUsedBytes: statistics?.diskBytes, uncoalescedBytes: statistics?.uncoalescedBytes,
+        indexBytes: statistics?.indexBytes, memoryLimitBytes: statistics?.memoryLimitBytes)
     }
   }
   /// What a machine's node still lacks that takes the place of a lost one: until then no other machine may be lost.

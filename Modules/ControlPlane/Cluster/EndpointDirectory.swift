@@ -18,6 +18,8 @@ final class EndpointDirectory: Sendable {
     var engine: any EngineInstance
     /// Whether transactions that were begun may end there, though nobody is led there any more.
     var isDraining = false
+    /// Whether it is a reader whose lag exceeds `ClusterConfiguration.maxReaderLag`.
+    var isStale = false
     /// The connections to that engine that endpoints keep for later.
     var kept = KeptConnections()
   }
@@ -51,8 +53,12 @@ final class EndpointDirectory: Sendable {
     func entries(for endpoint: Endpoint, at now: Instant) -> [Entry] {
       guard endpoint == .reader else { return entries + elsewhere }
       if now < readersDueAt { return [] }
+      let hasCurrent = (entries + elsewhere).contains { $0.role == .reader && $0.isAvailable && !$0.isStale }
+      let (own, others) = (
+        entries.filter { !hasCurrent || !$0.isStale }, elsewhere.filter { !hasCurrent || !$0.isStale }
+      )
       // A reader of this host spares each statement the network.
-      return entries.contains { $0.role == .reader && $0.isAvailable } ? entries : entries + elsewhere
+      return own.contains { $0.role == .reader && $0.isAvailable } ? own : own + others
     }
   }
   /// How long clients wait for a cluster that wakes, besides their own time limit.
@@ -99,6 +105,11 @@ final class EndpointDirectory: Sendable {
       }
     }
   }
+  func setStale(_ instance: InstanceIdentifier, _ isStale: Bool) {
+    state.withLock { state in
+      if let i = state.entries.firstIndex(where: { $0.instance == instance }) { state.entries[i].isStale = isStale }
+    }
+  }
   /// An instance takes no connections any more, and keeps those that it has until `setAvailable` says more.
   func drain(_ instance: InstanceIdentifier) {
     state.withLock { state in
@@ -129,7 +140,8 @@ final class EndpointDirectory: Sendable {
   func setElsewhere(_ entries: [Entry]) -> Bool {
     state.withLock { state in
       let isSame = state.elsewhere.elementsEqual(entries) {
-        $0.engine === $1.engine && ($0.isAvailable, $0.isDraining) == ($1.isAvailable, $1.isDraining)
+        $0.engine === $1.engine
+          && ($0.isAvailable, $0.isDraining, $0.isStale) == ($1.isAvailable, $1.isDraining, $1.isStale)
       }
       guard !isSame, !state.isOver else { return false }
       state.elsewhere = entries

@@ -40,6 +40,8 @@ struct Member: Sendable {
   var retries: UInt64 = 0
   /// When the reader was last seen to have everything, in nanoseconds of the wall clock.
   var caughtUpAt: UInt64
+  /// Whether its lag has exceeded the limit of the reader endpoint, and has not fallen to half of that since.
+  var isStale = false
   /// Its zone is down: it is not started before that is back.
   var isHeld = false
   /// Whether its engine has never run, or has ended: it is started anew, and not given other storage.
@@ -66,7 +68,7 @@ struct Member: Sendable {
   mutating func begin(_ run: InstanceRun, as role: InstanceRole) {
     become(.available)
     (self.run, self.role) = (run, role)
-    (needsStart, silence, retries) = (false, 0, 0)
+    (needsStart, isStale, silence, retries) = (false, false, 0, 0)
     lastSeen = SystemClock.wallClock
     caughtUpAt = lastSeen
     usedAt = SystemClock.now

@@ -29,6 +29,8 @@ package struct InstanceReport: Sendable {
   package var statistics = EngineStatistics()
   /// The age of what a reader shows, in milliseconds; nil where it shows what its storage does.
   package var lagMilliseconds: Double?
+  /// Why a reader should restart when it is its turn.
+  package var restartReason: String?
   /// Why the CPU or memory limit of the instance could not be set.
   package var limitProblem: String?
 

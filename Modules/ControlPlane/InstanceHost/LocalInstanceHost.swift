@@ -330,6 +330,7 @@ package final class LocalInstanceHost: InstanceHost {
     (report.address, report.statistics, report.lagMilliseconds) = (
       engine.address, engine.statistics, engine.lagMilliseconds
     )
+    report.restartReason = (engine as? any RestartRequestingEngineInstance)?.restartReason
     report.limitProblem = state.withLock { $0.resources[run.instance] }?.problem
     return report
   }

@@ -45,6 +45,15 @@ extension HealthCheck {
         ($0.identifier, "reader \($0.identifier) does not accept connections (its state is '\($0.state)')")
       }
     },
+    Rule("reader-behind", .warning) { check, seen in
+      seen.status.instances.compactMap { reader -> Problem? in
+        guard reader.role != "writer", reader.state == "available",
+          let lag = reader.lagMilliseconds.map({ Duration.milliseconds($0) }), lag > check.maxLag
+        else { return nil }
+        let advice = "look for a paused replay, or for a query that blocks it"
+        return (reader.identifier, "reader \(reader.identifier) is \(text(lag)) behind the writer; \(advice)")
+      }
+    },
     Rule("endpoint-empty", .warning) { _, seen in
       // The other rules explain an instance that is not available, and a host lists only its own members.
       guard seen.status.instances.allSatisfy({ $0.state == "available" && $0.host == nil }) else { return [] }
@@ -55,11 +64,9 @@ extension HealthCheck {
   ]
 
   private static let storageRules: [Rule] = [
-    Rule("write-quorum-lost", .critical) { _, seen in
-      problem(
-        if: seen.status.redundancy?.hasWriteQuorum == false,
-        "too few copies are available for a write quorum, so commits wait until storage nodes return")
-    },
+    Rule("write-quorum-lost", .critical) { _, seen in seen.status.writeQuorumProblem.map { [(nil, $0)] } ?? [] },
+    Rule("recovery-waiting", .critical) { _, seen in seen.status.recoveryProblem.map { [(nil, $0)] } ?? [] },
+    Rule("index-memory-high", .warning) { _, seen in seen.status.indexMemoryProblems.map { ($0.nodes, $0.message) } },
     Rule("table-growth-refused", .critical) { _, seen in
       (seen.status.underWay ?? []).filter { $0.contains(" waits for free space for table growth") }.map {
         (nil, "statements that enlarge a table fail until disk space is freed, because \($0)")

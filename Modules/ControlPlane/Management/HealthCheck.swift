@@ -72,7 +72,7 @@ package struct HealthCheck: Sendable {
   package var maxBackupAge = Duration.seconds(300)
   /// The longest acceptable time since the contents of the backup destination were last checked.
   package var maxVerificationAge = Duration.seconds(900)
-  /// The longest acceptable lag of a storage node or a secondary Region.
+  /// The longest acceptable lag of a reader, a storage node or a secondary Region.
   package var maxLag = Duration.seconds(30)
   package var minFreeSpace = FreeSpace.percent(10)
   /// The number of hosts that a multi-host cluster must have.

@@ -26,13 +26,13 @@ extension ClusterFile {
       Setting("readerScaling", \.readerScaling), Setting("storageTier", \.storageTier),
       Setting("backupTo", \.backupTo), Setting("backupDays", \.backupDays), Setting("backupSpool", \.backupSpool),
       Setting("serverNames", \.serverNames), Setting("allow", \.allow), Setting("iamCredentials", \.iamCredentials),
-      Setting("proxy", \.proxy),
+      Setting("proxy", \.proxy), Setting("maxReaderLag", \.maxReaderLag),
     ]
   }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
   package static let hostSettings = restartSettings + ["allow", "iamCredentials", "proxy"]
   /// Those of `hostSettings` that take effect at the next start.
-  package static let restartSettings = ["backupTo", "backupDays", "storageTier"]
+  package static let restartSettings = ["backupTo", "backupDays", "storageTier", "maxReaderLag"]
   private static let parameterPrefix = "parameters/"
 
   /// The instances in an order and with roles that a failover does not change.
@@ -120,7 +120,7 @@ extension ClusterFile {
   package mutating func inherit(from other: ClusterFile, except given: Set<String>) {
     let isReplacement = site == other.site
     let names =
-      ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials"]
+      ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials", "maxReaderLag"]
       + (isReplacement ? ["backupTo", "backupSpool", "proxy"] : [])
     for setting in Self.table where names.contains(setting.name) && !given.contains(setting.name) {
       setting.set(&self, setting.get(other))

@@ -57,6 +57,7 @@ extension ClusterFile {
     take(\.database)
     take(\.storageTier)
     take(\.readerScaling)
+    take(\.maxReaderLag)
     take(\.key)
     take(\.otherKeys)
     take(\.allow)

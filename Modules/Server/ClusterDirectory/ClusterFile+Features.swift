@@ -5,10 +5,16 @@ import BorealisS3
 import BorealisSystem
 import Foundation
 
-// Several writers, Parallel Query and models.
+// The limit of the replica lag, several writers, Parallel Query and models.
 extension ClusterFile {
   /// Adds the optional features to a configuration; blocks while it reads the keys of models.
   package func addFeatures(to configuration: inout ClusterConfiguration) throws(ControlError) {
+    if let maxReaderLag {
+      guard (0.001...31_536_000).contains(maxReaderLag) else {
+        throw ControlError("the setting \"maxReaderLag\" is invalid: specify from 1 ms to one year, in seconds")
+      }
+      configuration.maxReaderLag = .seconds(maxReaderLag)
+    }
     if multipleWriters == true { MultipleWriters().add(to: &configuration) }
     if parallelQuery == true { ParallelQuery().add(to: &configuration) }
     for (name, text) in (models ?? [:]).sorted(by: { $0.key < $1.key }) {

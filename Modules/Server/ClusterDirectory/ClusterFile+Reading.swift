@@ -10,7 +10,7 @@ extension ClusterFile {
     "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
     "insecure", "host", "region", "localParameters", "backupSources", "serverNames", "superuser", "database",
     "key", "otherKeys", "allow", "iamCredentials", "auditSQL", "auditDays", "proxy", "initialVersion",
-    "multipleWriters", "parallelQuery", "models",
+    "multipleWriters", "parallelQuery", "models", "maxReaderLag",
   ]
   private static let settingsOfHost = ["name", "listen", "etcd"]
   private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]

@@ -116,6 +116,8 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var storageTier: String?
   /// How readers come and go, as `BuiltInScalers` reads it; nil where they do not.
   public var readerScaling: String?
+  /// The replica lag in seconds above which the reader endpoint avoids a reader; nil for 10.
+  public var maxReaderLag: Double?
   /// The name of a server engine's superuser; nil for the engine's default.
   package var superuser: String?
   /// The database to which clients of a server engine connect by default; nil for the engine's default.

@@ -51,6 +51,8 @@ extension ClusterStatus {
       let full = redundancy.availableFullCopies.map { ", \($0) of them with pages" } ?? ""
       lines.append("  only \(redundancy.availableCopies) of \(redundancy.requiredCopies) copies are available\(full)")
     }
+    lines += ([writeQuorumProblem, recoveryProblem].compactMap(\.self) + indexMemoryProblems.map(\.message))
+      .map { "  \($0)" }
     lines += nodes.compactMap { node in node.trouble.map { "  \(node.identifier): \($0)" } }
     for node in nodes {
       guard let count = node.messagesMalformed, count > 0 else { continue }

@@ -58,7 +58,7 @@ extension ClusterHost {
   ///   - etcd: The result of a recent probe.
   func fleet(_ replies: [String: ClusterStatus], etcd: [StoreMemberHealth]?) -> FleetStatus {
     let (own, assigned, controllers) = state.withLock { ($0.report, $0.roll.appointment?.host, $0.controllers) }
-    let others = watch.hosts.filter { $0.report.state.name != name }.map { (peer: $0.peer, report: $0.report) }
+    let others = watch.expectedHosts.filter { $0.report.state.name != name }.map { (peer: $0.peer, report: $0.report) }
     let reports = (others + [(peer: link.desk.peer, report: own)]).filter { $0.report.state.isCandidate }
     let nodes = replies[name]?.nodes ?? []
     let remote = link.desk.transport.remoteProcesses

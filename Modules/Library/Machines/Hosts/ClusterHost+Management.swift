@@ -16,7 +16,7 @@ extension ClusterHost {
     let etcd = await monitor.etcdMembers()
     var status = await cluster.status()
     var replies = [name: status]
-    let (now, others) = (SystemClock.now, watch.hosts.filter { $0.report.state.name != name })
+    let (now, others) = (SystemClock.now, watch.expectedHosts.filter { $0.report.state.name != name })
     let (appointment, controlHeardAt, storeTrouble) = state.withLock {
       ($0.roll.appointment, $0.controlHeardAt, $0.storeTrouble)
     }
@@ -39,6 +39,7 @@ extension ClusterHost {
       replies[host] = theirs
       status.instances += theirs.instances
       status.failovers += theirs.failovers
+      status.awaitedNodes = status.awaitedNodes ?? theirs.awaitedNodes
       troubles += (theirs.hostTroubles ?? []).filter { $0.hasPrefix(Self.writerFailurePrefix(of: host)) }
       if let underWay = theirs.underWay {
         status.underWay = (status.underWay ?? []) + underWay.map { "\(host): \($0)" }

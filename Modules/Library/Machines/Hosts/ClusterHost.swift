@@ -253,6 +253,8 @@ public final class ClusterHost: Sendable {
   }
   private func hear(_ report: ControlReport, from sender: PeerID) {
     let connected = link.desk.others()
+    // The reason in a controller's first report may be from long before this host was started.
+    let isCurrent = state.withLock { $0.controllers[sender] != nil }
     let isNews = state.withLock { state in
       state.controllers = state.controllers.filter { connected.contains($0.key) }
       state.controllers[sender] = report
@@ -265,8 +267,9 @@ public final class ClusterHost: Sendable {
     }
     if isNews { driver.wake() }
     guard isNews, let appointment = report.appointment, let reason = report.reason else { return }
-    cluster.tell(
-      "the writer is assigned to host \(appointment.host): \(reason)", appointment.term > 1 ? .warning : .info)
+    let text = "the writer is assigned to host \(appointment.host)"
+    guard isCurrent || appointment.term == 1 else { return cluster.tell(text, .info) }
+    cluster.tell("\(text): \(reason)", appointment.term > 1 ? .warning : .info)
   }
 
   /// Reports have a thread of their own: a host whose tasks are busy must not pass for a lost one.

@@ -19,6 +19,8 @@ struct HostReport: Hashable, Sendable, Codable {
     @Defaulted var run: UInt64
     var address: Address?
     @Defaulted var connections: Int
+    /// True for a reader that lags too much for the reader endpoint, and otherwise nil.
+    var isStale: Bool?
   }
   /// Its writer, while that takes connections.
   struct Writer: Hashable, Sendable, Codable {
@@ -60,6 +62,7 @@ extension HostReport {
       || (replica?.epoch, replica?.revision) != (old.replica?.epoch, old.replica?.revision)
       || !instances.elementsEqual(old.instances) {
         ($0.run, $0.role, $0.isAvailable, $0.isDraining) == ($1.run, $1.role, $1.isAvailable, $1.isDraining)
+          && $0.isStale == $1.isStale
       }
   }
 }
@@ -81,7 +84,7 @@ extension HostReport.Instance {
     self.init(
       name: member.instance.name, role: member.role, zone: member.zone.value, isAvailable: member.isAvailable,
       isDraining: offered.isDraining, run: offered.run, address: offered.engine.address.map(HostReport.Address.init),
-      connections: member.connections)
+      connections: member.connections, isStale: offered.isStale ? true : nil)
   }
 }
 

@@ -47,6 +47,11 @@ final class HostWatch: Sendable {
       .compactMap { $0.min { rank($0) < rank($1) } }.sorted { $0.report.state.name < $1.report.state.name }
   }
 
+  /// The same without the hosts that have stopped because their machine was removed.
+  var expectedHosts: [Heard] {
+    hosts.filter { !link.hasRemoved($0.report.address) || link.desk.transport.isListening($0.peer) }
+  }
+
   /// Dials hosts that are new, and gives a roll what has come since the last call.
   func feed(_ roll: inout FailureDetector, except own: String? = nil, now: Instant) {
     for address in link.hosts { link.desk.transport.dial(address) }

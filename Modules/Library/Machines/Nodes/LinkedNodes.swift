@@ -61,6 +61,7 @@ struct LinkedNodes: RemoteNodes, ProcessReporting {
         (statistics.messagesMalformed, statistics.scrub) = (running.messagesMalformed, running.scrub)
         statistics.copy = running.copy
         (statistics.diskBytes, statistics.uncoalescedBytes) = (running.diskBytes, running.uncoalescedBytes)
+        (statistics.indexBytes, statistics.memoryLimitBytes) = (running.indexBytes, running.memoryLimitBytes)
         (statistics.flushes, statistics.flushNanoseconds) = (running.flushes ?? 0, running.flushNanoseconds ?? 0)
         return statistics
       }

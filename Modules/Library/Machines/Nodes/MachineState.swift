@@ -43,6 +43,8 @@ struct MachineState: Sendable, Codable {
     var flushNanoseconds: UInt64?
     var diskBytes: UInt64?
     var uncoalescedBytes: UInt64?
+    var indexBytes: UInt64?
+    var memoryLimitBytes: UInt64?
   }
   struct Segment: Sendable, Codable {
     var group: UInt32

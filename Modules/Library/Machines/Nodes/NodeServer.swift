@@ -331,6 +331,7 @@ public final class NodeServer: Sendable {
       copy: statistics.copy,
       log: node.logPosition.map { NodeLogPosition(run: node.start.run, opened: node.start.logPosition, position: $0) },
       flushes: statistics.flushes, flushNanoseconds: statistics.flushNanoseconds, diskBytes: statistics.diskBytes,
-      uncoalescedBytes: statistics.uncoalescedBytes)
+      uncoalescedBytes: statistics.uncoalescedBytes, indexBytes: statistics.indexBytes,
+      memoryLimitBytes: statistics.memoryLimitBytes)
   }
 }

@@ -150,8 +150,8 @@ final class Replicator: Sendable {
     try? runJobs(&machine)
   }
   private func begin(on volume: Volume) throws(VolumeError) -> (ReplicatedVolume, Machine) {
-    // Level 2 changes nothing between Regions, so a new Region can still join one of release 0.2.0.
-    if volume.metadata.formatLevel > 2 { desk.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
+    // Levels 2 and 3 change nothing between Regions, so a new Region can still join one of release 0.2.0.
+    if volume.metadata.formatLevel > 3 { desk.transport.raiseFormatLevel(to: volume.metadata.formatLevel) }
     let replicated = ReplicatedVolume(volume) { [self] epoch in
       published.withLock { ($0.isReadable, $0.interruptions) = (false, $0.interruptions &+ 1) }
       driver.wake()

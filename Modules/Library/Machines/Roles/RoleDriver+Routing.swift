@@ -44,7 +44,10 @@ extension RoleDriver {
       remote.note(connections: instance.connections)
       let member = EndpointMember(
         InstanceIdentifier(name), role: remote.role, zone: ZoneID(instance.zone), isAvailable: instance.isAvailable)
-      offered.append(OfferedInstance(member, isDraining: instance.isDraining, run: instance.run, engine: remote))
+      offered.append(
+        OfferedInstance(
+          member, isDraining: instance.isDraining, isStale: instance.isStale == true, run: instance.run, engine: remote)
+      )
       return remote
     }
     if let host {

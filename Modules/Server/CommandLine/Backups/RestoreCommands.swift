@@ -219,6 +219,10 @@ private struct NewCluster {
       ]
     print(differences.isEmpty ? "Nothing differs from the original." : "Differences from the original:")
     for difference in differences { print("  - \(printable(difference))") }
+    if definition?.original.engineParameters["wal_level"] == "logical" {
+      print(
+        "The cluster keeps the original's replication slots. Drop those without a consumer, because they retain WAL.")
+    }
     if isReplacement { print("Do not start the original again: both clusters would act as '\(file.identifier)'.") }
     guard let rejection else { return }
     fflush(nil)

@@ -1,9 +1,15 @@
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
+import BorealisParsing
 
-/// The options of `borealis up` and `borealis host` for several writers, Parallel Query and models.
+/// The options of `borealis up` and `borealis host` for the replica lag, several writers, Parallel Query and models.
 struct FeatureOptions: ParsableArguments {
+  @Option(
+    help: ArgumentHelp(
+      "The replica lag above which the reader endpoint avoids a reader while another one is current. Default: 10s.",
+      valueName: "duration"))
+  var maxReaderLag: String?
   @Flag(
     inversion: .prefixedNo,
     help: "Run SQLite's write transactions on the nearest instance, and validate them on the writer at commit.")
@@ -22,6 +28,13 @@ struct FeatureOptions: ParsableArguments {
   var model: [String] = []
 
   func apply(to file: inout ClusterFile) throws {
+    if let maxReaderLag {
+      guard let lag = DurationParser.duration(maxReaderLag, defaultUnit: .seconds(1)), lag > .zero else {
+        throw ControlError(
+          "invalid value '\(maxReaderLag)' for --max-reader-lag: specify a duration such as 500ms or 1min")
+      }
+      file.maxReaderLag = lag / .seconds(1)
+    }
     if let multipleWriters { file.multipleWriters = multipleWriters ? true : nil }
     if let parallelQuery { file.parallelQuery = parallelQuery ? true : nil }
     var models = file.models ?? [:]

@@ -32,7 +32,8 @@ struct HealthCheckCommand: ParsableCommand {
       "The maximum time since the cluster last verified its backup destination. Default: 15m.", valueName: "duration"))
   var maxVerificationAge: String?
   @Option(
-    help: ArgumentHelp("The maximum lag of a storage node or a secondary Region. Default: 30s.", valueName: "duration"))
+    help: ArgumentHelp(
+      "The maximum lag of a reader, a storage node or a secondary Region. Default: 30s.", valueName: "duration"))
   var maxLag: String?
   @Option(
     help: ArgumentHelp(

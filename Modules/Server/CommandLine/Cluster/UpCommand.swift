@@ -97,6 +97,7 @@ struct ServiceOptions: ParsableArguments {
       "readerScaling": capacity.readerScaling != nil, "backupTo": backup.backupTo != nil,
       "backupDays": backup.backupWindow != nil, "backupSpool": backup.backupSpool != nil,
       "allow": protection.allow != nil, "iamCredentials": protection.iamCredentials != nil,
+      "maxReaderLag": features.maxReaderLag != nil,
     ]
     return Set(options.filter(\.value).keys)
   }

@@ -97,6 +97,9 @@ struct MaintenanceCommand: ParsableCommand {
     if check.runsWriter(machine) {
       verdict += " It runs the writer, which moves to another machine when its host is stopped."
     }
+    if check.runsLastReader(machine) {
+      verdict += " It runs the only available reader, so all reads will go to the writer meanwhile."
+    }
     return (verdict, obstacles)
   }
   /// Answers for a cluster or a Region whose instances run in one process.

@@ -62,6 +62,12 @@ package struct MaintenanceCheck {
   package func runsWriter(_ machine: FleetStatus.Machine) -> Bool {
     status.fleet?.hosts.contains { $0.isWriter && $0.machine == machine.address } ?? false
   }
+  /// Whether the cluster has available readers, and all of them run on one machine.
+  package func runsLastReader(_ machine: FleetStatus.Machine) -> Bool {
+    let hosts = (status.fleet?.hosts ?? []).filter { $0.machine == machine.address }.map(\.name)
+    let readers = status.instances.filter { $0.role == "reader" && $0.state == "available" }
+    return !readers.isEmpty && readers.allSatisfy { $0.host.map(hosts.contains) ?? false }
+  }
   /// The instances that do not accept connections yet.
   var startingInstances: [String] {
     status.instances.filter { !["available", "paused", "leaving"].contains($0.state) }.map {

@@ -1,0 +1,60 @@
+import BorealisClusterModel
+import BorealisCore
+import BorealisEndpointResolver
+import BorealisInstanceHost
+import BorealisSystem
+
+// Readers that are behind their writer.
+extension Cluster {
+  /// The time that each reader has in turn to begin a restart, in nanoseconds.
+  private static let restartTurn: UInt64 = 2_000_000_000
+
+  func noteLag() {
+    guard let vdl = volume?.vdl ?? hosts?.writer?.vdl else { return }
+    let now = SystemClock.wallClock
+    for i in members.indices {
+      guard let position = members[i].run.flatMap(host.position), position.applied >= vdl else { continue }
+      members[i].caughtUpAt = now
+    }
+    for i in members.indices where members[i].role == .reader && members[i].state == .available {
+      let lag = Duration.milliseconds(lagMilliseconds(members[i], vdl: vdl) ?? 0)
+      let (name, limit) = (members[i].identifier, configuration.maxReaderLag)
+      guard members[i].isStale ? lag <= limit / 2 : lag > limit else { continue }
+      members[i].isStale.toggle()
+      directory.setStale(name, members[i].isStale)
+      Task { [directory] in await directory.awaitFollowers() }
+      let text =
+        members[i].isStale
+        ? "reader \(name) is \(lag.components.seconds) s behind, so the reader endpoint prefers other readers"
+        : "reader \(name) has caught up"
+      post(members[i].isStale ? "readerStale" : "readerCurrent", text, fields: ["instance": name.name])
+    }
+  }
+  /// Restarts a reader that asks for it, if all other readers are available and it is this one's turn.
+  ///
+  /// The turns follow the clock, so readers on different hosts do not begin at the same moment.
+  func restartReadersInTurn() {
+    for member in members where member.role == .reader && member.state == .available {
+      guard let reason = report(of: member).restartReason, writerToFollow != nil else { continue }
+      let readers = directory.allMembers.filter { $0.role == .reader }.sorted { $0.instance.name < $1.instance.name }
+      let (turn, elapsed) = SystemClock.wallClock.quotientAndRemainder(dividingBy: Self.restartTurn)
+      guard readers.allSatisfy(\.isAvailable), readers.count < 2 || elapsed < Self.restartTurn / 2,
+        readers.firstIndex(where: { $0.instance == member.identifier }) == Int(turn % UInt64(max(1, readers.count)))
+      else { continue }
+      change(member.identifier) { $0.silence = 0 }
+      fail(member.identifier, "\(reason); the reader restarts at a new read point")
+    }
+  }
+  /// How far a reader is behind its writer, in milliseconds; nil for the writer.
+  ///
+  /// The age of the last mini-transaction that it shows, as long as it does not show all; never more than the time
+  /// since it was seen to show all.
+  func lagMilliseconds(_ member: Member, vdl: LSN) -> Double? {
+    guard let position = member.run.flatMap(host.position) else { return nil }
+    if let lag = report(of: member).lagMilliseconds { return lag }
+    guard position.applied < vdl else { return 0 }
+    let now = SystemClock.wallClock
+    let age = now &- min(now, max(position.timestamp, member.caughtUpAt))
+    return Double(age) / 1_000_000
+  }
+}

@@ -1,0 +1,44 @@
+import BorealisCore
+
+// What an operator has to do about the storage nodes, in the words that `status` and `check` share.
+extension ClusterStatus {
+  /// Why commits wait and what ends that; nil if they do not.
+  package var writeQuorumProblem: String? {
+    guard let redundancy, !redundancy.hasWriteQuorum || redundancy.commitWaitSeconds != nil else { return nil }
+    let wait = redundancy.commitWaitSeconds.map { "commits have waited for \($0) s" } ?? "commits wait"
+    return "too few complete, current copies are available for a write quorum, so \(wait); "
+      + advice(on: nodes.filter { $0.segments > 0 })
+  }
+  /// Why no writer can open the volume and what ends that; nil unless a recovery is waiting.
+  package var recoveryProblem: String? {
+    guard let awaitedNodes, !instances.contains(where: { $0.role == "writer" && $0.state == "available" }) else {
+      return nil
+    }
+    return "too few complete copies are available for a quorum, so no writer can start; "
+      + advice(on: nodes.filter { awaitedNodes.contains($0.identifier) })
+  }
+  private func advice(on candidates: [Node]) -> String {
+    func names(_ nodes: [Node]) -> String {
+      let machines = Set(nodes.compactMap(\.machine)).map { fleet?.machine($0)?.name ?? $0 }.sorted()
+      return "the storage nodes " + nodes.map(\.identifier).joined(separator: ", ")
+        + (machines.isEmpty ? "" : " on machine " + machines.joined(separator: " and "))
+    }
+    let (down, copying) = (candidates.filter { !$0.isRunning }, candidates.filter { $0.isRunning && $0.copy != nil })
+    let steps =
+      (down.isEmpty ? [] : ["bring back \(names(down))"])
+      + (copying.isEmpty ? [] : ["wait until \(names(copying)) have caught up"])
+    return steps.isEmpty ? "check the disks and the network of the storage nodes" : steps.joined(separator: ", or ")
+  }
+
+  /// A sentence for each process whose storage nodes need more than half of its memory for their page indexes.
+  package var indexMemoryProblems: [(nodes: String, message: String)] {
+    Dictionary(grouping: nodes, by: \.address).values.compactMap { nodes in
+      let (bytes, names) = (nodes.reduce(0) { $0 + ($1.indexBytes ?? 0) }, nodes.map(\.identifier))
+      guard let limit = nodes.compactMap(\.memoryLimitBytes).min(), bytes > limit / 2 else { return nil }
+      let message =
+        "the page indexes of the storage nodes \(names.joined(separator: ", ")) take \(ByteCount(bytes)) of "
+        + "\(ByteCount(limit)) of memory, and grow with the data; add memory or another machine"
+      return (names.joined(separator: ","), message)
+    }.sorted { $0.nodes < $1.nodes }
+  }
+}
