@@ -75,6 +75,7 @@ class CommandLine(Deployment):
     def options(self, key: str | None) -> list[str]:
         """The options of every new directory. Access rules are not among them, because they must be inherited."""
         options = ["--backup-window", "3d", "--tier", "io-optimized"] + (["--key", key] if key else [])
+        options += ["--max-reader-lag", "20s"] * self.has_features
         options += ["--backup-spool"] if self.has_features and self.layout == "regions" else []
         if self.has_features and self.engine in ("sqlite", "postgresql"):
             options += ["--parallel-query", "--model", "small=openai:http://127.0.0.1:9/v1,model=small"]
@@ -218,7 +219,8 @@ class CommandLine(Deployment):
             "key": security.get("key"),
             "allow": security.get("allowedNetworks") and sorted(security["allowedNetworks"]),
             "tokens": bool(security.get("acceptsIAMTokens")),
-            "features": {name: file.get(name) for name in ("models", "parallelQuery", "multipleWriters", "auditSQL")},
+            "features": {name: file.get(name) for name in ("models", "parallelQuery", "multipleWriters", "auditSQL")}
+            | {"readerLag": file.get("maxReaderLag")},
         }
 
     def choose(self, place: Place | None = None, **values: object) -> None:

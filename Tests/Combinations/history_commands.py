@@ -17,6 +17,7 @@ from fleet import Place  # isort: skip
 # A copy that lacks one of these settings must say so with this word.
 REPORTED_SETTINGS = {"proxy": "proxy", "allow": "allow-list", "tokens": "IAM", "key": "key", "window": "retention"}
 REPORTED_SETTINGS |= {"models": "model", "parallelQuery": "parallel", "multipleWriters": "writers", "auditSQL": "audit"}
+REPORTED_SETTINGS |= {"readerLag": "maxReaderLag"}
 
 
 def present_point(d: CommandLine, name: str, began: float, said: str) -> Point:

@@ -25,6 +25,7 @@ HERE = Path(__file__).resolve().parent
 # PostgreSQL has the most operations, and so the most sequences.
 ENGINES = ("postgresql", "sqlite", "postgresql", "mariadb", "postgresql", "sqlite", "mysql")
 LAYOUTS = ("single", "api", "regions", "single", "hosts", "nodes")
+PASSED_ON = ("BOREALIS_PATIENCE", "BOREALIS_MEBIBYTES", "TMPDIR")
 ISOLATION = ["unshare", "--net", "--ipc", "--pid", "--mount-proc", "--fork", "--kill-child", "sh", "-c"]
 # The shell is the namespace's first process, and collects the processes that a kill has orphaned.
 ISOLATION += ['mount -t tmpfs none /dev/shm && "$@"; exit $?', "sh"]
@@ -59,7 +60,7 @@ def execute(binary: str, setup: str, words: list[str], is_verbose: bool = False)
     """Runs a sequence. Its directory is kept if it has failed."""
     environment = {"PATH": os.environ["PATH"] + ":/usr/sbin", "HOME": "/nonexistent", "LC_ALL": "C.UTF-8"}
     environment |= {"AWS_EC2_METADATA_DISABLED": "true", "PYTHONDONTWRITEBYTECODE": "1", "NO_COLOR": "1"}
-    environment |= {name: os.environ[name] for name in ("BOREALIS_PATIENCE", "TMPDIR") if name in os.environ}
+    environment |= {name: os.environ[name] for name in PASSED_ON if name in os.environ}
     command = [*ISOLATION, sys.executable, str(HERE / "sequence.py"), binary, setup, *words]
     outcome = Outcome(setup)
     with subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True) as run:
@@ -113,6 +114,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--operations", type=int, default=60, help="stop after about this many (default: 60)")
     parser.add_argument("--length", type=int, default=20, help="the steps of a sequence (default: 20)")
     parser.add_argument("--setup", default="*/*/*", help="the setup, of which the seed chooses each star")
+    parser.add_argument("--mebibytes", type=int, help="also load a table of this size, which must never change")
     parser.add_argument("--jobs", type=int, default=2, help="the sequences that run at a time (default: 2)")
     parser.add_argument("--shorten", type=float, default=300, help="seconds to spend on a failure (default: 300)")
     parser.add_argument("--keep-going", action="store_true", help="start further sequences after a failure")
@@ -125,6 +127,8 @@ def parse_options() -> argparse.Namespace:
 def main() -> None:
     options = parse_options()
     sys.stdout.reconfigure(line_buffering=True)
+    if options.mebibytes:
+        os.environ["BOREALIS_MEBIBYTES"] = str(options.mebibytes)
     binary, replays = os.path.realpath(options.binary), options.replay or []
     if options.regressions is not None:
         lines = (HERE / "regressions.txt").read_text().splitlines()

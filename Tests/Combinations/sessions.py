@@ -1,6 +1,7 @@
 """Connections to all engines with the drivers that applications use, and the queries that read the modelled state."""
 
 import contextlib
+import os
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -18,6 +19,8 @@ from clients import Refusal, SocketSession
 __all__ = ["Refusal"]
 USER, PASSWORD, DATABASE = "app", "app-password", "shop"
 CONNECT_SECONDS = 60
+# A table of this many rows of 1 KiB makes every operation work on a large database.
+BALLAST_ROWS = int(os.environ.get("BOREALIS_MEBIBYTES", 0)) * 1024
 # The errors with which MySQL and MariaDB refuse a statement before it has an effect.
 MYSQL_REFUSALS = (1044, 1142, 1227, 1235, 1290, 1674, 1792)
 
@@ -108,7 +111,7 @@ def create_schema(master: Target, has_tokens: bool) -> None:
     """Creates the application's account and table, a guest whom operations lock out, and two users for IAM tokens."""
     ledger = "CREATE TABLE ledger (n BIGINT, part INT, PRIMARY KEY (n, part))"
     if master.engine == "sqlite":
-        query(master, ledger)
+        query(master, ledger, *ballast(master))
         return
     if master.is_mysql:
         statements = [f"CREATE DATABASE IF NOT EXISTS {DATABASE}"]
@@ -131,7 +134,18 @@ def create_schema(master: Target, has_tokens: bool) -> None:
         statements += [f"REVOKE CONNECT ON DATABASE {DATABASE} FROM PUBLIC", f"GRANT ALL ON SCHEMA public TO {USER}"]
         statements += [f"GRANT CONNECT ON DATABASE {DATABASE} TO {USER}, guest{', rds_iam' * has_tokens}"]
         query(master, *statements)
-    query(Target(master.engine, master.address, master.authority), ledger)
+    query(Target(master.engine, master.address, master.authority), ledger, *ballast(master))
+
+
+def ballast(target: Target) -> list[str]:
+    """The statements that load the large table, 4 MiB at a time."""
+    if not BALLAST_ROWS:
+        return []
+    numbers = "WITH RECURSIVE d(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM d WHERE i < 63)"
+    text = "hex(randomblob(480))" if target.engine == "sqlite" else "repeat(md5(concat(a.i, '-', b.i)), 30)"
+    rows = "INSERT INTO ballast " + numbers + " SELECT {} + 64 * a.i + b.i, " + text + " FROM d AS a, d AS b"
+    inserts = [rows.format(first) for first in range(0, BALLAST_ROWS, 4096)]
+    return ["CREATE TABLE ballast (n BIGINT PRIMARY KEY, pad TEXT)", *inserts]
 
 
 ROWS = "SELECT 'row', n, count(*) FROM ledger GROUP BY n"
@@ -168,6 +182,8 @@ def read_state(target: Target, is_reader: bool = False) -> State:
             state |= {f"row {row[-1]}": PREPARED for row in session.run(listing)}
         for statement in (ROWS, *CATALOG["mysql" if target.is_mysql else target.engine]):
             state |= {f"{kind} {name}": value for kind, name, value in session.run(statement)}
+        if BALLAST_ROWS:
+            state["ballast totals"] = " ".join(session.run("SELECT sum(n), sum(length(pad)) FROM ballast")[0])
         for table in [key.split()[1] for key in state if key.startswith("table ")]:
             state |= {f"cells {table}": " ".join(row) for row in session.run(f"SELECT * FROM {table}")}
     return state

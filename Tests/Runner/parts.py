@@ -176,6 +176,7 @@ PARTS = [
     # The simulator.
     *campaign("pages", "", 1400, 130, VOLUME),
     *campaign("sql", "--workload sql", 480, 130, VOLUME + FILES),
+    *campaign("moves", "--moves", 100, 60, VOLUME),
     *campaign("large-commits", "--large-commits", 1000, 20, FILES),
     *campaign("hosts", "--machines", 110, 30, ("Modules/ControlPlane/Leadership/",)),
     *campaign("regions", "--regions", 200, 70, VOLUME + REGIONS),
@@ -230,6 +231,11 @@ PARTS = [
          alone=True, needs=("etcd",), needs_root=True,
          sources=("Modules/Server/CommandLine/Machines/", "Modules/Server/Service/", "Plugins/Transport/",
                   "Plugins/ComputeEngine/PostgreSQL/Server/", "Tests/Machines/changes.py")),
+    Part("stale-readers", LONG, 60, 900, 'Tests/Machines/size.py "$BOREALIS" stale', alone=True, needs=("etcd",),
+         sources=("Modules/ControlPlane/Cluster/", "Tests/Machines/size.py")),
+    Part("large-databases", LONG, 900, 6 * 3600,
+         f'{with_mysql("8.4")} Tests/Machines/size.py "$BOREALIS" --gibibytes "${{GIBIBYTES:-0.3}}" '
+         "move readers operations mysql_reader", alone=True, needs=("etcd", "mysql", "mysql-clients")),
     Part("regions", QUICK, 40, 900, 'Tests/Machines/regions.py "$BOREALIS" --engine sqlite --rounds 1 --mebibytes 2'),
     Part("regions-long", LONG, 100, 1800, 'Tests/Machines/regions.py "$BOREALIS"', sources=REGIONS),
     Part("regions-of-hosts", LONG, 400, 2400,
