@@ -354,10 +354,15 @@ def own_name(fleet: Fleet) -> None:
         fleet.until(f"{target} connects", lambda target=target: psql(region, target))
 
 
-signal.signal(signal.SIGTERM, lambda *_: sys.exit("the test was stopped"))
-SECTIONS = {one.__name__: one for one in (setup, replace, grow, certificates, postgresql, own_name)}
-for section in sys.argv[2:] or SECTIONS:
-    begin = time.monotonic()
-    with Fleet(os.path.abspath(sys.argv[1]), "postgresql" if section == "postgresql" else "sqlite") as machines:
-        SECTIONS[section](machines)
-    print(f"{section}: passed in {time.monotonic() - begin:.0f} s", flush=True)
+def main() -> None:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("the test was stopped"))
+    sections = {one.__name__: one for one in (setup, replace, grow, certificates, postgresql, own_name)}
+    for section in sys.argv[2:] or sections:
+        begin, engine = time.monotonic(), "postgresql" if section == "postgresql" else "sqlite"
+        with Fleet(os.path.abspath(sys.argv[1]), engine) as machines:
+            sections[section](machines)
+        print(f"{section}: passed in {time.monotonic() - begin:.0f} s", flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -11,6 +11,7 @@ import contextlib
 import json
 import os
 import pwd
+import signal
 import subprocess
 import sys
 import threading
@@ -260,12 +261,12 @@ def move(fleet: Fleet, options: argparse.Namespace) -> None:
     problem = fleet.until("the wait is critical", lambda: findings(c).get("write-quorum-lost"))
     expect("machine a and b" in problem or "network" in problem, problem)
     a.thaw()
-    b.kill()
-    c.kill()
+    b.kill("node")
+    c.kill("node", "host")
     problem = fleet.until("the recovery names what it needs", lambda: findings(a).get("recovery-waiting"))
     expect("bring back" in problem and "machine b and c" in problem and problem in a.ask("status"), problem)
-    b.start()
-    c.start()
+    b.start("node")
+    c.start("node", "host")
     ledger.check()
     expect(run(fleet.writer(), TOTAL) == wanted, "the table has changed")
 
@@ -333,6 +334,7 @@ def main() -> None:
     parser.add_argument("--gibibytes", type=float, default=0.3, help="the size of the table (default: 0.3)")
     parser.add_argument("--replication", default="full-and-tail", help="the policy (default: full-and-tail)")
     options = parser.parse_intermixed_args()
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("the test was stopped"))
     for name in options.sections or sections:
         with Fleet(os.path.realpath(options.binary), "mysql" if name == "mysql_reader" else "postgresql") as fleet:
             print(name, flush=True)
