@@ -549,7 +549,8 @@ let package = Package(
     .testTarget(
       name: "BackupTests",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisSystem", "BorealisTestSupport",
+        "Borealis", "BorealisArchive", "BorealisBackup", "BorealisClusterDirectory", "BorealisSystem",
+        "BorealisTestSupport",
       ],
       path: "Tests/BackupTests"),
     .testTarget(
