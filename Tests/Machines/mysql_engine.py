@@ -307,6 +307,30 @@ def xa(place: Place) -> None:
     place.ask("remove", "late")
 
 
+def accounts(place: Place) -> None:
+    """A reader that starts during an account statement gets its effect."""
+    names, query = itertools.count(), "SELECT user FROM mysql.user ORDER BY 1"
+    is_over = threading.Event()
+
+    def create_users() -> None:
+        with contextlib.closing(session(place)) as line:
+            while not is_over.is_set():
+                line.run(f"CREATE USER a{next(names)}")
+
+    for turn in range(10):
+        is_over.clear()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            writer = pool.submit(create_users)
+            try:
+                place.ask("add-reader", "--name", f"new{turn}")
+            finally:
+                is_over.set()
+        writer.result()
+        settle(place)
+        fleet.until("it has all users", lambda t=turn: sql(place, query, endpoint=f"new{t}") == sql(place, query))
+        place.ask("remove", f"new{turn}")
+
+
 def acknowledged(_: Place) -> None:
     """Each kind of statement survives a kill that follows its answer at once."""
     place = fleet.place("killed").up("--engine", fleet.engine, "--readers", "0", "--replication", "single")
@@ -478,7 +502,7 @@ def large(place: Place) -> None:
 
 
 SCENARIOS = [clients, privileges, parameters, dump, migration, readers, kills, history, serverless, full_disk, large]
-SCENARIOS += [repeated_ddl, xa, acknowledged]
+SCENARIOS += [repeated_ddl, xa, accounts, acknowledged]
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("borealis")
 parser.add_argument("engine", choices=["mysql", "mariadb"])

@@ -377,7 +377,7 @@ PARTS = [
          needs=("mysql80",)),
     Part("mysql-use-long", LONG, 2400, 7200,
          f"for engine in mysql mariadb; do {with_mysql('8.4')} {MYSQL_USE} $engine migration history serverless "
-         "full_disk large kills acknowledged --kills 200 --all-statements; done",
+         "full_disk large kills accounts acknowledged --kills 200 --all-statements; done",
          needs=("mysql", "mariadb", "mysql-clients"), needs_root=True),
     Part("mysql-machines", LONG, 600, 3600,
          'for engine in mysql mariadb; do /usr/bin/python3 Tests/Machines/run.py "$BOREALIS" planned servers '

@@ -26,18 +26,20 @@
     }
     private func readPointWhileCommitsWait(of reader: VolumeReaderHost, writer: EngineAddress) -> ReadPointSpace? {
       do {
-        let session = try MySQLSession(
-          MySQLTarget(
-            place: .network(writer, authority: engine.authorityFile(of: start.cluster)), user: Accounts.clusterUser,
-            password: try engine.accounts(of: start.cluster).clusterPassword, answerSeconds: 10), connectSeconds: 3)
-        // The writer goes on when this session ends, and `wait_timeout` ends it if this process hangs.
+        let target = MySQLTarget(
+          place: .network(writer, authority: engine.authorityFile(of: start.cluster)), user: Accounts.clusterUser,
+          password: try engine.accounts(of: start.cluster).clusterPassword, answerSeconds: 10)
+        // The writer goes on when these sessions end, and `wait_timeout` ends them if this process hangs.
+        let session = try MySQLSession(target, connectSeconds: 3)
         defer { session.close() }
+        let accounts = try MySQLSession(target, connectSeconds: 3)
+        defer { accounts.close() }
+        let preamble = "\(KeptConnection.preamble); SET wait_timeout = 3"
+        try session.execute("\(preamble), lock_wait_timeout = 5; BACKUP STAGE START; BACKUP STAGE BLOCK_DDL")
+        // `BLOCK_COMMIT` alone can stop an account statement between its two steps. Each one locks this table.
+        try accounts.execute("\(preamble), lock_wait_timeout = 1; LOCK TABLES mysql.global_priv READ")
         try session.execute(
-          """
-          \(KeptConnection.preamble); SET wait_timeout = 3, lock_wait_timeout = 5; BACKUP STAGE START; \
-          BACKUP STAGE BLOCK_DDL; SET lock_wait_timeout = 1; BACKUP STAGE BLOCK_COMMIT; FLUSH LOCAL ENGINE LOGS; \
-          FLUSH LOCAL BINARY LOGS
-          """)
+          "SET lock_wait_timeout = 1; BACKUP STAGE BLOCK_COMMIT; FLUSH LOCAL ENGINE LOGS; FLUSH LOCAL BINARY LOGS")
         // A read point that has the new file of the binary log has everything before it.
         let path = "/mariadb/\(try session.query("SHOW MASTER STATUS").first?[0] ?? .null)"
         let deadline = SystemClock.now.advanced(byMilliseconds: Self.holdMilliseconds)
