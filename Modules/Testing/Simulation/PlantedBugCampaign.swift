@@ -124,7 +124,7 @@ public enum PlantedBugCampaign {
       options.faultInterval = 40_000_000
       options.network.slowPerMille = 100
       options.network.lossPerMille = 100
-    case .countUnhydratedMember:
+    case .countUnhydratedMember, .handOverUncopiedCommits:
       if options.policy.copies == 1 { options.policy = AuroraPolicy() }
       options.spares = max(1, options.spares)
       options.faults.formUnion([.membership, .loss, .partition, .slowDisk])
@@ -152,8 +152,7 @@ public enum PlantedBugCampaign {
     var finding = Finding(bug: bug, expected: expected(bug))
     for i in 0..<seedsMax {
       let options = options(bug, seed: first &+ UInt64(i))
-      let isOfMoves = bug == .commitsWaitForNewMembers || bug == .handOverUncopiedCommits
-      let report = isOfMoves ? MoveSimulation.run(options) : Simulation.run(options)
+      let report = bug == .commitsWaitForNewMembers ? MoveSimulation.run(options) : Simulation.run(options)
       if !report.passed {
         finding.seeds = i + 1
         finding.report = report
