@@ -64,11 +64,12 @@ def load(place: Place, gibibytes: float) -> list[list[str]]:
 
 
 def on_nodes(fleet: Fleet, *options: str) -> Place:
-    """Starts a cluster in one process, with its volume on three machines."""
+    """Starts a cluster in one process, with its volume on three machines, or on one for a single copy."""
     fleet.join()
-    for machine in fleet.machines:
+    machines = fleet.machines[:1] if "single" in options else fleet.machines
+    for machine in machines:
         machine.start("node")
-    nodes = ",".join(f"{machine.address}:7400" for machine in fleet.machines)
+    nodes = ",".join(f"{machine.address}:7400" for machine in machines)
     access = ["--nodes", nodes, "--bundle", f"{fleet.work}/keys/shop.pem"]
     return fleet.place("orders").up("--name", "orders", "--engine", fleet.engine, *access, *options)
 
