@@ -108,7 +108,9 @@ package struct ArchiveMap: Sendable {
   }
   /// The objects of a plan.
   package func names(of plan: Plan) -> [String] { names(of: plan.base) + plan.steps.map(\.layer.name) }
-  /// The objects of a base. An incremental one whose list has not been read may need any part.
+  /// The objects of a base.
+  ///
+  /// An incremental one whose list has not been read may need any part.
   package func names(of base: ArchiveBase) -> [String] {
     guard base.isIncremental else { return [base.name] + names(in: base.partPrefix) }
     guard let list = lists[base.name] else { return [base.name] + names(in: "pages/") }

@@ -50,7 +50,9 @@ package struct ArchiveBase: Hashable, Sendable {
   package var run: UInt32
   /// When its last page was read, in nanoseconds since 1970.
   package var time: UInt64
-  /// Whether its list also names parts of earlier bases. The name of such a list has a fifth number, which is 2.
+  /// Whether its list also names parts of earlier bases.
+  ///
+  /// The name of such a list has a fifth number, which is 2.
   package var isIncremental = false
 
   package init(begin: LSN, end: LSN, run: UInt32, time: UInt64) {

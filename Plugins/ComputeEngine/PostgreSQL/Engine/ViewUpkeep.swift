@@ -116,7 +116,9 @@ final class ViewUpkeep: Sendable {
     guard isShort || overlay.spill.map({ $0.room.bytes < $0.room.reserve / 4 }) == true else { return nil }
     return "the local disk is running out of space for the \(ByteCount(bytes)) by which the reader is behind"
   }
-  /// The records after which the view moves as soon as replay allows. After three times as many, it moves regardless.
+  /// The records after which the view moves as soon as replay allows.
+  ///
+  /// After three times as many, it moves regardless.
   private var stepBytes: UInt64 { min(32 << 20, reader.readPointBytes / 16) }
   /// The size of the records that have been written since the view's read point.
   private var bytesBehind: UInt64 { reader.statistics.streamBytes - streamed.load(ordering: .relaxed) }
