@@ -127,8 +127,9 @@ public struct GroupConfiguration: Hashable, Sendable {
   public var rule: QuorumRule
   /// The rule to come, in a transition.
   public var pending: QuorumRule?
-  /// The least that each new member must hold before the handover: PGCL when the transition began, or the group's tail
-  /// after an opening. It is `.max` in a handover.
+  /// The least that each new member must hold before the handover.
+  ///
+  /// It is PGCL when the transition began, the tail of the group after an opening, and `.max` in a handover.
   public var hydrationTarget: LSN
   /// The geometry epoch: how many groups the volume has.
   ///
