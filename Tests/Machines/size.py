@@ -48,7 +48,7 @@ def timed(what: str) -> Iterator[None]:
     print(f"  {what}: {time.monotonic() - began:.2f} s", flush=True)
 
 
-def load(place: Place, gibibytes: float) -> list[list[str]]:
+def load(place: Place, gibibytes: float, *, freeze: bool = False) -> list[list[str]]:
     """Loads the table with one COPY, and returns its totals. The rows repeat, except for their keys."""
     count, sample = int(gibibytes * ROWS_PER_GIBIBYTE), Path(place.fleet.work, "sample.tsv")
     with contextlib.closing(session(place)) as line:
@@ -56,10 +56,11 @@ def load(place: Place, gibibytes: float) -> list[list[str]]:
         with sample.open("w") as file:
             query = f"COPY ({ROWS.format(first=1, last=100_000)}) TO STDOUT"
             subprocess.run([*psql, query], env=line.environment, stdout=file, check=True)
-        line.run(f"CREATE TABLE orders {TABLE} WITH (autovacuum_enabled = off)")
+        create = f"CREATE TABLE orders {TABLE} WITH (autovacuum_enabled = off)"
+        copy = ["BEGIN", "-c", create, "-c", f"COPY orders FROM STDIN (FREEZE {freeze})", "-c", "COMMIT"]
         program = '{ r[NR] = substr($0, index($0, "\\t")) } END { for (i = 1; i <= n; i++) print i r[i % NR + 1] }'
         with subprocess.Popen(["awk", "-v", f"n={count}", program, sample], stdout=subprocess.PIPE) as rows:
-            subprocess.run([*psql, "COPY orders FROM STDIN"], env=line.environment, stdin=rows.stdout, check=True)
+            subprocess.run([*psql, *copy], env=line.environment, stdin=rows.stdout, check=True)
     return [[str(count), str(count * (count + 1) // 2)]]
 
 
@@ -174,7 +175,7 @@ def operations(fleet: Fleet, options: argparse.Namespace) -> None:
     place = on_nodes(fleet, "--readers", "0", "--replication", options.replication)
     ledger, began = Ledger(fleet, [place]), time.monotonic()
     with timed("load"):
-        wanted = load(place, options.gibibytes)
+        wanted = load(place, options.gibibytes, freeze=True)
     size = sql(place, "SELECT pg_size_pretty(pg_database_size(current_database()))")[0][0]
     print(f"  size {size}; longest commit pause {ledger.longest_wait(began):.2f} s")
     sql(place, "CHECKPOINT")
