@@ -357,7 +357,7 @@ let package = Package(
     .target(
       name: "BorealisAWSProtocol",
       dependencies: [
-        "BorealisSystem", "CBorealisAWSProtocol",
+        "BorealisParsing", "BorealisSystem", "CBorealisAWSProtocol",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOHTTP1", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),

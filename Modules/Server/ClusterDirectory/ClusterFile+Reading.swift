@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
@@ -30,8 +31,8 @@ extension ClusterFile {
     guard let text = ScriptText.decode(data) else {
       throw ControlError("\(path) is not valid UTF-8; save it with that encoding")
     }
-    var root: WrittenJSON
-    do throws(WrittenJSON.Failure) { root = try WrittenJSON(text) } catch {
+    var root: JSONValue
+    do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
@@ -39,7 +40,7 @@ extension ClusterFile {
     guard case .object(var members) = root.value else {
       throw refusal(root.line, "the file must contain a JSON object, enclosed in { and }")
     }
-    func check(_ object: WrittenJSON, _ known: [String], _ place: String) throws(ControlError) {
+    func check(_ object: JSONValue, _ known: [String], _ place: String) throws(ControlError) {
       for member in object.members ?? [] where !known.contains(member.name) {
         let near = NearestWord.of(member.name, among: known).map { "; did you mean '\($0)'?" }
         throw refusal(
@@ -57,7 +58,7 @@ extension ClusterFile {
         throw refusal(member.value.line, problem)
       }
     }
-    func check(_ object: WrittenJSON, _ name: String, isIn range: ClosedRange<Int>) throws(ControlError) {
+    func check(_ object: JSONValue, _ name: String, isIn range: ClosedRange<Int>) throws(ControlError) {
       guard let value = object[name] else { return }
       guard case .number(let digits) = value.value, let number = Int(digits), range.contains(number) else {
         throw refusal(value.line, "\(name) must be a number from \(range.lowerBound) to \(range.upperBound)")
@@ -89,7 +90,7 @@ extension ClusterFile {
       members[place].value.value = .object(try asTexts(parameters, refusal))
       root.value = .object(members)
     }
-    do { return try JSONDecoder().decode(ClusterFile.self, from: Data(root.strict.utf8)) } catch let error
+    do { return try JSONDecoder().decode(ClusterFile.self, from: Data(root.text.utf8)) } catch let error
       as DecodingError
     {
       let (place, why) = explanation(of: error)
@@ -113,11 +114,11 @@ extension ClusterFile {
 
   /// The parameters of a server with their names in small letters, and texts for their values.
   private static func asTexts(
-    _ parameters: [WrittenJSON.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
-  ) throws(ControlError) -> [WrittenJSON.Member] {
-    var texts: [WrittenJSON.Member] = []
+    _ parameters: [JSONValue.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
+  ) throws(ControlError) -> [JSONValue.Member] {
+    var texts: [JSONValue.Member] = []
     for var parameter in parameters {
-      guard let text = parameter.value.text else {
+      guard let text = parameter.value.parameterText else {
         throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a string, a number, true or false")
       }
       // Their names have no case: `TimeZone`.
@@ -134,7 +135,7 @@ extension ClusterFile {
   /// from.
   ///
   /// Names that people give, as those of instances and zones, stay as they are.
-  private static func respelled(_ object: WrittenJSON, _ known: [String]) -> WrittenJSON {
+  private static func respelled(_ object: JSONValue, _ known: [String]) -> JSONValue {
     func spelling(of text: String, among words: [String]) -> String {
       words.first { $0.lowercased() == text.lowercased() } ?? text
     }
@@ -179,9 +180,9 @@ extension ClusterFile {
   }
 }
 
-extension WrittenJSON {
+extension JSONValue {
   /// As a parameter of a server; nil for what has parts.
-  fileprivate var text: String? {
+  fileprivate var parameterText: String? {
     switch value {
     case .bool(let value): value ? "on" : "off"
     case .number(let digits): digits

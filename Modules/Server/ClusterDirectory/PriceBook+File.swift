@@ -1,4 +1,5 @@
 import Borealis
+import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
@@ -22,12 +23,12 @@ extension PriceBook {
         as a template
         """)
     }
-    let root: WrittenJSON
-    do throws(WrittenJSON.Failure) { root = try WrittenJSON(text) } catch {
+    let root: JSONValue
+    do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
     func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
-    func check(_ object: WrittenJSON?, _ known: [String]) throws(ControlError) {
+    func check(_ object: JSONValue?, _ known: [String]) throws(ControlError) {
       var seen: Set<String> = []
       for member in object?.members ?? [] {
         guard known.contains(member.name) else {
@@ -51,7 +52,7 @@ extension PriceBook {
       }
     }
     let book: PriceBook
-    do { book = try JSONDecoder().decode(PriceBook.self, from: Data(root.strict.utf8)) } catch let error
+    do { book = try JSONDecoder().decode(PriceBook.self, from: Data(root.text.utf8)) } catch let error
       as DecodingError
     {
       let (place, why) = ClusterFile.explanation(of: error)

@@ -1,3 +1,5 @@
+import BorealisParsing
+
 #if API
   /// The input or output of an operation, independent of the protocol that carries it.
   ///
@@ -40,11 +42,7 @@
     package var strings: [String]? { list?.compactMap(\.string) }
     package var object: [String: AWSValue]? { if case .object(let value) = self { value } else { nil } }
     /// The value as JSON text.
-    package var json: String {
-      var bytes: [UInt8] = []
-      JSONCodec.write(self, to: &bytes)
-      return String(decoding: bytes, as: UTF8.self)
-    }
+    package var json: String { JSONCodec.json(of: self).text }
     /// A timestamp in nanoseconds since the Unix epoch, limited to the range of the result.
     package var nanoseconds: UInt64? {
       guard case .timestamp(let seconds) = self, seconds.isFinite else { return nil }

@@ -35,7 +35,7 @@
         return output
       }
       if isJSON {
-        let records = values(of: result).map { JSONText.object(zip(columns, $0).map { ($0.label, $1) }) }
+        let records = values(of: result).map { JSONCodec.object(zip(columns, $0).map { ($0.label, $1) }) }
         output["formattedRecords"] = .string("[" + records.joined(separator: ",") + "]")
       } else {
         output["records"] = .list(values(of: result).map { fields($0, of: columns) })

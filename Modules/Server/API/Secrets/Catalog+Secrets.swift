@@ -105,7 +105,7 @@
       let owner = APIContext.arn("cluster", cluster.identifier, region: cluster.region)
       secret.description = "The secret associated with the primary RDS DB cluster: \(owner)"
       secret.tags = ["aws:rds:primaryDBClusterArn": owner, "aws:secretsmanager:owningService": "rds"]
-      let value = JSONText.object([("username", .string(cluster.masterUsername)), ("password", .string(password))])
+      let value = JSONCodec.object([("username", .string(cluster.masterUsername)), ("password", .string(password))])
       // This cannot fail, because the version's ID is new and the secret has only the standard labels.
       var version = Secret.Version(string: value)
       version.id = versionID ?? version.id

@@ -74,6 +74,5 @@
       }
     }
     /// Two hexadecimal digits in lower case.
-    var hex: String { (self < 16 ? "0" : "") + String(self, radix: 16) }
   }
 #endif
