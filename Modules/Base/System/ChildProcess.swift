@@ -13,16 +13,33 @@ package struct Program: Sendable {
   package var directory = "/"
   /// Environment variables as `NAME=value`, which override the default `PATH`, `LC_ALL` and `TZ`; none are inherited.
   package var environment: [String] = []
-  /// What it is sent when this process dies (Linux only).
+  /// The signal that it receives when this process dies (Linux only), or 0 to let it outlive this process.
   package var signalAtDeath = SIGKILL
   /// The control group in which it runs, or nil for that of this process.
   package var group: ResourceGroup?
+  /// The descriptors of its standard input, output and error; by default, it has no input and its lines are collected.
+  package var files: (input: Int32?, output: Int32, error: Int32)?
+  /// Whether it keeps the terminal of this process, instead of leading a session of its own.
+  package var keepsTerminal = false
+  fileprivate var hasDefaultEnvironment = true
 
   package init(
     path: String, arguments: [String], user: ServiceUser? = nil, directory: String = "/", environment: [String] = []
   ) {
     (self.path, self.arguments, self.user) = (path, arguments, user)
     (self.directory, self.environment) = (directory, environment)
+  }
+  /// Describes a program that has the environment and the working directory of this process.
+  package static func inheriting(_ path: String, _ arguments: [String], adding variables: [String] = []) -> Program {
+    var program = Program(path: path, arguments: arguments, directory: ".")
+    var entry = environ
+    while let text = entry.pointee {
+      program.environment.append(String(cString: text))
+      entry += 1
+    }
+    program.environment += variables
+    program.hasDefaultEnvironment = false
+    return program
   }
   /// The last part of the path.
   package var name: String { path.split(separator: "/").last.map(String.init) ?? path }
@@ -66,7 +83,7 @@ package final class ChildProcess: Sendable {
   ///   - onLine: called with each line that it writes to its output or its errors, on a thread of this object.
   ///   - onEnd: called once when it has ended and before `ending` tells it, on a thread of this object.
   package init<Failure: SystemFailure>(
-    _ program: Program, failing: Failure.Type, onLine: @escaping @Sendable (String) -> Void,
+    _ program: Program, failing: Failure.Type, onLine: @escaping @Sendable (String) -> Void = { _ in },
     onEnd: @escaping @Sendable (pid_t, Ending) -> Void = { _, _ in }
   ) throws(Failure) {
     var ends: [Int32] = [-1, -1]
@@ -116,7 +133,8 @@ package final class ChildProcess: Sendable {
     guard nothing >= 0 else { return errno }
     defer { close(nothing) }
     // The path of the system, and texts in English: lines of the log are read by programs, too.
-    let entries = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"] + program.environment
+    let defaults = ["PATH=/usr/local/bin:/usr/bin:/bin", "LC_ALL=C.UTF-8", "TZ=UTC"]
+    let entries = (program.hasDefaultEnvironment ? defaults : []) + program.environment
     // The C library uses the first entry of a name, so only the last one is kept.
     var names: Set<Substring> = []
     let environment = Array(entries.reversed().filter { names.insert($0.prefix { $0 != "=" }).inserted }.reversed())
@@ -129,7 +147,10 @@ package final class ChildProcess: Sendable {
             child.arguments = arguments
             child.environment = environment
             child.directory = directory
-            (child.input, child.output, child.error) = (nothing, output, output)
+            child.input = program.files?.input ?? nothing
+            child.output = program.files?.output ?? output
+            child.error = program.files?.error ?? output
+            child.keeps_session = program.keepsTerminal ? 1 : 0
             if let user = program.user {
               child.changes_user = 1
               (child.user, child.group) = (user.user, user.group)

@@ -1,40 +1,28 @@
-import BorealisClusterDirectory
-import BorealisControl
-import Foundation
+import BorealisSystem
 
-/// A program that has this one's terminal, and is told when this one is to end.
+/// A program that shares the terminal of this process, and receives the signals that would end this process.
 struct ForegroundProcess {
-  /// Whom a signal is passed on to: set before the handler is.
+  /// The process to which signals are forwarded, which is set before the handlers are installed.
   nonisolated(unsafe) private static var waitedFor: pid_t = 0
-  private let path: String
-  private let number: pid_t
+  private let child: ChildProcess
 
-  /// Starts a program.
-  ///
-  /// - Parameter output: its standard output; nil: this one's.
-  init(_ path: String, _ arguments: [String], output: Int32? = nil) throws {
+  init(_ path: String, _ arguments: [String], output: Int32 = STDOUT_FILENO) throws {
     fflush(nil)
-    var actions = posix_spawn_file_actions_t()
-    posix_spawn_file_actions_init(&actions)
-    defer { posix_spawn_file_actions_destroy(&actions) }
-    if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
-    var texts = ([path] + arguments).map { strdup($0) } + [nil]
-    defer { for text in texts { free(text) } }
-    var number: pid_t = 0
-    let code = posix_spawn(&number, path, &actions, nil, &texts, environ)
-    guard code == 0 else { throw ControlError("cannot start \(path): \(String(cString: strerror(code)))") }
-    (self.path, self.number) = (path, number)
+    var program = Program.inheriting(path, arguments)
+    program.files = (STDIN_FILENO, output, STDERR_FILENO)
+    program.keepsTerminal = true
+    program.signalAtDeath = 0
+    child = try ChildProcess(program, failing: SystemError.self)
   }
 
-  /// Blocks until it has ended; whether that was without an error.
+  /// Blocks until the program has ended, and returns whether it has succeeded.
   func wait() -> Bool {
-    Self.waitedFor = number
-    // The terminal tells Ctrl-C to both, and the program knows what that means.
+    Self.waitedFor = child.pid
+    // The terminal sends Ctrl-C to both processes, and the program decides what it means.
     signal(SIGINT) { _ in }
     for end in [SIGTERM, SIGHUP] { signal(end) { kill(ForegroundProcess.waitedFor, $0) } }
     defer { for end in [SIGINT, SIGTERM, SIGHUP] { signal(end, SIG_DFL) } }
-    var status: Int32 = 0
-    while waitpid(number, &status, 0) < 0, errno == EINTR {}
-    return status == 0
+    while child.waitForEnd(milliseconds: 60_000) == nil {}
+    return child.ending == .exited(0)
   }
 }

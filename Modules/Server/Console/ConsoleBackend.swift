@@ -2,7 +2,6 @@
   import Borealis
   import BorealisClusterDirectory
   import BorealisSystem
-  import Foundation
 
   /// What differs between the console of a service and that of a cluster's directory; all calls block.
   protocol ConsoleBackend: Sendable {
@@ -38,8 +37,7 @@
     /// Returns a step that runs this program.
     static func tool(_ arguments: String...) -> ConsoleStep { tool(arguments) }
     static func tool(_ arguments: [String]) -> ConsoleStep {
-      let environment = ProcessInfo.processInfo.environment.map { "\($0)=\($1)" }
-      let program = Program(path: SystemInfo.executable, arguments: arguments, environment: environment)
+      let program = Program.inheriting(SystemInfo.executable, arguments)
       return ConsoleStep(command: line(["borealis"] + arguments)) {
         try await onThread(throwing: {
           try ChildProcess.run(program, milliseconds: timeoutMilliseconds, failing: SystemError.self).joined(

@@ -160,14 +160,14 @@ struct MountPoint: Sendable {
     let code = errno
     guard code == EPERM else { return code }
     // fusermount3 says why in words only; files that are open are the one reason that passes.
-    return runHelper(["-u", "-q", "--", path]) == 0 ? 0 : EBUSY
+    return runHelper(["-u", "-q", "--", path]) ? 0 : EBUSY
   }
   /// Takes the mount out of the directory tree, whatever is open in it; 0, or an errno.
   func detach() -> Int32 {
     if umount2(path, Int32(MNT_DETACH | UMOUNT_NOFOLLOW)) == 0 { return 0 }
     let code = errno
     guard code == EPERM else { return code }
-    return runHelper(["-u", "-z", "-q", "--", path]) == 0 ? 0 : EPERM
+    return runHelper(["-u", "-z", "-q", "--", path]) ? 0 : EPERM
   }
   /// Ends the kernel's connection, so that all calls under way and later ones fail, and detaches the mount.
   ///
@@ -195,18 +195,9 @@ struct MountPoint: Sendable {
     }
     for worker in workers { worker.join() }
   }
-  /// Runs `fusermount3`; its exit code, or -1.
-  private func runHelper(_ arguments: [String]) -> Int32 {
-    guard let program = MountPrerequisites.helperPath else { return -1 }
-    var texts = ([program] + arguments).map { strdup($0) }
-    texts.append(nil)
-    defer { for text in texts { free(text) } }
-    var child = pid_t()
-    guard posix_spawn(&child, program, nil, nil, &texts, environ) == 0 else { return -1 }
-    var status: Int32 = 0
-    while waitpid(child, &status, 0) < 0 {
-      guard errno == EINTR else { return -1 }
-    }
-    return status
+  /// Runs `fusermount3`, and returns whether it has succeeded.
+  private func runHelper(_ arguments: [String]) -> Bool {
+    guard let path = MountPrerequisites.helperPath else { return false }
+    return (try? ChildProcess.run(.inheriting(path, arguments), milliseconds: 60_000, failing: SystemError.self)) != nil
   }
 }

@@ -1,6 +1,7 @@
 #if Router
   import BorealisCluster
   import BorealisComputeEngine
+  import BorealisSystem
   import CBorealisSocketLookup
   import Foundation
   import Synchronization
@@ -85,16 +86,9 @@
       guard let path = places.first(where: { FileManager.default.isExecutableFile(atPath: $0) }) else {
         throw SocketLookup.cannot("the program ss was not found (run `apt-get install iproute2`)")
       }
-      let (process, told) = (Process(), Pipe())
-      process.executableURL = URL(fileURLWithPath: path)
-      process.arguments = ["-K", "-t", "-n", "-H", filter]
-      process.standardOutput = FileHandle.nullDevice
-      process.standardError = told
-      do { try process.run() } catch { throw SocketLookup.cannot("\(path): \(error)") }
-      let errors = String(decoding: told.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
-      process.waitUntilExit()
-      guard process.terminationStatus == 0 else {
-        throw SocketLookup.cannot("ss: \(errors.split(separator: "\n").first.map(String.init) ?? "the command failed")")
+      let program = Program(path: path, arguments: ["-K", "-t", "-n", "-H", filter])
+      do { _ = try ChildProcess.run(program, milliseconds: 60_000, failing: SystemError.self) } catch {
+        throw SocketLookup.cannot("\(error)")
       }
     }
     /// Cuts a connection of its own: a kernel that cannot says nothing of it, and clients would stay with a writer that

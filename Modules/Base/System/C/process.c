@@ -57,7 +57,7 @@ static void run_child(const borealis_child *child, pid_t parent, int report) {
   sigset_t none;
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, NULL);
-  if (setsid() < 0) goto failed;
+  if (!child->keeps_session && setsid() < 0) goto failed;
   int moved = fcntl(report, F_DUPFD_CLOEXEC, 16);
   if (moved < 0) goto failed;
   report = moved;

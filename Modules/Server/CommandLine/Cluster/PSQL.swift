@@ -86,15 +86,9 @@ struct PSQL: DatabaseClient {
   private func promptTarget(_ psql: String) throws -> String {
     let given = ProcessInfo.processInfo.environment["PGPASSWORD"]
     for password in [try? engine.password(), given].compactMap({ $0 }) {
-      let trial = Process()
-      trial.executableURL = URL(fileURLWithPath: psql)
-      trial.arguments = [endpointTarget, "-X", "-w", "-c", ""]
-      trial.environment = ProcessInfo.processInfo.environment.merging(["PGPASSWORD": password]) { $1 }
-      trial.standardOutput = FileHandle.nullDevice
-      trial.standardError = FileHandle.nullDevice
-      try trial.run()
-      trial.waitUntilExit()
-      guard trial.terminationStatus == 0 else { continue }
+      let trial = Program.inheriting(psql, [endpointTarget, "-X", "-w", "-c", ""], adding: ["PGPASSWORD=" + password])
+      // A failure means that the endpoint does not accept this password.
+      guard (try? ChildProcess.run(trial, milliseconds: 60_000, failing: SystemError.self)) != nil else { continue }
       setenv("PGPASSWORD", password, 1)
       return endpointTarget
     }

@@ -77,10 +77,12 @@ struct ConsoleCommand: AsyncParsableCommand {
     private func open(_ link: LoginLink) {
       let environment = ProcessInfo.processInfo.environment
       guard !noBrowser, environment["DISPLAY"] ?? environment["WAYLAND_DISPLAY"] != nil else { return }
-      let opener = Process()
-      (opener.executableURL, opener.arguments) = (URL(filePath: "/usr/bin/env"), ["xdg-open", link.path])
-      (opener.standardOutput, opener.standardError) = (FileHandle.nullDevice, FileHandle.nullDevice)
-      try? opener.run()
+      var opener = Program.inheriting("/usr/bin/env", ["xdg-open", link.path])
+      let nothing = FileHandle(forWritingAtPath: "/dev/null") ?? .standardError
+      opener.files = (nil, nothing.fileDescriptor, nothing.fileDescriptor)
+      opener.signalAtDeath = 0
+      // The link has been printed, so the user can still open it.
+      withExtendedLifetime(nothing) { _ = try? ChildProcess(opener, failing: SystemError.self) }
     }
   #else
     func run() async throws {

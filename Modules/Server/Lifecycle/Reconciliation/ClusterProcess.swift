@@ -61,50 +61,20 @@ package struct ClusterProcess: Sendable {
   /// Starts the process in a session of its own, and waits until it takes requests or `isWanted` returns false.
   package func start(program: String, options: [String] = ["--existing"], while isWanted: () -> Bool) throws {
     rename(logPath, logPath + ".1")
-    let child = try spawn([program, "up", directory] + options)
-    let hasExited = Guarded(false)
-    _ = WorkerThread {
-      while waitpid(child, nil, 0) < 0, errno == EINTR {}
-      hasExited.withLock { $0 = true }
-    }
+    let log = open(logPath, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0o600)
+    guard log >= 0 else { throw ControlError("cannot write \(logPath): \(Files.reason())") }
+    defer { close(log) }
+    var up = Program.inheriting(program, ["up", directory] + options)
+    up.files = (nil, log, log)
+    up.signalAtDeath = 0
+    let child = try ChildProcess(up, failing: SystemError.self)
     while isWanted(), (try? ControlClient(directory: directory)) == nil {
-      guard !hasExited.withLock({ $0 }) else {
+      guard child.ending == nil else {
         let lines = Files.text(of: logPath)?.split(separator: "\n").suffix(6).joined(separator: " ") ?? ""
         throw ControlError("its process has exited; \(logPath) ends with: \(lines.suffix(1000))")
       }
       Thread.sleep(forTimeInterval: 0.05)
     }
-  }
-  private func spawn(_ arguments: [String]) throws(ControlError) -> pid_t {
-    var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
-    posix_spawn_file_actions_init(&actions)
-    posix_spawnattr_init(&attributes)
-    let environment = ProcessInfo.processInfo.environment.map { "\($0.key)=\($0.value)" }
-    let strings = [arguments, environment].map { $0.map { strdup($0) } + [nil] }
-    defer {
-      posix_spawn_file_actions_destroy(&actions)
-      posix_spawnattr_destroy(&attributes)
-      for string in strings.joined() { free(string) }
-    }
-    posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-    posix_spawn_file_actions_addopen(&actions, 1, logPath, O_WRONLY | O_CREAT | O_APPEND, 0o600)
-    posix_spawn_file_actions_adddup2(&actions, 1, 2)
-    // A socket that the process inherited would keep the service's port in use after the service has ended.
-    for descriptor in Files.names(in: "/proc/self/fd").compactMap({ Int32($0) }) where descriptor > 2 {
-      posix_spawn_file_actions_addclose(&actions, descriptor)
-    }
-    var (all, none) = (sigset_t(), sigset_t())
-    sigfillset(&all)
-    sigemptyset(&none)
-    posix_spawnattr_setsigdefault(&attributes, &all)
-    posix_spawnattr_setsigmask(&attributes, &none)
-    // The C library declares POSIX_SPAWN_SETSID only as a GNU extension.
-    let newSession: Int32 = 0x80
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | newSession))
-    var child: pid_t = 0
-    let code = posix_spawn(&child, arguments[0], &actions, &attributes, strings[0], strings[1])
-    guard code == 0 else { throw ControlError("cannot run \(arguments[0]): \(Files.reason(code))") }
-    return child
   }
 
   /// Asks the process to stop gracefully, and returns whether it has ended in time.

@@ -56,19 +56,10 @@ struct SystemdServices {
     try Self.run(["systemctl", "show", "--value", "--property=\(name)", unit])
   }
   private static func run(_ words: [String]) throws(ControlError) -> String {
-    let (process, output, errors) = (Process(), Pipe(), Pipe())
-    (process.executableURL, process.arguments) = (URL(fileURLWithPath: "/usr/bin/env"), words)
-    (process.standardInput, process.standardOutput, process.standardError) = (FileHandle.nullDevice, output, errors)
-    let command = words.joined(separator: " ")
-    do { try process.run() } catch { throw ControlError("`\(command)` cannot be started: \(error)") }
-    // These commands print a few lines at most, so neither pipe fills up while the other is read.
-    let texts = [output, errors].map { pipe in
-      defer { try? pipe.fileHandleForReading.close() }
-      return String(decoding: (try? pipe.fileHandleForReading.readToEnd()) ?? Data(), as: UTF8.self)
-        .trimmingCharacters(in: .whitespacesAndNewlines)
-    }
-    process.waitUntilExit()
-    guard process.terminationStatus == 0 else { throw ControlError("`\(command)` failed: \(texts[1])") }
-    return texts[0]
+    do {
+      // systemctl prints warnings, for example about changed units, before its result.
+      let program = Program.inheriting("/usr/bin/env", words)
+      return try ChildProcess.run(program, milliseconds: 120_000, failing: SystemError.self).last ?? ""
+    } catch { throw ControlError("`\(words.joined(separator: " "))` failed: \(error.detail)") }
   }
 }

@@ -22,12 +22,13 @@ typedef struct borealis_child {
   /// Not 0: the signal that the child is sent when the thread that started it ends, and so when this process dies (Linux
   /// only).
   int dies_with_thread;
+  /// Not 0: the child stays in the session of this process, and so keeps its terminal.
+  int keeps_session;
   /// The `cgroup.procs` files of the control groups that the child joins before it runs; ended by a null pointer.
   char *const *groups;
 } borealis_child;
 
-/// Starts a program as the first of a session of its own. 0 and its id in `pid`; else an errno value: whatever failed,
-/// up to `execve`, no child is left.
+/// Starts a program. Returns 0 and stores its ID in `pid`, or returns an errno value and leaves no child.
 int borealis_spawn(const borealis_child *child, pid_t *pid);
 
 /// Blocks until a child has ended, and leaves it as it is: its id stays taken until it is reaped. 0, or an errno value.
