@@ -21,8 +21,8 @@ let commit = (Context.environment["BOREALIS_COMMIT"] ?? "").filter {
 }
 
 // A target depends only on targets that are listed before it. The core modules need nothing but the toolchain, and a
-// plugin needs only core modules. Modules/Library, Modules/Server and the laboratory combine modules with plugins.
-// Modules/README.md describes each folder.
+// plugin needs only core modules and Plugins/Support. Modules/Library, Modules/Server and the laboratory combine
+// modules with plugins. Modules/README.md describes each folder.
 let package = Package(
   name: "borealis",
   products: [
@@ -197,12 +197,6 @@ let package = Package(
       name: "BorealisConnectionProxy", dependencies: ["BorealisComputeEngine"],
       path: "Modules/Protocols/ConnectionProxy"),
     .target(
-      name: "BorealisDatabaseServer",
-      dependencies: [
-        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisFileSystem", "BorealisSystem",
-        "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem",
-      ], path: "Modules/ControlPlane/DatabaseServer"),
-    .target(
       name: "BorealisInstanceHost",
       dependencies: [
         "BorealisArchive", "BorealisBackup", "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore",
@@ -247,6 +241,21 @@ let package = Package(
         "BorealisVolumeHost", "BorealisWire",
       ], path: "Modules/Testing/Conformance"),
 
+    // MARK: Code that several plugins share
+
+    .systemLibrary(
+      name: "CBorealisCrypto", path: "Plugins/Support/Crypto/C", pkgConfig: crypto,
+      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
+    .target(
+      name: "BorealisCrypto", dependencies: ["BorealisSystem", "CBorealisCrypto"], path: "Plugins/Support/Crypto",
+      exclude: ["C"]),
+    .target(
+      name: "BorealisDatabaseServer",
+      dependencies: [
+        "BorealisClusterModel", "BorealisComputeEngine", "BorealisCore", "BorealisCrypto", "BorealisFileSystem",
+        "BorealisSystem", "BorealisVolume", "BorealisVolumeHost", "CBorealisSystem",
+      ], path: "Plugins/Support/DatabaseServer"),
+
     // MARK: Plugins, by the protocol that they implement
 
     .target(name: "CBorealisFlushRing", path: "Plugins/StorageBackend/Files/C"),
@@ -278,17 +287,16 @@ let package = Package(
       name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
       providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
     .target(
-      name: "BorealisS3", dependencies: ["BorealisBackup", "BorealisBackupSink", "BorealisSystem", "CBorealisS3"],
+      name: "BorealisS3", dependencies: [
+        "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisSystem", "CBorealisS3",
+      ],
       path: "Plugins/BackupSink/S3", exclude: ["C"]),
-    .systemLibrary(
-      name: "CBorealisEncryption", path: "Plugins/Encryption/OpenSSL/C", pkgConfig: crypto,
-      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
     .target(
       name: "BorealisEncryption",
       dependencies: [
-        "BorealisBackup", "BorealisBackupSink", "BorealisCluster", "BorealisCore", "BorealisKeyProvider",
-        "BorealisStorageBackend", "BorealisSystem", "CBorealisEncryption",
-      ], path: "Plugins/Encryption/OpenSSL", exclude: ["C"]),
+        "BorealisBackup", "BorealisBackupSink", "BorealisCluster", "BorealisCore", "BorealisCrypto",
+        "BorealisKeyProvider", "BorealisStorageBackend", "BorealisSystem", "CBorealisCrypto",
+      ], path: "Plugins/Encryption/OpenSSL"),
     .target(
       name: "BorealisKeyServices",
       dependencies: ["BorealisBackupSink", "BorealisKeyProvider", "BorealisS3", "BorealisSystem"],
@@ -302,7 +310,8 @@ let package = Package(
     .target(
       name: "BorealisTCP",
       dependencies: [
-        "BorealisCore", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisRelease", "CBorealisTCP",
+        "BorealisCore", "BorealisCrypto", "BorealisSystem", "BorealisTransport", "BorealisWire", "CBorealisRelease",
+        "CBorealisTCP",
       ],
       path: "Plugins/Transport/TCP", exclude: ["C"]),
     .systemLibrary(
@@ -351,17 +360,14 @@ let package = Package(
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["Router"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["Router"])),
       ], path: "Plugins/Frontends/Router", exclude: ["C"]),
-    .systemLibrary(
-      name: "CBorealisAWSProtocol", path: "Plugins/Frontends/AWSProtocol/C", pkgConfig: crypto,
-      providers: [.apt(["libssl-dev"]), .brew(["openssl@3"])]),
     .target(
       name: "BorealisAWSProtocol",
       dependencies: [
-        "BorealisParsing", "BorealisSystem", "CBorealisAWSProtocol",
+        "BorealisCrypto", "BorealisParsing", "BorealisSystem",
         .product(name: "NIOCore", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOHTTP1", package: "swift-nio", condition: .when(traits: ["API"])),
         .product(name: "NIOPosix", package: "swift-nio", condition: .when(traits: ["API"])),
-      ], path: "Plugins/Frontends/AWSProtocol", exclude: ["C", "Model/NOTICE", "Model/generate.py"]),
+      ], path: "Plugins/Frontends/AWSProtocol", exclude: ["Model/NOTICE", "Model/generate.py"]),
 
     // MARK: Integrations with other libraries
 
@@ -436,10 +442,10 @@ let package = Package(
     .target(
       name: "BorealisService",
       dependencies: [
-        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisDatabaseServer",
-        "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount", "BorealisMySQL",
-        "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell", "BorealisSystem",
-        "BorealisVolume",
+        "Borealis", "BorealisArchive", "BorealisClusterDirectory", "BorealisControl", "BorealisCrypto",
+        "BorealisDatabaseServer", "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount",
+        "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
+        "BorealisSystem", "BorealisVolume",
       ], path: "Modules/Server/Service"),
     .target(
       name: "BorealisLifecycle",
@@ -724,6 +730,7 @@ let isTestBuild = Context.environment["BOREALIS_TEST_BUILD"] == "1"
 let optimizedFolders = [
   "Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/Testing/Simulation", "Plugins/StorageBackend/",
   "Plugins/ComputeEngine/SQLite", "Plugins/FileSystemMounter/", "Plugins/Transport/", "Plugins/Encryption/",
+  "Plugins/Support/Crypto",
   // These tests count heap allocations, including their own.
   "Tests/AllocationTests",
 ]

@@ -23,7 +23,7 @@ MOUNT = (*FILES, "Plugins/FileSystemMounter/")
 BACKUP = ("Modules/Storage/Archive/", "Modules/Storage/Backup/")
 SQLITE = (*FILES, "Plugins/ComputeEngine/SQLite/")
 POSTGRESQL = (*MOUNT, "Plugins/ComputeEngine/PostgreSQL/", "Tests/PostgreSQLTests/")
-MYSQL = ("Plugins/ComputeEngine/MySQL/", "Modules/ControlPlane/DatabaseServer/", "Tests/MySQLTests/")
+MYSQL = ("Plugins/ComputeEngine/MySQL/", "Plugins/Support/DatabaseServer/", "Tests/MySQLTests/")
 HOSTS = ("Modules/ControlPlane/", "Modules/Library/Machines/", "Plugins/Transport/", "Plugins/MetadataStore/Etcd/")
 REGIONS = (
     "Modules/Storage/Global/",

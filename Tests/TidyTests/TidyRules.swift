@@ -186,7 +186,7 @@ enum TidyRules {
     ("Plugins/Integrations/", coreFolders + ["Plugins/ComputeEngine/"]),
     ("Plugins/KeyProvider/", coreFolders + ["Plugins/BackupSink/S3"]),
     ("Plugins/ModelEndpoint/", coreFolders + ["Plugins/BackupSink/S3"]),
-    ("Plugins/", coreFolders),
+    ("Plugins/", coreFolders + ["Plugins/Support/"]),
   ]
   /// The modules that need only the toolchain, and on which plugins are built.
   private static let coreFolders = ["Modules/Base/", "Modules/Protocols/", "Modules/Storage/", "Modules/ControlPlane/"]

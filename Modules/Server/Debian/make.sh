@@ -46,7 +46,7 @@ Version: $version
 Architecture: $architecture
 Maintainer: Borealis <borealis@localhost>
 Installed-Size: $(du -sk "$root" | cut -f1)
-Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, openssl, tzdata
+Depends: $libraries, ca-certificates, fuse3, iproute2, libzstd1, tzdata
 Recommends: postgresql, postgresql-client
 Suggests: etcd-server, pgbouncer, mariadb-server-core, mariadb-client
 Section: database

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisCrypto
   import Foundation
 
   extension S3BackupSink {
@@ -160,7 +161,7 @@
       self.scheme = scheme
       host = (isVirtual ? options.bucket + "." : "") + name + port
       let steps = parts.path.split(separator: "/").map(String.init) + (isVirtual ? [] : [options.bucket])
-      path = steps.map { "/" + Signature.encode($0) }.joined()
+      path = steps.map { "/" + RequestSigning.escaped($0.utf8) }.joined()
     }
   }
 #endif

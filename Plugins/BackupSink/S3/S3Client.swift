@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisCrypto
   import BorealisSystem
   import Synchronization
 
@@ -114,9 +115,9 @@
     }
 
     private func signed(_ request: Request, _ keys: AWSCredentials) -> HTTPRequest {
-      let key = request.key.isEmpty ? "" : "/" + Signature.encode(request.key, keepingSlashes: true)
+      let key = request.key.isEmpty ? "" : "/" + RequestSigning.escaped(request.key.utf8, keeping: "/")
       let path = address.path.isEmpty && key.isEmpty ? "/" : address.path + key
-      let query = Signature.encode(fields: request.query)
+      let query = RequestSigning.query(request.query)
       var headers = request.headers
       headers["host"] = address.host
       headers["range"] = request.range.map { "bytes=\($0.lowerBound)-\($0.upperBound - 1)" }

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisCrypto
   import Foundation
 
   /// A bucket and a prefix, optionally with the store that holds them.
@@ -38,7 +39,7 @@
           case "region": region = item.value
           case "addressing": addressing = item.value
           case "path" where item.value?.hasPrefix("/") == true:
-            endpointPath = Signature.encode(item.value ?? "", keepingSlashes: true)
+            endpointPath = RequestSigning.escaped((item.value ?? "").utf8, keeping: "/")
           default: throw invalid
           }
         }
@@ -73,8 +74,8 @@
       }
       fields["region"] = region
       fields["addressing"] = addressing
-      let query = fields.isEmpty ? "" : "?" + Signature.encode(fields: fields)
-      return start + Signature.encode(path, keepingSlashes: true) + query
+      let query = fields.isEmpty ? "" : "?" + RequestSigning.query(fields)
+      return start + RequestSigning.escaped(path.utf8, keeping: "/") + query
     }
 
     /// Whether both locations have the same bucket and prefix, on whichever store.

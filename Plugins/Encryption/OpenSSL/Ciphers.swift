@@ -1,5 +1,6 @@
+import BorealisCrypto
 import BorealisSystem
-import CBorealisEncryption
+import CBorealisCrypto
 
 /// AES-256-XTS in data units of 4 KiB, with the stream and the number of the unit as the tweak.
 final class XTSCipher: SectorCipher {

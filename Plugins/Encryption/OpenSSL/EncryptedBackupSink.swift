@@ -1,4 +1,5 @@
 public import BorealisBackupSink
+import BorealisCrypto
 public import BorealisKeyProvider
 import BorealisSystem
 

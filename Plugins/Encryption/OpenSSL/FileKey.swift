@@ -1,3 +1,4 @@
+import BorealisCrypto
 public import BorealisKeyProvider
 import BorealisSystem
 

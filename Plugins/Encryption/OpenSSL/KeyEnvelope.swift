@@ -1,3 +1,5 @@
+import BorealisCrypto
+
 /// A wrapped data key, and the salt that derives from it the key of one node, backup or folder.
 ///
 /// The encoding is the version (1 byte), the salt (32), the check value (16), the length of the key's name (2, little

@@ -1,4 +1,5 @@
 import BorealisBackupSink
+import BorealisCrypto
 import BorealisKeyProvider
 import BorealisStorageBackend
 import BorealisSystem

@@ -1,12 +1,12 @@
 #if API
-  import CBorealisAWSProtocol
+  import BorealisCrypto
+  import BorealisSystem
   import NIOHTTP1
 
   /// The AWS Signature Version 4 in a request's `Authorization` header.
   struct SignatureV4 {
-    private static let algorithm = "AWS4-HMAC-SHA256"
+    private static let algorithm = RequestSigning.algorithm
     private static let skewSecondsMax = 15.0 * 60
-    private static let libraryIsReady: Void = borealis_aws_begin()
 
     let accessKey: String
     /// The day, the Region, the service and the word `aws4_request`.
@@ -70,46 +70,24 @@
 
     /// Throws unless the request was signed with `secret`; the comparison takes constant time.
     func verify(_ request: HTTPRequest, secret: String) throws(AWSError) {
-      Self.libraryIsReady
       guard let pairs = try? QueryCodec.pairs(Array(request.query.utf8)) else {
         throw Self.incomplete("The query string is not correctly percent-encoded.")
       }
-      let query = pairs.map { (Self.escape($0.key), Self.escape($0.value)) }.sorted { $0 < $1 }
+      let query = pairs.map { (RequestSigning.escaped($0.key), RequestSigning.escaped($0.value)) }.sorted { $0 < $1 }
       let headers = signedHeaders.map { name in
         let values = request.head.headers[name].map { $0.split { $0 == " " || $0 == "\t" }.joined(separator: " ") }
-        return "\(name):\(values.joined(separator: ","))\n"
+        return (name, values.joined(separator: ","))
       }
-      let canonical = [
-        request.head.method.rawValue, Self.escape(Array(request.path.utf8), keeping: "/"),
-        query.map { "\($0)=\($1)" }.joined(separator: "&"), headers.joined(), signedHeaders.joined(separator: ";"),
-        Self.digest(request.body) ?? "",
-      ].joined(separator: "\n")
-      let text = [Self.algorithm, stamp, scope.joined(separator: "/"), Self.digest(Array(canonical.utf8)) ?? ""]
-      var key: [UInt8]? = Array("AWS4\(secret)".utf8)
-      for part in scope + [text.joined(separator: "\n")] { key = key.flatMap { Self.hmac(key: $0, part) } }
-      guard let expected = key.map({ Array($0.map(\.hex).joined().utf8) }), expected.count == signature.count,
-        CRYPTO_memcmp(expected, signature, expected.count) == 0
-      else {
+      let path = RequestSigning.escaped(request.path.utf8, keeping: "/")
+      let expected = RequestSigning.signature(
+        of: (request.head.method.rawValue, path, query.map { "\($0)=\($1)" }.joined(separator: "&")), headers: headers,
+        bodyDigest: Crypto.sha256(request.body).hexDigits, stamp: stamp, scope: scope, secret: secret)
+      guard Crypto.areEqual(Array(expected.utf8), signature) else {
         throw Self.mismatch(
           "The request signature we calculated does not match the signature you provided. Check the secret access key.")
       }
     }
 
-    private static func escape(_ bytes: [UInt8], keeping others: String = "") -> String {
-      let kept = Array("-._~\(others)".utf8)
-      return bytes.map { byte in
-        let isPlain = (48...57).contains(byte) || (97...122).contains(byte | 32) || kept.contains(byte)
-        return isPlain ? String(Unicode.Scalar(byte)) : "%" + byte.hex.uppercased()
-      }.joined()
-    }
-    private static func digest(_ bytes: [UInt8]) -> String? {
-      var sum = [UInt8](repeating: 0, count: 32)
-      return EVP_Digest(bytes, bytes.count, &sum, nil, EVP_sha256(), nil) == 1 ? sum.map(\.hex).joined() : nil
-    }
-    private static func hmac(key: [UInt8], _ text: String) -> [UInt8]? {
-      var sum = [UInt8](repeating: 0, count: 32)
-      return HMAC(EVP_sha256(), key, Int32(key.count), Array(text.utf8), text.utf8.count, &sum, nil) == nil ? nil : sum
-    }
     private static func incomplete(_ message: String) -> AWSError { AWSError("IncompleteSignature", message) }
     private static func mismatch(_ message: String) -> AWSError {
       AWSError("SignatureDoesNotMatch", message, status: 403)

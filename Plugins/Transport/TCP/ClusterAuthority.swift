@@ -1,3 +1,4 @@
+import BorealisCrypto
 import BorealisSystem
 import CBorealisTCP
 
@@ -14,7 +15,6 @@ public struct ClusterAuthority: Sendable {
     /// It runs writers and readers, a failover controller or a Region, and cannot act as a storage node.
     case host
   }
-  private static let days = 3650
   private let path: String
 
   /// Takes the authority in a file, or makes it there, for ten years; durable on return, and for its owner alone.
@@ -53,7 +53,7 @@ public struct ClusterAuthority: Sendable {
   ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.
   ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
   public func makeApplicationBundle(named name: String, at bundle: String) throws(TCPError) {
-    try write(CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle)
+    try write(CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle, isApplication: true)
   }
 
   /// Returns a signed revocation list as PEM, which names the certificates with these hexadecimal serial numbers.
@@ -66,27 +66,29 @@ public struct ClusterAuthority: Sendable {
     return String(cString: text)
   }
 
-  private func write(_ name: String, _ names: [String], to bundle: String) throws(TCPError) {
+  private func write(_ name: String, _ names: [String], to bundle: String, isApplication: Bool = false)
+    throws(TCPError)
+  {
     guard bundle != path else {
       throw TCPError(.certificates, path, "this file is the certificate authority; write the bundle to another path")
     }
     guard let authority = Files.text(of: path) else {
       throw TCPError(.certificates, path, "the certificate authority cannot be read")
     }
-    let text = try issue(name, by: authority, names)
+    let text = try issue(name, by: authority, names, usage: isApplication ? "critical," + BOREALIS_TLS_APPLICATION_USAGE : nil)
     // This checks the authority's dates.
     _ = try TLSContext(bundle: path)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }
   }
 
-  private func issue(_ name: String, by authority: String?, _ names: [String] = []) throws(TCPError) -> String {
-    let list = names.isEmpty ? nil : names.joined(separator: ",")
-    guard let text = borealis_tls_issue(authority, name, list, .random(in: 1...UInt64.max), Self.days) else {
+  private func issue(_ name: String, by authority: String?, _ names: [String] = [], usage: String? = nil)
+    throws(TCPError) -> String
+  {
+    guard let text = Crypto.issueCertificate(name, by: authority, names: names, usage: usage) else {
       throw TCPError(
         .certificates, path,
         "the file is not a valid certificate authority (\(String(cString: borealis_tls_reason(nil))))")
     }
-    defer { free(text) }
-    return String(cString: text)
+    return text
   }
 }

@@ -1,6 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisEncryption
+import BorealisCrypto
 import BorealisSystem
 import Foundation
 

@@ -1,5 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
+import BorealisCrypto
 import BorealisEncryption
 import BorealisSystem
 import Foundation

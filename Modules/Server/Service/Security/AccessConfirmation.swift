@@ -1,6 +1,6 @@
 import Borealis
 import BorealisClusterDirectory
-import BorealisEncryption
+import BorealisCrypto
 import BorealisMachines
 import BorealisSystem
 

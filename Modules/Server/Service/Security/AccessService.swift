@@ -1,10 +1,10 @@
-import BorealisSQLShell
 import Borealis
 import BorealisClusterDirectory
+import BorealisCrypto
 import BorealisDatabaseServer
-import BorealisEncryption
 import BorealisPostgreSQL
 import BorealisRouter
+import BorealisSQLShell
 import BorealisSystem
 
 /// Applies the allow-list to the endpoints and the servers of a cluster, and checks the logins that servers delegate.

@@ -1,4 +1,4 @@
-import BorealisEncryption
+import BorealisCrypto
 import BorealisSystem
 import Foundation
 
@@ -37,7 +37,7 @@ struct LoginToken {
     throws(Refusal)
   {
     let scope = fields["X-Amz-Credential"]?.split(separator: "/").map(String.init) ?? []
-    guard fields["Action"] == "connect", fields["X-Amz-Algorithm"] == "AWS4-HMAC-SHA256",
+    guard fields["Action"] == "connect", fields["X-Amz-Algorithm"] == RequestSigning.algorithm,
       fields["X-Amz-SignedHeaders"] == "host", scope.count == 5, scope[3...] == ["rds-db", "aws4_request"],
       let stamp = fields["X-Amz-Date"], stamp.prefix(8) == scope[1], let signed = Self.seconds(of: stamp),
       let lifetime = fields["X-Amz-Expires"].flatMap({ Int($0) }), lifetime > 0
@@ -64,19 +64,13 @@ struct LoginToken {
 
   /// Returns the signatures that the AWS SDKs compute, which differ in the letter case of the host.
   private func signatures(_ secret: String, _ stamp: String, _ scope: [String]) -> [[UInt8]] {
-    let query = fields.filter { $0.key != "X-Amz-Signature" }.sorted { $0.key < $1.key }
-      .map { "\($0.key)=\(Self.escaped($0.value))" }.joined(separator: "&")
-    let key = scope.reduce(Array("AWS4\(secret)".utf8), Crypto.hmac)
+    let query = RequestSigning.query(fields.filter { $0.key != "X-Amz-Signature" })
     return [authority, authority.lowercased()].map { host in
-      let request = ["GET", "/", query, "host:\(host)", "", "host", Crypto.sha256([]).hexDigits]
-      let digest = Crypto.sha256(Array(request.joined(separator: "\n").utf8)).hexDigits
-      let text = ["AWS4-HMAC-SHA256", stamp, scope.joined(separator: "/"), digest].joined(separator: "\n")
-      return Array(Crypto.hmac(key, text).hexDigits.utf8)
+      let signature = RequestSigning.signature(
+        of: ("GET", "/", query), headers: [("host", host)], bodyDigest: Crypto.sha256([]).hexDigits, stamp: stamp,
+        scope: scope, secret: secret)
+      return Array(signature.utf8)
     }
-  }
-  private static func escaped(_ text: String) -> String {
-    let unreserved = CharacterSet(charactersIn: "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~")
-    return text.addingPercentEncoding(withAllowedCharacters: unreserved) ?? ""
   }
   private static func seconds(of stamp: String) -> Int? {
     guard stamp.wholeMatch(of: /[0-9]{8}T[0-9]{6}Z/) != nil else { return nil }

@@ -1,4 +1,4 @@
-import BorealisEncryption
+import BorealisCrypto
 import Foundation
 
 /// A password as PostgreSQL stores it: `SCRAM-SHA-256$ITERATIONS:SALT$STOREDKEY:SERVERKEY` (RFC 5803).

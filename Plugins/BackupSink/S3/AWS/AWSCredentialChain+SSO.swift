@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisCrypto
   import BorealisSystem
   import Foundation
 
@@ -24,7 +25,7 @@
       let target = try url("/federation/credentials", at: endpoint, of: "SSO")
       let service = "SSO at \(target.host)"
       let request = HTTPRequest(
-        method: "GET", url: target.text + "?" + Signature.encode(fields: ["account_id": account, "role_name": role]),
+        method: "GET", url: target.text + "?" + RequestSigning.query(["account_id": account, "role_name": role]),
         headers: ["x-amz-sso_bearer_token": token], body: nil)
       let response = try exchange(request, options(for: target.text), with: service)
       let answer = Self.object(try body(of: response, from: service, hiding: [token], advice: advice))

@@ -1,5 +1,6 @@
 #if S3
   import BorealisBackupSink
+  import BorealisCrypto
   import BorealisSystem
   import Foundation
 
@@ -30,7 +31,7 @@
       let target = try url("/", at: settings.endpoint(of: "sts", host: "sts", region: region), of: "STS")
       let service = "STS at \(target.host)"
       let defaults = ["Version": "2011-06-15", "RoleSessionName": "borealis-\(time(nil))"]
-      let form = Array(Signature.encode(fields: given.merging(defaults) { first, _ in first }).utf8)
+      let form = Array(RequestSigning.query(given.merging(defaults) { first, _ in first }).utf8)
       func send(at seconds: Int) throws(BackupSinkError) -> HTTPResponse {
         var headers = ["host": target.host, "content-type": "application/x-www-form-urlencoded"]
         if let keys {

@@ -1,5 +1,5 @@
-#ifndef BOREALIS_ENCRYPTION_CIPHERS_H
-#define BOREALIS_ENCRYPTION_CIPHERS_H
+#ifndef BOREALIS_CRYPTO_CIPHERS_H
+#define BOREALIS_CRYPTO_CIPHERS_H
 #include <openssl/crypto.h>
 #include <openssl/err.h>
 #include <openssl/evp.h>

@@ -1,12 +1,12 @@
-import CBorealisEncryption
+import CBorealisCrypto
 
 /// OpenSSL's random numbers, digests and encodings.
 ///
 /// These calls fail only without memory. The process then ends, because no caller could go on safely.
 package enum Crypto {
-  static let isReady = borealis_crypto_begin() == 1
+  package static let isReady = borealis_crypto_begin() == 1
 
-  static func require(_ hasSucceeded: Bool, _ what: StaticString) {
+  package static func require(_ hasSucceeded: Bool, _ what: StaticString) {
     precondition(hasSucceeded, "OpenSSL failed to compute \(what)")
   }
   package static func random(_ count: Int) -> [UInt8] {
@@ -22,7 +22,7 @@ package enum Crypto {
   /// Returns HMAC-SHA-256.
   package static func hmac(_ key: [UInt8], _ text: String) -> [UInt8] { hmac(EVP_sha256(), key, Array(text.utf8)) }
   /// Derives 64 bytes from a key with HMAC-SHA-512.
-  static func derive(from key: [UInt8], purpose: String, salt: [UInt8] = []) -> [UInt8] {
+  package static func derive(from key: [UInt8], purpose: String, salt: [UInt8] = []) -> [UInt8] {
     hmac(EVP_sha512(), key, Array(purpose.utf8) + [0] + salt)
   }
   private static func hmac(_ digest: OpaquePointer?, _ key: [UInt8], _ message: [UInt8]) -> [UInt8] {
@@ -31,13 +31,29 @@ package enum Crypto {
     return Array(sum[..<Int(count)])
   }
   /// Returns PBKDF2 with HMAC-SHA-256.
-  package static func pbkdf2(_ password: String, salt: [UInt8], iterations: Int32) -> [UInt8] {
-    var key = [UInt8](repeating: 0, count: 32)
-    let count = Int32(password.utf8.count)
+  package static func pbkdf2(_ password: String, salt: [UInt8], iterations: Int32, count: Int32 = 32) -> [UInt8] {
+    var key = [UInt8](repeating: 0, count: Int(count))
+    let (length, salted) = (Int32(password.utf8.count), Int32(salt.count))
     require(
-      isReady && PKCS5_PBKDF2_HMAC(password, count, salt, Int32(salt.count), iterations, EVP_sha256(), 32, &key) == 1,
-      "PBKDF2")
+      isReady && PKCS5_PBKDF2_HMAC(password, length, salt, salted, iterations, EVP_sha256(), count, &key) == 1, "PBKDF2")
     return key
+  }
+  /// Returns the PEM blocks of a new key, of its certificate for ten years, and of the authority's certificate.
+  ///
+  /// - Parameters:
+  ///   - name: The common name, which can have at most 64 characters.
+  ///   - authority: The key and the certificate that sign it as PEM, or nil to create an authority.
+  ///   - names: The alternative names, such as `DNS:db1` and `IP:10.0.0.1`.
+  ///   - usage: The extended key usage, such as `serverAuth`.
+  /// - Returns: Nil if `authority` is not valid.
+  package static func issueCertificate(
+    _ name: String, by authority: String?, names: [String] = [], usage: String? = nil
+  ) -> String? {
+    let list = names.isEmpty ? nil : names.joined(separator: ",")
+    guard isReady, let text = borealis_x509_issue(authority, name, list, usage, .random(in: 1...UInt64.max), 3650)
+    else { return nil }
+    defer { free(text) }
+    return String(cString: text)
   }
   /// Compares secrets in a time that does not depend on their contents.
   package static func areEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
