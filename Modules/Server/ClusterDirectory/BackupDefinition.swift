@@ -56,9 +56,7 @@ package struct BackupDefinition: Sendable {
     if !hidden.isEmpty { document.file.parameters = parameters.filter { hidden[$0.key] == nil } }
     if let password = ServerSecrets.password(in: secretFiles) {
       let secrets = StoredJSON.encode(Secrets(files: secretFiles, parameters: hidden))
-      do throws(SystemError) { document.sealed = try SealedText.seal(secrets, password: password) } catch {
-        throw ControlError("cannot encrypt the cluster's secrets: \(error)")
-      }
+      document.sealed = SealedText.seal(secrets, password: password)
     }
     return StoredJSON.encode(document) + "\n"
   }
@@ -82,11 +80,10 @@ package struct BackupDefinition: Sendable {
   /// Decrypts the secrets with the superuser's password of the original cluster; blocks.
   package mutating func unlock(password: String) throws(ControlError) {
     guard let sealed else { return }
-    let text: String?
-    do throws(SystemError) { text = try SealedText.open(sealed, password: password) } catch {
-      throw ControlError("cannot decrypt the cluster's secrets: \(error)")
-    }
-    guard let text, let secrets: Secrets = try? StoredJSON.decode(text, at: "") else {
+    // Version 1 is not authenticated, so a wrong password can also yield a text that is not JSON.
+    guard let text = SealedText.open(sealed, password: password),
+      let secrets: Secrets = try? StoredJSON.decode(text, at: "")
+    else {
       throw ControlError(
         """
         the password does not decrypt the secrets in the backup of '\(original.identifier)'; specify the superuser's \
