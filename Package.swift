@@ -425,7 +425,7 @@ let package = Package(
       ],
       path: "Modules/Library/Machines"),
     .target(
-      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Server/SQLShell"),
+      name: "BorealisSQLShell", dependencies: ["BorealisSQLite", "CBorealisSQLite"], path: "Modules/Library/SQLShell"),
     .target(
       name: "BorealisClusterDirectory",
       dependencies: [
@@ -433,12 +433,12 @@ let package = Package(
         "BorealisModelServices",
         "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
       ],
-      path: "Modules/Server/ClusterDirectory"),
+      path: "Modules/Library/ClusterDirectory"),
     .target(
       name: "BorealisControl",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisComputeEngine", "BorealisSQLShell", "BorealisSystem",
-      ], path: "Modules/Server/Control"),
+      ], path: "Modules/Library/Control"),
     .target(
       name: "BorealisService",
       dependencies: [
@@ -446,7 +446,7 @@ let package = Package(
         "BorealisDatabaseServer", "BorealisEncryption", "BorealisMachines", "BorealisMetrics", "BorealisMount",
         "BorealisMySQL", "BorealisParsing", "BorealisPostgreSQL", "BorealisRouter", "BorealisSQLShell",
         "BorealisSystem", "BorealisVolume",
-      ], path: "Modules/Server/Service"),
+      ], path: "Modules/Library/Service"),
     .target(
       name: "BorealisLifecycle",
       dependencies: [

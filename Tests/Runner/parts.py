@@ -32,7 +32,7 @@ REGIONS = (
     "Modules/ControlPlane/Leadership/",
 )
 KEYS = ("Plugins/Encryption/", "Plugins/KeyProvider/", "Modules/Protocols/KeyProvider/", "Tests/Security/")
-ACCESS = ("Modules/Server/Service/Security/", "Modules/Server/Service/Audit/", "Tests/Security/")
+ACCESS = ("Modules/Library/Service/Security/", "Modules/Library/Service/Audit/", "Tests/Security/")
 SIMULATOR = ("Modules/Testing/Simulation/",)
 CEPH = ("Plugins/StorageBackend/RADOS/", "Tests/Ceph/", "Tests/RADOSTests/")
 
@@ -73,7 +73,7 @@ BUILD_PACKAGE = (
     'DPKG_DEB_COMPRESSOR_LEVEL=0 Modules/Server/Debian/make.sh "$folder/borealis" "$folder"'
 )
 SERVICE = ("Modules/Server/API/", "Modules/Server/Lifecycle/")
-MONITORING = ("Modules/Server/Console/", "Modules/Server/Service/Monitoring/", "Modules/ControlPlane/Metrics/")
+MONITORING = ("Modules/Server/Console/", "Modules/Library/Service/Monitoring/", "Modules/ControlPlane/Metrics/")
 
 
 def targets(*names: str) -> str:
@@ -229,7 +229,7 @@ PARTS = [
          needs=("etcd",), sources=(*HOSTS, "Modules/Server/CommandLine/Machines/")),
     Part("changes-long", LONG, 120, 1800, 'Tests/Machines/changes.py "$BOREALIS" certificates postgresql own_name',
          alone=True, needs=("etcd",), needs_root=True,
-         sources=("Modules/Server/CommandLine/Machines/", "Modules/Server/Service/", "Plugins/Transport/",
+         sources=("Modules/Server/CommandLine/Machines/", "Modules/Library/Service/", "Plugins/Transport/",
                   "Plugins/ComputeEngine/PostgreSQL/Server/", "Tests/Machines/changes.py")),
     Part("stale-readers", LONG, 60, 900, 'Tests/Machines/size.py "$BOREALIS" stale', alone=True, needs=("etcd",),
          sources=("Modules/ControlPlane/Cluster/", "Tests/Machines/size.py")),
@@ -245,7 +245,7 @@ PARTS = [
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),
     Part("maintenance", LONG, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",),
-         sources=("Modules/Server/Service/Maintenance/", "Modules/Server/CommandLine/Machines/", "Tests/Upgrade/")),
+         sources=("Modules/Library/Service/Maintenance/", "Modules/Server/CommandLine/Machines/", "Tests/Upgrade/")),
     Part("ceph-proofs", LONG, 200, 1800,
          f"""{WITH_CEPH} sh -ec '"$BOREALIS" bench volume --storage rados:borealis --trial
          Tests/Ceph/proofs.py "$BOREALIS"'""", needs=("ceph",), sources=CEPH),
@@ -293,7 +293,7 @@ PARTS = [
     Part("engine-versions-long", LONG, 280, 2400,
          operations(engine_versions="killed_upgrade hosts regions", blue_green="interruptions remains passwords",
                     api="engine_versions", connection_proxy="hosts"), alone=True, needs=(*WITH_PROXY, "etcd"),
-         sources=("Modules/Server/Service/Engine/", "Modules/Server/Service/BlueGreen/", "Tests/Operations/",
+         sources=("Modules/Library/Service/Engine/", "Modules/Library/Service/BlueGreen/", "Tests/Operations/",
                   "Plugins/ComputeEngine/PostgreSQL/Upgrade/", "Plugins/Frontends/Router/Proxy/")),
     Part("sizes", LONG, 110, 1500, operations(sizes="enforced container"), alone=True, needs=("aws",), needs_root=True,
          sources=("Modules/Base/System/ControlGroup.swift", "Modules/Base/System/ResourceGroup.swift",
