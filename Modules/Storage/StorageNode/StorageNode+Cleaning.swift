@@ -11,8 +11,10 @@ import BorealisWire
 /// A kept chunk that is being cleaned.
 struct Cleaning: Sendable {
   var slot: UInt32
-  /// Numbers in the page table that are still to be looked at, the next one last.
-  var left: [UInt32]
+  /// The numbers in the page table that may have versions in the chunk.
+  let candidates: [UInt32]
+  /// How many of them have been looked at.
+  var position = 0
 }
 
 extension StorageNode {
@@ -40,13 +42,13 @@ extension StorageNode {
       if bytes < sparsest.bytes { sparsest = (slot, bytes) }
     }
     guard let slot = sparsest.slot else { return mayClean = false }
-    cleaning = Cleaning(slot: slot, left: store.pages.kept.candidates(in: slot).reversed())
+    cleaning = Cleaning(slot: slot, candidates: store.pages.kept.candidates(in: slot))
   }
 
   /// Stages the next versions of the chunk that is being cleaned.
   mutating func cleanStep() {
     guard let current = cleaning, store.pages.flight == nil else { return }
-    guard !current.left.isEmpty else {
+    guard current.position < current.candidates.count else {
       guard !store.pages.hasStaged else { return }
       // Damaged versions stay until they are repaired: the chunk is tried again later.
       if store.pages.kept.bytes(in: current.slot) > 0 { mayClean = false }
@@ -55,8 +57,9 @@ extension StorageNode {
     attempt(.folding) { $0.stageCleaning(current) }
   }
   private mutating func stageCleaning(_ current: Cleaning) {
-    var (left, budget) = (current.left[...], StorageNodeLimits.coalescePages)
-    while budget > 0, let number = left.last {
+    var (position, budget) = (current.position, StorageNodeLimits.coalescePages)
+    while budget > 0, position < current.candidates.count {
+      let number = current.candidates[position]
       // A copy of a version whose removal is staged would bring it back.
       if let version = store.pages.table.contents(number), let place = version.record,
         store.pages.kept.slot(of: place) == current.slot, !store.pages.freeing.contains(number)
@@ -64,9 +67,9 @@ extension StorageNode {
         guard copyOut(version) else { break }
         budget -= 1
       }
-      left.removeLast()
+      position += 1
     }
-    if !fetched.isLacking { cleaning?.left = Array(left) }
+    if !fetched.isLacking { cleaning?.position = position }
   }
   /// Stages a copy of a version, unless it is lacking or damaged; false where the job is full.
   private mutating func copyOut(_ version: InstalledPage) -> Bool {

@@ -84,6 +84,8 @@ enum NodeSizeBenchmark {
       let deadline = ContinuousClock.now + .seconds(1800)
       while !isDone() {
         guard ContinuousClock.now < deadline else { throw BenchError("the repair did not finish") }
+        // Both nodes together need about 100 bytes for each page of 8 KiB.
+        guard residentBytes() < 6 << 30 else { throw BenchError("the repair has used more than 6 GiB of memory") }
         try volume.waitUntilDurable(
           try volume.write { $0.write(page(0), at: 8, contents(.random(in: 0...UInt64.max))) })
         usleep(10_000)
