@@ -29,6 +29,23 @@ func page(_ object: UInt64, _ index: UInt64) -> PageID { PageID(object: ObjectID
     #expect(joined.index.span(from: page(2, 6)) == nil)
   }
 
+  @Test func aLookupFindsEveryPageInFewLayers() throws {
+    let indexes = try (0..<UInt64(200)).map { n in
+      let pages = [page(1, 7), page(2, 300 * n), page(2, 300 * n + 255), page(3 + n, 1 << 40)]
+      return try WholeLayer(layer(pages.map { ($0, n + 1, .image, [1]) })).index
+    }
+    let lookup = LayerLookup(indexes)
+    let probes = (0..<UInt64(700)).flatMap { [page(1, $0), page(2, 97 * $0), page(2, 300 * $0), page($0, 1 << 40)] }
+    for probe in probes {
+      let (near, following) = (lookup.layers(near: probe).map(Int.init), lookup.layers(from: probe).map(Int.init))
+      func has(_ number: Int) -> Bool { indexes[number].entry(of: probe) != nil }
+      func next(_ number: Int) -> PageID? { indexes[number].span(from: probe)?.first }
+      #expect(near.filter(has) == indexes.indices.filter(has))
+      #expect(following.compactMap(next).min() == indexes.indices.compactMap(next).min())
+      #expect(probe.object == ObjectID(1) || near.count <= 2)
+    }
+  }
+
   @Test func everyChangedByteAndEveryCutIsNoticed() {
     let bytes = layer([
       (page(1, 0), 1, .image, [1, 2, 3]), (page(1, 0), 2, .delta, delta), (page(7, 7), 3, .discard, []),

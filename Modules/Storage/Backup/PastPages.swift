@@ -18,6 +18,7 @@ final class PastPages: Sendable {
   private struct Layers: Sendable {
     /// The newest first.
     var log: [(source: Source, index: LayerIndex, upTo: LSN)] = []
+    var lookup = LayerLookup([])
     var base: [(source: Source, last: PageID)] = []
   }
   private struct Chunk: Hashable, Sendable {
@@ -67,6 +68,7 @@ final class PastPages: Sendable {
         try await history.index(of: step.layer.name, size: step.layer.size)
       }
       layers.log = zip(plan.steps, indexes).map { (Source(name: $0.layer.name, size: $0.layer.size), $1, $0.upTo) }
+      layers.lookup = LayerLookup(indexes)
     } catch {
       guard error.sinkError?.code == .notFound, tries > 1 else { throw error }
       return try await self.plan(history, position, tries: tries - 1)
@@ -91,7 +93,8 @@ final class PastPages: Sendable {
         return false
       }
       var isWhole = false
-      for layer in layers.log where !isWhole {
+      for number in layers.lookup.layers(near: page) where !isWhole {
+        let layer = layers.log[Int(number)]
         isWhole = try add(layer.source, layer.index, upTo: layer.upTo)
       }
       if !isWhole, let part = part(from: page, layers) {
@@ -106,13 +109,14 @@ final class PastPages: Sendable {
       let first = try part(from: page, layers).flatMap { part throws(BackupError) in
         try index(of: part).span(from: page)
       }
-      return ([first] + layers.log.map { $0.index.span(from: page) }).compactMap(\.self).min { $0.first < $1.first }
+      let logged = layers.lookup.layers(from: page).map { layers.log[Int($0)].index.span(from: page) }
+      return ([first] + logged).compactMap(\.self).min { $0.first < $1.first }
     }
   }
 
   /// Returns the present pages among the next `count` from `first` up to `last`, and the page at which to continue.
   ///
-  /// It reads one object after the other, whereas `page` would visit every log file for each page.
+  /// It reads one object after the other, whereas `page` would visit several log files for each page.
   func images(from first: PageID, through last: PageID, count: Int) throws(BackupError) -> (
     images: [PageID: [UInt8]], next: PageID?
   ) {

@@ -1,0 +1,36 @@
+import BorealisCore
+
+/// Finds the layers that may have a page, so that the cost of a read does not grow with the length of the log.
+package struct LayerLookup: Sendable {
+  private static let groupPages: UInt64 = 256
+  /// The groups of adjacent pages that any layer has, in ascending order, each with the numbers of those layers.
+  private let groups: [(first: PageID, layers: [Int32])]
+
+  package init(_ indexes: [LayerIndex]) {
+    var found: [PageID: [Int32]] = [:]
+    for (number, index) in indexes.enumerated() {
+      var last: PageID?
+      for place in 0..<index.count {
+        let group = Self.group(of: index[place].page)
+        if group != last { found[group, default: []].append(Int32(number)) }
+        last = group
+      }
+    }
+    groups = found.map { ($0, $1) }.sorted { $0.first < $1.first }
+  }
+  /// Returns the ascending numbers of some layers, which include all that have `page`.
+  package func layers(near page: PageID) -> [Int32] {
+    let at = place(of: page)
+    return at < groups.count && groups[at].first == Self.group(of: page) ? groups[at].layers : []
+  }
+  /// Returns the numbers of some layers, which include all that have the first page from `page` on.
+  package func layers(from page: PageID) -> [Int32] { groups[place(of: page)...].prefix(2).flatMap(\.layers) }
+
+  private func place(of page: PageID) -> Int {
+    let group = Self.group(of: page)
+    return firstPlace(groups.count) { groups[$0].first >= group }
+  }
+  private static func group(of page: PageID) -> PageID {
+    PageID(object: page.object, index: page.index - page.index % groupPages)
+  }
+}
