@@ -28,6 +28,8 @@ let package = Package(
   products: [
     .library(name: "Borealis", targets: ["Borealis"]),
     .library(name: "BorealisSimulation", targets: ["BorealisSimulation"]),
+    .library(name: "BorealisCommandLine", targets: ["BorealisCommandLine"]),
+    .library(name: "BorealisConsole", targets: ["BorealisConsole"]),
     .library(name: "BorealisConformance", targets: ["BorealisConformance"] + formerModules),
     .library(name: "BorealisEncryption", targets: ["BorealisEncryption"]),
     .library(name: "BorealisEtcd", targets: ["BorealisEtcd"]),
@@ -44,9 +46,10 @@ let package = Package(
     .library(name: "BorealisRouter", targets: ["BorealisRouter"] + formerModules),
     .library(name: "BorealisPostgreSQL", targets: ["BorealisPostgreSQL"] + formerModules),
     .library(name: "BorealisS3", targets: ["BorealisS3"]),
+    .library(name: "BorealisService", targets: ["BorealisService"]),
     .library(name: "BorealisServiceLifecycle", targets: ["BorealisServiceLifecycle"]),
     .library(name: "BorealisTCP", targets: ["BorealisTCP"]),
-    .executable(name: "borealis", targets: ["BorealisCommandLine"]),
+    .executable(name: "borealis", targets: ["BorealisMain"]),
     .executable(name: "borealis-lab", targets: ["BorealisLaboratory"]),
   ],
   traits: [
@@ -287,7 +290,8 @@ let package = Package(
       name: "CBorealisS3", path: "Plugins/BackupSink/S3/C", pkgConfig: crypto,
       providers: [.apt(["libcurl4-openssl-dev", "libssl-dev"]), .brew(["openssl@3"])]),
     .target(
-      name: "BorealisS3", dependencies: [
+      name: "BorealisS3",
+      dependencies: [
         "BorealisBackup", "BorealisBackupSink", "BorealisCrypto", "BorealisSystem", "CBorealisS3",
       ],
       path: "Plugins/BackupSink/S3", exclude: ["C"]),
@@ -430,8 +434,8 @@ let package = Package(
       name: "BorealisClusterDirectory",
       dependencies: [
         "Borealis", "BorealisEncryption", "BorealisEtcd", "BorealisKeyServices", "BorealisMachines",
-        "BorealisModelServices",
-        "BorealisParsing", "BorealisRADOS", "BorealisS3", "BorealisSQLShell", "BorealisSystem",
+        "BorealisModelServices", "BorealisParsing", "BorealisPostgreSQL", "BorealisRADOS", "BorealisS3",
+        "BorealisSQLShell", "BorealisSystem",
       ],
       path: "Modules/Library/ClusterDirectory"),
     .target(
@@ -463,7 +467,7 @@ let package = Package(
       ], path: "Modules/Server/Console",
       resources: [
         "index.html", "icon.svg", "console.css", "main.js", "dom.js", "server.js", "actions.js", "chart.js",
-        "clusters.js", "overview.js", "performance.js", "backups.js", "query.js", "reports.js",
+        "clusters.js", "overview.js", "performance.js", "backups.js", "query.js", "reports.js", "settings.js",
       ].map { .embedInCode("Web/" + $0) }),
     .target(
       name: "BorealisAPI",
@@ -483,7 +487,7 @@ let package = Package(
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Testing/Laboratory", exclude: ["C"]),
     .target(name: "CBorealisStandardFiles", path: "Modules/Server/CommandLine/C"),
-    .executableTarget(
+    .target(
       name: "BorealisCommandLine",
       dependencies: [
         "Borealis", "BorealisAPI", "BorealisAWSProtocol", "BorealisArchive", "BorealisClusterDirectory",
@@ -493,6 +497,7 @@ let package = Package(
         "CBorealisStandardFiles",
         .product(name: "ArgumentParser", package: "swift-argument-parser", condition: .when(traits: ["CommandLine"])),
       ], path: "Modules/Server/CommandLine", exclude: ["C"]),
+    .executableTarget(name: "BorealisMain", dependencies: ["BorealisCommandLine"], path: "Modules/Server/Main"),
 
     // MARK: Examples
 
@@ -501,8 +506,13 @@ let package = Package(
       name: "ClusterBuilder", dependencies: ["Borealis", "BorealisMachines", "BorealisMount", "BorealisPostgreSQL"],
       path: "Examples/ClusterBuilder"),
     .executableTarget(name: "ClusterDemo", dependencies: ["BorealisDemo"], path: "Examples/ClusterDemo"),
+    .executableTarget(
+      name: "CustomCommand", dependencies: ["Borealis", "BorealisCommandLine"], path: "Examples/CustomCommand"),
     .executableTarget(name: "FailoverDrill", dependencies: ["Borealis"], path: "Examples/FailoverDrill"),
     .executableTarget(name: "OnlineShop", dependencies: ["Borealis"], path: "Examples/OnlineShop"),
+    .executableTarget(
+      name: "OperateInSwift", dependencies: ["Borealis", "BorealisConsole", "BorealisService"],
+      path: "Examples/OperateInSwift"),
     .executableTarget(name: "ParallelScan", dependencies: ["Borealis"], path: "Examples/ParallelScan"),
     .executableTarget(
       name: "PostgresFirstHour", dependencies: ["Borealis", "BorealisMount", "BorealisPostgreSQL", "BorealisRouter"],
@@ -570,13 +580,14 @@ let package = Package(
     .testTarget(
       name: "ControlTests",
       dependencies: [
-        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisService", "BorealisSystem",
-        "BorealisTestSupport",
+        "Borealis", "BorealisClusterDirectory", "BorealisControl", "BorealisEncryption", "BorealisMachines",
+        "BorealisService", "BorealisSystem", "BorealisTestSupport",
       ],
       path: "Tests/ControlTests"),
     .testTarget(name: "CoreTests", dependencies: ["BorealisCore"], path: "Tests/CoreTests"),
     .testTarget(
-      name: "CrashTests", dependencies: ["BorealisCommandLine", "BorealisLaboratory", "BorealisTestSupport"],
+      name: "CrashTests",
+      dependencies: ["BorealisCommandLine", "BorealisLaboratory", "BorealisMain", "BorealisTestSupport"],
       path: "Tests/CrashTests"),
     .testTarget(
       name: "EtcdTests",
@@ -621,7 +632,7 @@ let package = Package(
     .testTarget(
       name: "MountTests",
       dependencies: [
-        "Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMount", "BorealisService",
+        "Borealis", "BorealisCommandLine", "BorealisFileSystem", "BorealisMain", "BorealisMount", "BorealisService",
         "BorealisTestSupport",
       ],
       path: "Tests/MountTests"),
@@ -644,7 +655,8 @@ let package = Package(
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisClusterModel", "BorealisCommandLine", "BorealisComputeEngine",
         "BorealisConformance", "BorealisControl", "BorealisCore", "BorealisFileSystem", "BorealisLaboratory",
-        "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem", "BorealisTestSupport",
+        "BorealisMain", "BorealisMount", "BorealisPostgreSQL", "BorealisService", "BorealisSystem",
+        "BorealisTestSupport",
       ], path: "Tests/PostgreSQLTests"),
     .testTarget(
       name: "RADOSTests",
@@ -671,7 +683,7 @@ let package = Package(
       name: "ShellTests",
       dependencies: [
         "Borealis", "BorealisClusterDirectory", "BorealisCommandLine", "BorealisControl", "BorealisCore",
-        "BorealisLaboratory", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
+        "BorealisLaboratory", "BorealisMain", "BorealisSQLShell", "BorealisSQLite", "BorealisService", "BorealisSystem",
         "CBorealisSQLite",
       ], path: "Tests/ShellTests"),
     .testTarget(
@@ -701,7 +713,7 @@ let package = Package(
       name: "TransportTests",
       dependencies: [
         "Borealis", "BorealisConformance", "BorealisCore", "BorealisSystem", "BorealisTCP", "BorealisTestSupport",
-        "CBorealisTCP",
+        "CBorealisCrypto", "CBorealisTCP",
       ], path: "Tests/TransportTests", resources: [.copy("Fixtures")]),
     .testTarget(
       name: "VolumeHostTests",

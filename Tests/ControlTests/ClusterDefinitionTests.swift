@@ -113,7 +113,7 @@ import Testing
     let secrets = ["superuser-password": "it's $ecret\n", "ca.key": "private key", "ca.crt": "certificate"]
     let text = try await onThread(throwing: { [file] in
       try ServerSecrets(in: directory + "/old/postgresql/shop").write(secrets)
-      return try BackupDefinition(file, in: directory + "/old").text(revision: 3)
+      return BackupDefinition(file, in: directory + "/old").text(revision: 3)
     })
     #expect(!text.contains("hunter2") && !text.contains("private key") && !text.contains("ecret\\n"))
     let history = BackupHistory(7, in: .inMemory())

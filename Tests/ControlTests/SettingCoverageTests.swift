@@ -4,7 +4,7 @@ import Testing
 
 @testable import BorealisClusterDirectory
 
-/// Every stored property of `ClusterFile` must have a known fate in a backup, in a restore and on other hosts.
+/// Every setting must have a known fate in a backup, in a restore and on other hosts.
 @Suite struct SettingCoverageTests {
   /// A value other than the default for each property.
   private static let values = [
@@ -19,15 +19,19 @@ import Testing
     "otherKeys": #"["file:/a.key"]"#, "allow": "[]", "iamCredentials": #""/a""#, "proxy": #"{"port": 6432}"#,
     "initialVersion": "15", "multipleWriters": "true", "parallelQuery": "true", "auditSQL": "true", "auditDays": "7",
     "models": #"{"embed": "openai:http://user:hunter2@127.0.0.1"}"#, "isBegun": "true", "maxReaderLag": "2.5",
+    "listen": #""10.0.0.1""#, "pageSize": "4096", "backend": #""mine""#, "program": #"["storage"]"#,
+    "balancing": #""zone-aware""#, "healthChecks": #"{"failuresMax": 5}"#, "readerClass": #""local.medium""#,
+    "backupInterval": "1",
   ]
   /// What a replacement does not take from a backup: the machines, the keys, and the addresses that receive data.
   private static let notRestored: Set = [
-    "storage", "nodes", "bundle", "insecure", "host", "region", "isBegun", "key", "otherKeys", "models",
+    "storage", "nodes", "bundle", "insecure", "host", "region", "isBegun", "key", "otherKeys", "models", "listen",
+    "backend", "program",
   ]
   /// What is not in the cluster definition, so that each host and Region has to be given it.
-  private static let localToDirectory = notRestored.union([
+  private static let localToDirectory = notRestored.subtracting(["models", "listen"]).union([
     "format", "identifier", "engine", "replication", "spares", "zones", "backupSources", "superuser", "database",
-    "initialVersion", "multipleWriters", "parallelQuery", "auditSQL", "auditDays",
+    "initialVersion", "pageSize",
   ])
   private static let plain = ClusterFile(identifier: "shop", readers: 0, size: "local.small")
 
@@ -38,7 +42,12 @@ import Testing
     return try JSONDecoder().decode(ClusterFile.self, from: JSONSerialization.data(withJSONObject: object))
   }
 
-  @Test(arguments: Mirror(reflecting: plain).children.compactMap(\.label))
+  @Test func everyPropertyIsDeclared() {
+    let properties = Set(Mirror(reflecting: Self.plain).children.compactMap(\.label))
+    #expect(properties.subtracting(ClusterSetting.builtIn.map(\.name)) == ["otherSettings"])
+  }
+
+  @Test(arguments: ClusterSetting.builtIn.map(\.name))
   func aSettingIsCarriedOrItsLossIsReported(name: String) throws {
     let file = try file(changing: name)
     let (backup, plainBackup) = (
@@ -48,7 +57,8 @@ import Testing
     #expect(backup.isEquivalent(to: plainBackup) == (name == "isBegun"))
     #expect((backup.replacement() == Self.plain) == Self.notRestored.contains(name))
     let differences = backup.differences(of: Self.plain, isReplacement: true)
-    #expect(differences.isEmpty == ClusterFile.bookkeepingKeys.contains(name), "\(differences)")
+    let isReported = try ClusterSetting.named(name).effect != .bookkeeping || name == "program"
+    #expect(differences.isEmpty != isReported, "\(differences)")
     #expect(!differences.joined().contains("hunter2"))
     let shared = [file, Self.plain].map { $0.settings.values.sorted() }
     #expect((shared[0] == shared[1]) == Self.localToDirectory.contains(name))

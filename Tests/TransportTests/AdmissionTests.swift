@@ -1,6 +1,7 @@
 import Borealis
 import BorealisSystem
 import BorealisTestSupport
+import CBorealisCrypto
 import CBorealisTCP
 import Foundation
 import Testing
@@ -96,7 +97,7 @@ private final class Sink: MessageReceiver {
   func dates(certificateDays: Int, authorityDays: Int) throws {
     try withTemporaryDirectory { directory in
       func issue(_ name: String, by authority: String?, days: Int) throws -> String {
-        let text = try #require(borealis_tls_issue(authority, name, nil, 1, days))
+        let text = try #require(borealis_x509_issue(authority, name, nil, nil, 1, days))
         defer { free(text) }
         try Files.write(String(cString: text), to: "\(directory)/\(name)", mode: 0o600)
         return String(cString: text)

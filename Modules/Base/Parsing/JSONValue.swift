@@ -33,7 +33,9 @@ package struct JSONValue: Sendable {
     self.value = value
     self.line = line
   }
-  /// Parses a document. Unless `isStrict`, a comma may follow the last value of an array or an object.
+  /// Parses a document.
+  ///
+  /// Unless `isStrict`, a comma may follow the last value of an array or an object.
   package init(parsing bytes: [UInt8], depthMax: Int = 100, isStrict: Bool = false) throws(Failure) {
     var parser = Parser(bytes: bytes, depthMax: depthMax, isStrict: isStrict)
     self = try parser.document()

@@ -18,7 +18,7 @@ extension Cluster {
     }
     for i in members.indices where members[i].role == .reader && members[i].state == .available {
       let lag = Duration.milliseconds(lagMilliseconds(members[i], vdl: vdl) ?? 0)
-      let (name, limit) = (members[i].identifier, configuration.maxReaderLag)
+      let (name, limit) = (members[i].identifier, maxReaderLag)
       guard members[i].isStale ? lag <= limit / 2 : lag > limit else { continue }
       members[i].isStale.toggle()
       directory.setStale(name, members[i].isStale)

@@ -33,8 +33,8 @@ extension Cluster {
   /// Ends all engines, unless somebody has used the cluster since `moment`, or does now.
   func pause(unusedSince moment: Instant) async throws(ClusterError) {
     try await serialized("the pausing of the cluster", waking: false) {
-      // Clients of other hosts could not wake it.
-      guard hosts == nil else { return }
+      // An idle cluster that cannot pause just keeps running.
+      guard (try? Feature.pause.check(engine: engine.name, layout)) != nil else { return }
       guard members.allSatisfy({ $0.state == .available }), volume?.hasWriteQuorum == true else { return }
       // The first look spares everybody the closed endpoints; only the second one is certain.
       guard await !hasClients(members) else { return directory.noteWanted() }

@@ -17,7 +17,13 @@ package struct ProxyStarter: Sendable {
   /// `hasWriter` is false on a host or in a Region, which may have to wait for the cluster's secrets.
   package typealias Start = @Sendable (Cluster, _ hasWriter: Bool) async throws(ClusterError) -> Void
   let start: Start
-  package init(_ start: @escaping Start) { self.start = start }
+  /// The part that describes the proxy.
+  package let part: any ClusterPart
+
+  package init(_ part: any ClusterPart, _ start: @escaping Start) {
+    self.part = part
+    self.start = start
+  }
 }
 
 extension ClusterStatus {

@@ -32,10 +32,9 @@ extension Cluster {
   /// How long a reader is out of its endpoints before its clients are counted: one that was led there has arrived then.
   private static let leavingNanoseconds: UInt64 = 2_000_000_000
 
-  /// Replaces the reader scaler; with nil, it also removes the readers that a scaler has added.
-  package func setReaderScaling(_ settings: ReaderScaling?) async throws(ClusterError) {
-    readerScaling = ReaderScalingState(settings: settings, scaler: settings?.scaler)
-    guard settings == nil, members.contains(where: \.isScaled) else { return }
+  /// Removes the readers that a scaler has added, if the cluster no longer has a scaler.
+  package func removeScaledReaders() async throws(ClusterError) {
+    guard readerScaling.settings == nil, members.contains(where: \.isScaled) else { return }
     try await serialized("the removal of the readers of auto scaling", waking: false) { () async throws(ClusterError) in
       for member in members where member.isScaled && member.role == .reader {
         try await removeReader(member.identifier)

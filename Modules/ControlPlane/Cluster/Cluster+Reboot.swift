@@ -7,7 +7,7 @@ extension Cluster {
   /// Restarts an instance gracefully in its current role, and returns when it accepts connections again.
   ///
   /// A paused cluster is only resumed, because that starts all engines anew.
-  package func reboot(_ name: InstanceIdentifier) async throws(ClusterError) {
+  public func reboot(_ name: InstanceIdentifier) async throws(ClusterError) {
     _ = try index(of: name)
     let wasPaused = isPaused
     try await serialized("the reboot of \(name)") { () async throws(ClusterError) in

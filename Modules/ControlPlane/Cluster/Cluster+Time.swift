@@ -191,9 +191,7 @@ extension Cluster {
   ///   writer that can commit.
   @discardableResult
   public func backtrack(to point: PointInTime) async throws(BackupError) -> BacktrackReport {
-    guard configuration.storage.volume.gate == nil else {
-      throw BackupError(.refused, "a Region of a global database cannot be backtracked; clone it at that point instead")
-    }
+    do { try Feature.backtrack.check(engine: engine.name, layout) } catch { throw BackupError(.refused, "\(error)") }
     let (history, found) = try await resolve(point)
     do throws(BackupError) { _ = try await resolve(.latest) } catch {
       throw BackupError(

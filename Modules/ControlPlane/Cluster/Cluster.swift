@@ -67,6 +67,7 @@ public actor Cluster {
   var meter = UsageMeter()
   var readerScaling: ReaderScalingState
   var storageTier: Storage.Tier
+  lazy var maxReaderLag = configuration.maxReaderLag
   var isStopped = false
   private var ending: Task<Void, Never>?
   /// Somebody else took the volume: writes would only take it back and forth.
@@ -327,11 +328,16 @@ public actor Cluster {
   /// The reports of the failovers since the cluster was started, oldest first.
   public var failoverReports: [FailoverReport] { failovers }
 
-  /// Changes the backup retention period, which must be within `Backup.windows`, and the storage tier.
-  package func setStorage(backupWindow: Duration, tier: Storage.Tier) {
-    archiving.changeWindow(to: backupWindow)
-    storageTier = tier
+  /// Adopts the backup retention period, the storage tier, the limit of the replica lag and perhaps the reader scaler.
+  package func update(from new: ClusterConfiguration, replacingScaler: Bool) {
+    archiving.changeWindow(to: new.backup.window)
+    storageTier = new.storage.tier
+    maxReaderLag = new.maxReaderLag
+    guard replacingScaler else { return }
+    readerScaling = ReaderScalingState(settings: new.readerScaling, scaler: new.readerScaling?.scaler)
   }
+  /// The kind of deployment, as far as the cluster can tell it.
+  var layout: Feature.Layout { configuration.storage.volume.gate != nil ? .regions : hosts != nil ? .hosts : .machine }
 
   // MARK: One change at a time
 

@@ -8,13 +8,16 @@ extension InferenceModel: ClusterPart {
 
 extension ClusterConfiguration {
   /// Checks that the engine has the optional features that are enabled, and that the models are valid.
-  package func checkFeatures(of name: String, _ note: (_ setting: String, _ reason: String, _ remedy: String) -> Void) {
-    if multipleWriters != nil, name != "sqlite" {
-      note("multipleWriters", "\(name) can have only one writer", "turn the feature off, or use SQLite")
+  func checkFeatures(of name: String, _ note: (_ setting: String, _ reason: String, _ remedy: String) -> Void) {
+    let uses: [(String, Feature, Bool)] = [
+      ("multipleWriters", .multipleWriters, multipleWriters != nil),
+      ("parallelQuery", .parallelQuery, features.hasParallelQuery), ("models", .models, !features.models.isEmpty),
+    ]
+    for (setting, feature, isOn) in uses where isOn {
+      do { try feature.check(engine: name) } catch { note(setting, error.reason, error.remedy) }
     }
-    for (setting, isOn) in [("parallelQuery", features.hasParallelQuery), ("models", !features.models.isEmpty)]
-    where isOn && !["sqlite", "postgresql"].contains(name) {
-      note(setting, "\(name) does not have this feature", "turn it off, or use SQLite or PostgreSQL")
+    for part in deploymentParts {
+      note("\(type(of: part))", "has no effect here", "use `Deployment.start`, and give each `Setting` a `Directory`")
     }
     var names: Set<String> = []
     for model in features.models {

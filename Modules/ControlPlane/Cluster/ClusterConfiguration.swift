@@ -76,6 +76,8 @@ public struct ClusterConfiguration: Sendable {
   package var features = EngineFeatures()
   /// Whether transactions run on the nearest instance, which `MultipleWriters` sets.
   package var multipleWriters: MultipleWriters?
+  /// The parts that only `Deployment.start` can apply.
+  package var deploymentParts: [any ClusterPart] = []
   /// What the names of instances begin with, unless they are given one.
   var instancePrefix: String { identifier + (hostName.map { "-" + $0 } ?? "") }
 
@@ -164,6 +166,8 @@ public struct Storage: Sendable {
   package var owner: (cluster: String, engine: String, zones: [String])?
   /// The keys of the cluster, which also fills this in.
   package var encryption: (any DataEncryption)?
+  /// Receives the storage nodes when they have been opened.
+  package var onOpen: @Sendable (StorageFleet) -> Void = { _ in }
   /// The default node limits, with 48 MiB of index memory.
   ///
   /// That indexes about 150 MB of log, which is a minute or two of a busy database. Within that span no page has to be
@@ -188,7 +192,9 @@ public struct Storage: Sendable {
   }
   /// Starts the storage nodes, or connects to them; blocks.
   package func open() throws(StorageBackendError) -> StorageFleet {
-    try StorageFleet.encrypted(with: encryption) { () throws(StorageBackendError) in try place.open(self) }
+    let fleet = try StorageFleet.encrypted(with: encryption) { () throws(StorageBackendError) in try place.open(self) }
+    onOpen(fleet)
+    return fleet
   }
 }
 
@@ -204,7 +210,9 @@ public struct StorageLocation: Sendable {
   /// Where backups go unless the configuration says otherwise; nil: to memory.
   package var backupBeside: (@Sendable () -> BackupDestination)?
   /// Whether the volume ends with its cluster.
-  var isPassing = false
+  package private(set) var isPassing = false
+  /// Whether the storage nodes are subdirectories of `name`.
+  package var isInFiles = false
   /// Creates a location that builds its own `StorageFleet`, with any topology and `MetadataStore`.
   ///
   /// To replace only the backend, use `.custom(metadataIn:open:)`.

@@ -18,6 +18,7 @@ extension StorageLocation {
         at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
     }
     place.backupBeside = { .beside(directory) }
+    place.isInFiles = true
     return place
   }
 }

@@ -49,7 +49,7 @@ package struct BackupDefinition: Sendable {
     (original, withheld, sealed) = (document.file, document.withheld, document.sealed)
   }
   /// Returns the text to store, with the secrets encrypted; blocks.
-  package func text(revision: Int) throws(ControlError) -> String {
+  package func text(revision: Int) -> String {
     let parameters = original.parameters ?? [:]
     let hidden = parameters.filter(Self.mayHoldCredentials)
     var document = Document(revision: revision, file: original, withheld: hidden.keys.sorted())
@@ -103,14 +103,15 @@ package struct BackupDefinition: Sendable {
   /// Returns the file of a cluster that takes the place of the original, in one process and on local files.
   package func replacement() -> ClusterFile {
     var file = original
-    (file.storage, file.nodes, file.bundle, file.insecure) = (nil, nil, nil, nil)
-    (file.host, file.region, file.isBegun) = (nil, nil, nil)
-    // Keys, and the addresses to which models send data, come from the operator and never from a backup.
-    (file.key, file.otherKeys, file.models) = (nil, nil, nil)
+    for setting in ClusterSetting.all where setting.copy == .never || original.program?.contains(setting.name) == true {
+      if !setting.isRequired { setting.take(from: .blank, into: &file) }
+    }
     // Only a managed cluster can have an endpoint without members.
     file.endpoints.removeAll { $0.only == [] }
-    // Ceph provided the redundancy of the original.
-    if original.storage != nil { file.replication = FullAndTailPolicy().name }
+    // Ceph provided the redundancy of the original, or only its program has the policy.
+    if original.storage != nil || original.program?.contains("replication") == true {
+      file.replication = FullAndTailPolicy().name
+    }
     let writer = file.instances.firstIndex { $0.role == .writer } ?? 0
     for i in file.instances.indices { file.instances[i].role = i == writer ? .writer : .reader }
     return file
@@ -118,8 +119,8 @@ package struct BackupDefinition: Sendable {
   /// Returns the file of a cluster that can run beside the original, with its own name, ports and backup destination.
   package func copy(named name: String) -> ClusterFile {
     var file = replacement()
-    (file.identifier, file.ports, file.backupTo, file.backupSpool) = (name, nil, nil, nil)
-    file.proxy = nil
+    for setting in ClusterSetting.all where setting.copy < .restore { setting.take(from: .blank, into: &file) }
+    file.identifier = name
     file.instances = file.instances.filter { $0.role == .writer } + file.instances.filter { $0.role != .writer }
     var names: [String: String] = [:]
     for i in file.instances.indices {
@@ -178,10 +179,15 @@ package struct BackupDefinition: Sendable {
 }
 
 extension ClusterFile {
+  /// Turns off whatever would make a copy act on behalf of its original, such as subscriptions.
+  package mutating func disableActionsOfOriginal() {
+    if engineKind.isServer { parameters = (parameters ?? [:]).merging(engineKind.copyParameters) { $1 } }
+  }
   /// Takes the settings that a server needs to run on the data of a backup.
   package mutating func adoptServerSettings(of definition: BackupDefinition) {
-    let original = definition.original
-    (parameters, superuser, database) = (original.parameters, original.superuser, original.database)
+    for setting in ClusterSetting.all where setting.copy == .clone {
+      setting.take(from: definition.original, into: &self)
+    }
   }
 }
 

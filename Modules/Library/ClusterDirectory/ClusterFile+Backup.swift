@@ -13,8 +13,12 @@ extension ClusterFile {
     if let backupTo, backup.isOn {
       // A relative path in the file starts at the cluster's directory.
       let path = backupTo.hasPrefix("/") ? backupTo : "\(directory)/\(backupTo)"
+      let isSupplied = program?.contains("backupTo") == true
+      if isSupplied, try PluginRegistry.destination(backupTo) == nil {
+        throw ControlError("only the Swift program that runs the cluster in \(directory) can open its backup")
+      }
       backup.place =
-        backupTo.contains("://")
+        isSupplied || backupTo.contains("://")
         ? try BackupDestination(saved: backupTo) : .directory(path, capacity: nil, ofClusterIn: directory)
     }
     backup.sources = sourceDestinations(in: directory) + [.ofAnyKind]
@@ -22,22 +26,41 @@ extension ClusterFile {
     return backup
   }
 
-  /// Sets `backupTo` to a destination that a user has specified, and returns whether it differs from the previous one.
+  /// Returns the value of `backupTo` for a destination that a user has specified; blocks.
   ///
   /// Only a new destination is refused for a lack of credentials, because services repeat the option at every start.
-  /// The same bucket and prefix at another endpoint count as the same destination in a store that has moved.
-  package mutating func setBackupDestination(_ written: String) throws(ControlError) -> Bool {
-    let previous = backupTo
+  func backupLocation(for written: String) throws(ControlError) -> String {
+    if let moved = movedLocation(written) { return moved }
+    return written == Self.noBackup ? written : try BackupDestination(written: written).location
+  }
+  /// Returns the complete location if `written` has the bucket and prefix of `backupTo`, perhaps at another endpoint.
+  private func movedLocation(_ written: String?) -> String? {
     #if S3
-      if let given = try? S3Location(written), let saved = previous.flatMap({ try? S3Location($0) }),
+      // A text that is not an S3 location has not moved.
+      if let given = try? S3Location(written ?? ""), let saved = try? S3Location(backupTo ?? ""),
         given.hasAddress(of: saved)
       {
-        backupTo = given.completed(by: AWSSettings(ProcessInfo.processInfo.environment), saved: saved).text
-        return false
+        return given.completed(by: AWSSettings(ProcessInfo.processInfo.environment), saved: saved).text
       }
     #endif
-    backupTo = written == Self.noBackup ? written : try BackupDestination(written: written).location
-    return backupTo != previous
+    return nil
+  }
+  /// Refuses a change after which commits in the spool would not reach their backup; blocks.
+  func checkBackupChange(from old: ClusterFile, in directory: String) throws(ControlError) {
+    if backupSpool == true, old.backupSpool != true, backupTo == nil || backupTo == Self.noBackup {
+      throw ControlError("--backup-spool requires a backup destination; specify one with --backup-to")
+    }
+    if backupTo != old.backupTo { try checkKeyLocation(in: directory) }
+    let isNewDestination = backupTo != old.backupTo && old.movedLocation(backupTo) == nil
+    guard old.backupSpool == true, isNewDestination || backupSpool != true, Self.hasSpooled(in: directory) else {
+      return
+    }
+    throw ControlError(
+      """
+      cannot change the backup settings: \(directory)/spool contains commits that have not reached \
+      \(old.backupTo ?? "the backup"); run the cluster with its current settings until `borealis status` \
+      shows no backlog, or remove the spool directory to discard that part of the backup
+      """)
   }
   /// A note for the user if the environment names an S3 endpoint that `backupTo` does not contain; blocks.
   package var noteOnBackupEndpoint: String? {
@@ -89,6 +112,10 @@ extension BackupDestination {
   package init(saved location: String) throws(ControlError) { try self.init(location, deferringCredentials: true) }
 
   private init(_ address: String, deferringCredentials: Bool) throws(ControlError) {
+    if let registered = try PluginRegistry.destination(address) {
+      self = registered
+      return
+    }
     guard address.contains("://") else {
       self = .directory(address)
       return

@@ -4,57 +4,24 @@ import Foundation
 // The part of `cluster.json` that belongs to the cluster definition, as a flat table of texts.
 //
 // All hosts and Regions share `parameters/NAME`, and the hosts of a cluster also share `hostSettings`. The other keys
-// begin with the name of one host or Region. Addresses, certificates and the location of the volume are not included.
+// begin with the name of one host or Region.
 extension ClusterFile {
-  private struct Setting {
-    let name: String
-    let get: (ClusterFile) -> String?
-    let set: (inout ClusterFile, String?) -> Void
-
-    init<Value: Codable>(_ name: String, _ path: WritableKeyPath<ClusterFile, Value?>) {
-      self.name = name
-      get = { $0[keyPath: path].map { StoredJSON.encode($0) } }
-      set = { file, text in
-        guard let text else { return file[keyPath: path] = nil }
-        if let value = try? JSONDecoder().decode(Value.self, from: Data(text.utf8)) { file[keyPath: path] = value }
-      }
-    }
-  }
-  private static var table: [Setting] {
-    [
-      Setting("instances", \.definedInstances), Setting("endpoints", \.definedEndpoints), Setting("ports", \.ports),
-      Setting("readerScaling", \.readerScaling), Setting("storageTier", \.storageTier),
-      Setting("backupTo", \.backupTo), Setting("backupDays", \.backupDays), Setting("backupSpool", \.backupSpool),
-      Setting("serverNames", \.serverNames), Setting("allow", \.allow), Setting("iamCredentials", \.iamCredentials),
-      Setting("proxy", \.proxy), Setting("maxReaderLag", \.maxReaderLag),
-    ]
-  }
+  private static var table: [ClusterSetting] { ClusterSetting.all.filter { $0.scope != .file && !$0.holdsParameters } }
   /// The settings that are the same on all hosts of a cluster, and that each Region has for itself.
-  package static let hostSettings = restartSettings + ["allow", "iamCredentials", "proxy"]
-  /// Those of `hostSettings` that take effect at the next start.
-  package static let restartSettings = ["backupTo", "backupDays", "storageTier", "maxReaderLag"]
+  package static var hostSettings: [String] { ClusterSetting.all.filter { $0.scope == .region }.map(\.name) }
   private static let parameterPrefix = "parameters/"
 
-  /// The instances in an order and with roles that a failover does not change.
-  private var definedInstances: [Instance]? {
-    get {
-      var sorted = instances.sorted { $0.identifier.compare($1.identifier, options: .numeric) == .orderedAscending }
-      for i in sorted.indices { sorted[i].role = i == 0 ? .writer : .reader }
-      return sorted
-    }
-    set { instances = newValue ?? instances }
-  }
-  private var definedEndpoints: [Endpoint]? {
-    get { endpoints.isEmpty ? nil : endpoints }
-    set { endpoints = newValue ?? [] }
-  }
   /// The prefix of the keys that belong to this host or Region alone.
   var site: String { host.map { "host/\($0.name)/" } ?? region.map { "region/\($0.name)/" } ?? "local/" }
 
   /// The parameters of the servers of this directory.
   package var engineParameters: [String: String] { (parameters ?? [:]).merging(localParameters ?? [:]) { $1 } }
-  /// Returns the key of a setting other than a parameter.
-  package func key(of name: String) -> String { host != nil && Self.hostSettings.contains(name) ? name : site + name }
+  /// Returns the key of a setting that is named as in `values`.
+  package func key(of name: String) -> String {
+    if name.hasPrefix("parameters.") { return Self.parameterPrefix + name.dropFirst(11) }
+    if name.hasPrefix("localParameters.") { return site + Self.parameterPrefix + name.dropFirst(16) }
+    return host != nil && Self.hostSettings.contains(name) ? name : site + name
+  }
   /// Returns the key of a parameter that all hosts and Regions share.
   package static func key(ofParameter name: String) -> String { parameterPrefix + name }
   /// Returns the name of the shared or local parameter that `key` stands for, or nil if it is another setting.
@@ -64,14 +31,22 @@ extension ClusterFile {
     }
   }
   /// Returns whether `key` is that of a setting of this directory.
-  func has(_ key: String) -> Bool { parameter(of: key) != nil || Self.table.contains { self.key(of: $0.name) == key } }
+  func has(_ key: String) -> Bool { parameter(of: key) != nil || setting(of: key) != nil }
+  private func setting(of key: String) -> ClusterSetting? {
+    Self.table.first { key.hasSuffix($0.name) && self.key(of: $0.name) == key }
+  }
 
   /// The values of the settings that are present, by key.
   package var settings: [String: String] { Self.lastSettings.value(for: self) { listSettings() } }
   private static let lastSettings = LastResult<ClusterFile, [String: String]>()
   private func listSettings() -> [String: String] {
     var values: [String: String] = [:]
-    for setting in Self.table { values[key(of: setting.name)] = setting.get(self) }
+    // The instances get an order and roles that a failover does not change.
+    var file = self
+    file.instances.sort { $0.identifier.compare($1.identifier, options: .numeric) == .orderedAscending }
+    for i in file.instances.indices { file.instances[i].role = i == 0 ? .writer : .reader }
+    for setting in Self.table { values[key(of: setting.name)] = setting.json(file) }
+    if endpoints.isEmpty { values[key(of: "endpoints")] = nil }
     for (name, value) in parameters ?? [:] { values[Self.parameterPrefix + name] = value }
     for (name, value) in localParameters ?? [:] { values[site + Self.parameterPrefix + name] = value }
     return values
@@ -79,8 +54,9 @@ extension ClusterFile {
   /// Changes one setting, or removes it for nil; a key of another host or Region is ignored.
   package mutating func set(_ key: String, to value: String?) {
     guard let name = parameter(of: key) else {
-      let setting = Self.table.first { self.key(of: $0.name) == key }
-      setting?.set(&self, value)
+      if key == self.key(of: "endpoints") { endpoints = [] }
+      // A value that only a later release can decode leaves the setting as it is.
+      try? setting(of: key)?.setJSON(value, &self)
       return
     }
     let path: WritableKeyPath<ClusterFile, [String: String]?> = key.hasPrefix(site) ? \.localParameters : \.parameters
@@ -92,10 +68,10 @@ extension ClusterFile {
   /// Refuses settings with which the directory could not be started; parameters are not checked.
   package func checkSettings(in directory: String) throws {
     if let backupTo, backupTo.contains("://"), !backupTo.hasPrefix("s3") { _ = try backup(in: directory) }
-    try Self.check(serverNames: serverNames ?? [])
     var plain = self
-    (plain.engine, plain.backupTo) = (EngineKind.standard.name, Self.noBackup)
-    try plain.configuration(in: directory).validate()
+    plain.engine = EngineKind.standard.name
+    plain.backupTo = Self.noBackup
+    try plain.configuration(in: directory, engine: nil, over: ClusterConfiguration(identifier)).validate()
   }
 
   /// Gives a new directory the settings of the host or Region that it replaces, or else of `sibling` or any other host.
@@ -119,13 +95,10 @@ extension ClusterFile {
   /// Takes the settings of `other` that the user has not specified for this new directory.
   package mutating func inherit(from other: ClusterFile, except given: Set<String>) {
     let isReplacement = site == other.site
-    let names =
-      ["storageTier", "backupDays", "readerScaling", "allow", "iamCredentials", "maxReaderLag"]
-      + (isReplacement ? ["backupTo", "backupSpool", "proxy"] : [])
-    for setting in Self.table where names.contains(setting.name) && !given.contains(setting.name) {
-      setting.set(&self, setting.get(other))
+    for setting in ClusterSetting.all
+    where setting.scope != .file && setting.copy >= (isReplacement ? .replacement : .restore) {
+      if !given.contains(setting.name), setting.json(self) == nil { setting.take(from: other, into: &self) }
     }
-    parameters = parameters ?? other.parameters
     if isReplacement, given.isDisjoint(with: ["class", "readers"]) {
       instances = other.instances
     } else if !given.contains("class"), let size = other.instances.first?.size {
@@ -133,10 +106,6 @@ extension ClusterFile {
     }
     let known = Set(instances.map(\.identifier))
     endpoints = other.endpoints.filter { known.isSuperset(of: $0.only ?? $0.allExcept ?? []) }
-    guard isReplacement else { return }
-    localParameters = localParameters ?? other.localParameters
-    ports = ports ?? other.ports
-    serverNames = serverNames ?? other.serverNames
   }
 }
 

@@ -2,18 +2,13 @@ import Borealis
 import Foundation
 
 extension ClusterFile {
-  /// The keys of `cluster.json` that say how a directory was created or reaches its data, and are not compared.
-  static let bookkeepingKeys: Set = [
-    "format", "isBegun", "initialVersion", "backupSources", "otherKeys", "bundle", "insecure",
-  ]
-
   /// Returns a sentence for each setting in which this file differs from `original`.
   ///
   /// The encoded files are compared, so a setting is reported even if it has no sentence of its own.
   func differences(from original: ClusterFile) -> [String] {
     let changed = zip(summary, original.summary).filter { $0.value != $1.value }
     var sentences = changed.map { new, old in "\(new.subject) \(new.value); the original had \(old.value)." }
-    let described = changed.map(\.0.key) + ["parameters", "localParameters", "host", "region"]
+    let described = changed.map(\.0.key) + ["host", "region"]
     let (newValues, oldValues) = (encodedSettings, original.encodedSettings)
     for key in Set(newValues.keys).union(oldValues.keys).subtracting(described).sorted()
     where newValues[key] != oldValues[key] {
@@ -53,20 +48,19 @@ extension ClusterFile {
       Endpoint(name: $0.name, kind: $0.kind, only: $0.only?.map(position), allExcept: $0.allExcept?.map(position))
     }
     // `summary` describes these completely, with their defaults.
-    (file.ports, file.backupDays, file.storageTier, file.nodes) = (nil, nil, nil, nil)
-    let object = try? JSONSerialization.jsonObject(with: Data(StoredJSON.encode(file).utf8))
-    return (object as? [String: Any] ?? [:]).filter { !Self.bookkeepingKeys.contains($0.key) }.compactMapValues {
-      let options: JSONSerialization.WritingOptions = [.fragmentsAllowed, .sortedKeys, .withoutEscapingSlashes]
-      let text = String(
-        decoding: (try? JSONSerialization.data(withJSONObject: $0, options: options)) ?? Data(), as: UTF8.self)
-      return ["false", "[]", "{}"].contains(text) ? nil : text
-    }
+    file.ports = nil
+    file.backupDays = nil
+    file.storageTier = nil
+    file.nodes = nil
+    let reported = ClusterSetting.all.filter { $0.effect != .bookkeeping }.map(\.name)
+    return file.values.filter { reported.contains($0.key) && !["false", "[]", "{}"].contains($0.value) }
   }
   private var summary: [(key: String, subject: String, value: String)] {
     func list(_ items: [String], or none: String) -> String { items.isEmpty ? none : items.joined(separator: ", ") }
     let listening = (ports ?? [:]).filter { $0.key != Self.nameServer }.sorted { $0.key < $1.key }
     let days = backupDays ?? 1
-    let volume: String = storage ?? nodes.map { "the nodes " + list($0, or: "") } ?? "local files"
+    let local = program?.contains("storage") == true ? "the storage of a Swift program" : "local files"
+    let volume: String = storage ?? nodes.map { "the nodes " + list($0, or: "") } ?? local
     let destination: String = backupTo ?? "the folder backup in its own directory"
     return [
       ("identifier", "The cluster's name is", "'\(identifier)'"),

@@ -1,8 +1,7 @@
 import Borealis
 import Foundation
 
-// People edit `cluster.json` while the cluster runs, for its next start: what the cluster has to note meanwhile is
-// added to that.
+// Users may edit `cluster.json` while the cluster runs, so the cluster merges its own changes with theirs.
 extension ClusterFile {
   /// What came of writing the changes of a cluster into its file.
   public struct Written: Sendable {
@@ -29,45 +28,15 @@ extension ClusterFile {
     return Written(file: merged, putAside: aside)
   }
 
-  private func applyingChanges(since before: ClusterFile, to found: ClusterFile) -> ClusterFile {
+  /// Returns `found` with the changes from `before` to this file.
+  package func applyingChanges(since before: ClusterFile, to found: ClusterFile) -> ClusterFile {
     guard found != before else { return self }
     var merged = found
-    func take<T: Equatable>(_ setting: WritableKeyPath<ClusterFile, T>) {
-      if self[keyPath: setting] != before[keyPath: setting] { merged[keyPath: setting] = self[keyPath: setting] }
+    let values = values
+    for name in changedNames(from: before) where !["ports", "endpoints", "instances"].contains(name) {
+      // Both files are valid, so each of their values is.
+      try? merged.assign(name, json: values[name] ?? "null")
     }
-    take(\.identifier)
-    take(\.engine)
-    take(\.replication)
-    take(\.storage)
-    take(\.nodes)
-    take(\.bundle)
-    take(\.insecure)
-    take(\.host)
-    take(\.region)
-    take(\.spares)
-    take(\.zones)
-    take(\.parameters)
-    take(\.isBegun)
-    take(\.backupTo)
-    take(\.backupDays)
-    take(\.backupSpool)
-    take(\.backupSources)
-    take(\.serverNames)
-    take(\.superuser)
-    take(\.database)
-    take(\.storageTier)
-    take(\.readerScaling)
-    take(\.maxReaderLag)
-    take(\.key)
-    take(\.otherKeys)
-    take(\.allow)
-    take(\.iamCredentials)
-    take(\.proxy)
-    take(\.multipleWriters)
-    take(\.parallelQuery)
-    take(\.models)
-    take(\.auditSQL)
-    take(\.auditDays)
     if let ports {
       var known = found.ports ?? [:]
       for (name, port) in ports where port != before.ports?[name] { known[name] = port }

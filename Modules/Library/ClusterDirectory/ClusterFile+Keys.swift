@@ -12,6 +12,7 @@ package enum KeyName {
 
   /// Returns the provider of a key; nothing is read or contacted yet.
   package static func provider(_ name: String) throws(ControlError) -> any KeyProvider {
+    if let registered = PluginRegistry.state.withLock({ $0.keys[name] }) { return registered }
     let (kind, rest) = (name.prefix { $0 != ":" }, String(name.drop { $0 != ":" }.dropFirst()))
     guard !rest.isEmpty, name.utf8.count <= 1024, ["file", "credential", "kms", "vault"].contains(kind),
       name.unicodeScalars.allSatisfy({ $0.value >= 32 }), kind != "file" || rest.hasPrefix("/")

@@ -1,6 +1,7 @@
 import Borealis
 import BorealisEtcd
 import BorealisMachines
+import BorealisSystem
 import Foundation
 
 // Clusters whose storage nodes, or whose other instances, are on other machines.
@@ -14,31 +15,17 @@ extension ClusterFile {
     bundle.map { $0.hasPrefix("/") ? $0 : "\(directory)/\($0)" }
   }
 
-  /// The machines of the storage nodes; only a first start gives empty ones a volume.
-  func place(on nodes: [String], in directory: String) throws(ControlError) -> StorageLocation {
-    guard storage == nil else {
-      throw ControlError("\"nodes\" and \"storage\" cannot be combined in cluster.json; keep only one of them")
-    }
-    var place = StorageLocation.nodes(
+  /// Returns the location on storage machines, where only a first start creates a volume.
+  func place(on nodes: [String], in directory: String) -> StorageLocation {
+    let place = StorageLocation.nodes(
       nodes, security: security(in: directory), metadataStore: FileMetadataStore(directory: directory),
       mayCreate: isBegun == true)
-    if host != nil {
-      place = StorageLocation(place.name) { _ throws(StorageBackendError) in
-        throw StorageBackendError(
-          .cannotOpen, operation: "open", file: nil, detail: "\(directory) belongs to one host of a multi-host cluster",
-          advice: "start it with `borealis host \(ShellWord.quoted(directory))`")
-      }
+    guard host != nil else { return place }
+    return StorageLocation(place.name) { _ throws(StorageBackendError) in
+      throw StorageBackendError(
+        .cannotOpen, operation: "open", file: nil, detail: "\(directory) belongs to one host of a multi-host cluster",
+        advice: "start it with `borealis host \(ShellWord.quoted(directory))`")
     }
-    place.backupBeside = { .beside(directory) }
-    return place
-  }
-  /// Opens the storage nodes of other machines for somebody who uses the volume without a cluster; blocks.
-  package func openNodes(in directory: String) throws -> StorageFleet {
-    var plain = self
-    (plain.engine, plain.backupTo) = (EngineKind.standard.name, Self.noBackup)
-    var storage = try plain.configuration(in: directory).storage
-    storage.owner = (identifier, engine, zones)
-    return try storage.open()
   }
 
   /// What the host in `directory` is started with; nil where one process runs all instances.
@@ -72,10 +59,37 @@ extension ClusterFile {
   /// The address on which the endpoints and servers of a host or a Region listen; nil for the loopback of a process
   /// that has no others.
   package var listeningHost: String? { (host?.listen ?? region?.listen).flatMap { try? TCPAddress($0).host } }
+  /// The names by which clients reach the address `listen`, with the one to show them first.
+  package var listenNames: [String] {
+    guard let listen, listeningHost == nil else { return [] }
+    guard listen == "0.0.0.0" else { return [listen] }
+    let addresses = NetworkRange.ofThisMachine.map { String($0.description.prefix { $0 != "/" }) }
+    return addresses.filter { !$0.contains(":") && !$0.hasPrefix("127.") } + ["127.0.0.1", Self.hostName]
+  }
+  private static var hostName: String {
+    var bytes = [UInt8](repeating: 0, count: 256)
+    gethostname(&bytes, bytes.count - 1)
+    return String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self).lowercased()
+  }
+  static func check(listen: String) throws(ControlError) {
+    var bytes = in_addr()
+    guard inet_pton(AF_INET, listen, &bytes) != 1 else { return }
+    throw ControlError("specify an IPv4 address without a port, such as 10.0.0.1 or 0.0.0.0; --port sets the port")
+  }
+  /// Refuses an address in `listen` on which the endpoints cannot listen.
+  package func checkListeningAddress() throws(ControlError) {
+    guard let listen else { return }
+    guard listeningHost == nil else {
+      throw ControlError("a host or a Region accepts clients on its own address; remove the setting \"listen\"")
+    }
+    guard ListeningAddress.isFree(listen, 0) else {
+      throw ControlError("\(listen) is not an address of this machine; specify another one with --listen, or 0.0.0.0")
+    }
+  }
   /// The names for the servers' certificates that are known before the cluster runs.
   package var knownServerNames: [String] {
     let machines = (host == nil ? [] : nodes ?? []).compactMap { try? TCPAddress($0).host }
-    return machines + [listeningHost].compactMap(\.self) + (serverNames ?? [])
+    return machines + [listeningHost].compactMap(\.self) + listenNames + (serverNames ?? [])
   }
   /// The names of the cluster's machines that are known before it runs.
   package var knownMachineNames: [String] {

@@ -3,102 +3,98 @@ import BorealisParsing
 import BorealisSQLShell
 import Foundation
 
-// `cluster.json` as people write it by hand: kindly read, and refused with the line and the setting, never half
-// understood. What is not understood would be gone with the next change.
+// Whatever is not understood in `cluster.json` is refused with its line, because the next change would remove it.
 extension ClusterFile {
-  private static let settings = [
-    "format", "identifier", "engine", "replication", "spares", "zones", "instances", "endpoints", "ports", "parameters",
-    "isBegun", "backupTo", "backupDays", "backupSpool", "storage", "storageTier", "readerScaling", "nodes", "bundle",
-    "insecure", "host", "region", "localParameters", "backupSources", "serverNames", "superuser", "database",
-    "key", "otherKeys", "allow", "iamCredentials", "auditSQL", "auditDays", "proxy", "initialVersion",
-    "multipleWriters", "parallelQuery", "models", "maxReaderLag",
-  ]
-  private static let settingsOfHost = ["name", "listen", "etcd"]
-  private static let settingsOfRegion = ["name", "listen", "follow", "bundle", "waitsForSecondary"]
-  private static let settingsOfInstance = ["identifier", "role", "size", "tier", "zone"]
-  private static let settingsOfEndpoint = ["name", "kind", "only", "allExcept"]
-  /// The settings whose value is one of some words.
-  private static let choices: [String: [String]] = [
-    "engine": EngineKind.all.map(\.name), "replication": BuiltInPolicies.all.map(\.name), "role": ["writer", "reader"],
-    "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"], "storageTier": storageTiers,
-    "mode": ProxySettings.Mode.allCases.map(\.rawValue),
-  ]
+  /// The valid values of the settings and members whose value is a keyword.
+  private static var choices: [String: [String]] {
+    var choices = [
+      "role": ["writer", "reader"], "size": InstanceClass.all.map(\.name), "kind": ["any", "reader"],
+      "mode": ProxySettings.Mode.allCases.map(\.rawValue),
+    ]
+    for setting in ClusterSetting.all { if case .words(let words) = setting.values { choices[setting.name] = words() } }
+    return choices
+  }
 
-  /// Understands the text of a file.
-  ///
-  /// - Throws: what is wrong with which setting, in which line of `path`.
+  /// Reads the contents of the file at `path`.
   static func read(_ data: Data, path: String) throws(ControlError) -> ClusterFile {
     guard let text = ScriptText.decode(data) else {
       throw ControlError("\(path) is not valid UTF-8; save it with that encoding")
     }
-    var root: JSONValue
+    let root: JSONValue
     do throws(JSONValue.Failure) { root = try JSONValue(parsing: Array(text.utf8)) } catch {
       throw ControlError("\(path) is not valid JSON, line \(error.line): \(error.reason)")
     }
-    func refusal(_ line: Int, _ why: String) -> ControlError { ControlError("\(path), line \(line): \(why)") }
-    root = respelled(root, settings)
-    guard case .object(var members) = root.value else {
-      throw refusal(root.line, "the file must contain a JSON object, enclosed in { and }")
+    return try read(root) { ControlError("\(path), line \($0): \($1)") }
+  }
+  static func read(_ written: JSONValue, _ refusal: (_ line: Int, _ reason: String) -> ControlError)
+    throws(ControlError)
+    -> ClusterFile
+  {
+    guard written.members != nil else {
+      throw refusal(written.line, "the file must contain a JSON object, enclosed in { and }")
     }
-    func check(_ object: JSONValue, _ known: [String], _ place: String) throws(ControlError) {
-      for member in object.members ?? [] where !known.contains(member.name) {
-        let near = NearestWord.of(member.name, among: known).map { "; did you mean '\($0)'?" }
-        throw refusal(
-          member.line,
-          "unknown setting '\(member.name)'\(place)\(near ?? "; the settings are \(known.joined(separator: ", "))")")
+    let settings = ClusterSetting.all
+    var members = try checked(written, settings.map(\.name), "", refusal).members ?? []
+    for (i, member) in members.enumerated() {
+      guard let setting = settings.first(where: { $0.name == member.name }) else { continue }
+      if case .range(let range) = setting.values { try check(member.value, member.name, isIn: range, refusal) }
+      if setting.holdsParameters, let parameters = member.value.members {
+        members[i].value.value = .object(try asTexts(parameters, refusal))
       }
-      var seen: Set<String> = []
-      for member in object.members ?? [] {
-        guard seen.insert(member.name).inserted else {
-          throw refusal(member.line, "'\(member.name)' is specified twice")
-        }
-        guard case .string(let text) = member.value.value, let problem = problem(with: text, as: member.name) else {
-          continue
-        }
-        throw refusal(member.value.line, problem)
+      guard case .members(let known) = setting.values else { continue }
+      guard case .array(let items) = member.value.value else {
+        members[i].value = try checked(member.value, known, " in \"\(member.name)\"", refusal)
+        continue
       }
+      members[i].value.value = .array(
+        try items.map { item throws(ControlError) in
+          let item = try checked(item, known, " in an \(member.name.dropLast())", refusal)
+          if let tier = item["tier"] { try check(tier, "tier", isIn: 0...15, refusal) }
+          return item
+        })
     }
-    func check(_ object: JSONValue, _ name: String, isIn range: ClosedRange<Int>) throws(ControlError) {
-      guard let value = object[name] else { return }
-      guard case .number(let digits) = value.value, let number = Int(digits), range.contains(number) else {
-        throw refusal(value.line, "\(name) must be a number from \(range.lowerBound) to \(range.upperBound)")
-      }
-    }
-    try check(root, settings, "")
-    if let host = root["host"] { try check(host, settingsOfHost, " in \"host\"") }
-    if let region = root["region"] { try check(region, settingsOfRegion, " in \"region\"") }
-    if let proxy = root["proxy"] { try check(proxy, ProxySettings.keys, " in \"proxy\"") }
-    try check(root, "backupDays", isIn: 1...35)
-    try check(root, "auditDays", isIn: 1...3650)
-    try check(root, "spares", isIn: 0...100)
-    if case .array(let instances)? = root["instances"]?.value {
-      for instance in instances {
-        try check(instance, settingsOfInstance, " in an instance")
-        try check(instance, "tier", isIn: 0...15)
-      }
-    }
-    if case .array(let endpoints)? = root["endpoints"]?.value {
-      for endpoint in endpoints { try check(endpoint, settingsOfEndpoint, " in an endpoint") }
-    }
+    let root = JSONValue(.object(members), line: written.line)
     for port in root["ports"]?.members ?? [] {
-      guard case .number(let digits) = port.value.value, let number = UInt16(digits), number > 0 else {
-        throw refusal(port.line, "the port of '\(port.name)' must be a number from 1 to 65535")
+      try check(port.value, "the port of '\(port.name)'", isIn: 1...65535, refusal)
+    }
+    do { return try JSONDecoder().decode(ClusterFile.self, from: Data(root.text.utf8)) } catch {
+      let (place, reason) = (error as? DecodingError).map(explanation) ?? ([], "\(error)")
+      throw refusal(root.line(of: place), reason)
+    }
+  }
+  private static func check(
+    _ value: JSONValue, _ name: String, isIn range: ClosedRange<Int>, _ refusal: (Int, String) -> ControlError
+  ) throws(ControlError) {
+    guard case .number(let digits) = value.value, let number = Int(digits), range.contains(number) else {
+      throw refusal(value.line, "\(name) must be a number from \(range.lowerBound) to \(range.upperBound)")
+    }
+  }
+  /// Checks the names and keywords of an object, and returns it with their standard letter case.
+  private static func checked(
+    _ object: JSONValue, _ known: [String], _ place: String, _ refusal: (Int, String) -> ControlError
+  ) throws(ControlError) -> JSONValue {
+    guard var members = object.members else { return object }
+    for (i, member) in members.enumerated() {
+      guard let name = known.first(where: { $0.lowercased() == member.name.lowercased() }) else {
+        let near = NearestWord.of(member.name, among: known).map { "did you mean '\($0)'?" }
+        let advice = near ?? "the settings are \(known.joined(separator: ", "))"
+        throw refusal(member.line, "unknown setting '\(member.name)'\(place); \(advice)")
       }
+      if members[..<i].contains(where: { $0.name == name }) {
+        throw refusal(member.line, "'\(name)' is specified twice")
+      }
+      members[i].name = name
+      guard case .string(let text) = member.value.value, object["program"]?.text.contains("\"\(name)\"") != true else {
+        continue
+      }
+      let word = choices[name]?.first { $0.lowercased() == text.lowercased() } ?? text
+      if let problem = problem(with: word, as: name) { throw refusal(member.value.line, problem) }
+      members[i].value.value = .string(word)
     }
-    for place in members.indices where ["parameters", "localParameters"].contains(members[place].name) {
-      guard let parameters = members[place].value.members else { continue }
-      members[place].value.value = .object(try asTexts(parameters, refusal))
-      root.value = .object(members)
-    }
-    do { return try JSONDecoder().decode(ClusterFile.self, from: Data(root.text.utf8)) } catch let error
-      as DecodingError
-    {
-      let (place, why) = explanation(of: error)
-      throw refusal(root.line(of: place), why)
-    } catch { throw ControlError("cannot parse \(path): \(error)") }
+    return JSONValue(.object(members), line: object.line)
   }
 
-  /// What is wrong with the text of a setting; nil where nothing is.
+  /// Returns what is wrong with the text of a setting, or nil if it is valid.
   private static func problem(with text: String, as setting: String) -> String? {
     do throws(ScalerError) {
       switch setting {
@@ -112,7 +108,7 @@ extension ClusterFile {
     return nil
   }
 
-  /// The parameters of a server with their names in small letters, and texts for their values.
+  /// Returns the parameters of a server with lowercase names, and with texts as their values.
   private static func asTexts(
     _ parameters: [JSONValue.Member], _ refusal: (_ line: Int, _ why: String) -> ControlError
   ) throws(ControlError) -> [JSONValue.Member] {
@@ -121,7 +117,6 @@ extension ClusterFile {
       guard let text = parameter.value.parameterText else {
         throw refusal(parameter.line, "the parameter '\(parameter.name)' must be a string, a number, true or false")
       }
-      // Their names have no case: `TimeZone`.
       parameter.name = parameter.name.lowercased()
       parameter.value.value = .string(text)
       guard !texts.contains(where: { $0.name == parameter.name }) else {
@@ -130,32 +125,6 @@ extension ClusterFile {
       texts.append(parameter)
     }
     return texts
-  }
-  /// An object with the letter case of this program in the names of its settings and in the words that they choose
-  /// from.
-  ///
-  /// Names that people give, as those of instances and zones, stay as they are.
-  private static func respelled(_ object: JSONValue, _ known: [String]) -> JSONValue {
-    func spelling(of text: String, among words: [String]) -> String {
-      words.first { $0.lowercased() == text.lowercased() } ?? text
-    }
-    guard var members = object.members else { return object }
-    for i in members.indices {
-      let name = spelling(of: members[i].name, among: known)
-      members[i].name = name
-      switch members[i].value.value {
-      case .string(let text): members[i].value.value = .string(spelling(of: text, among: choices[name] ?? []))
-      case .object where name == "host": members[i].value = respelled(members[i].value, settingsOfHost)
-      case .object where name == "region": members[i].value = respelled(members[i].value, settingsOfRegion)
-      case .array(let parts) where name == "instances" || name == "endpoints":
-        let inner = name == "instances" ? settingsOfInstance : settingsOfEndpoint
-        members[i].value.value = .array(parts.map { respelled($0, inner) })
-      default: break
-      }
-    }
-    var object = object
-    object.value = .object(members)
-    return object
   }
 
   static func explanation(of error: DecodingError) -> (place: [any CodingKey], why: String) {
@@ -170,7 +139,7 @@ extension ClusterFile {
       let kind =
         type == String.self
         ? "a string"
-        : type == Int.self
+        : type is any Numeric.Type
           ? "a number" : type == Bool.self ? "true or false" : type is any Collection.Type ? "an array" : "an object"
       return (context.codingPath, "\(name(context.codingPath)) must be \(kind)")
     case .dataCorrupted(let context):
@@ -181,7 +150,7 @@ extension ClusterFile {
 }
 
 extension JSONValue {
-  /// As a parameter of a server; nil for what has parts.
+  /// The value as a server parameter, or nil if it is not a string, a number or a Boolean.
   fileprivate var parameterText: String? {
     switch value {
     case .bool(let value): value ? "on" : "off"

@@ -3,10 +3,8 @@ public import Borealis
 import Foundation
 import BorealisSystem
 
-/// What a directory says of the cluster that is kept in it: `cluster.json`, for people to read too.
-///
-/// The data is the volume's; this is only who shall run on it.
-public struct ClusterFile: Codable, Sendable, Hashable {
+/// The settings of a cluster, as `cluster.json` in its directory holds them.
+public struct ClusterFile: Sendable, Hashable {
   /// An instance.
   public struct Instance: Codable, Sendable, Hashable {
     /// Its name.
@@ -19,6 +17,14 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     public var tier: Int
     /// Its zone.
     public var zone: String?
+
+    package init(identifier: String, role: InstanceRole, size: String, tier: Int, zone: String?) {
+      self.identifier = identifier
+      self.role = role
+      self.size = size
+      self.tier = tier
+      self.zone = zone
+    }
   }
   /// A custom endpoint.
   public struct Endpoint: Codable, Sendable, Hashable {
@@ -148,7 +154,17 @@ public struct ClusterFile: Codable, Sendable, Hashable {
   public var auditDays: Int?
   /// Whether the cluster has not run yet: its volume may be there, and everything else is as its first start says.
   public var isBegun: Bool?
-  /// What stands for the name server among the ports: no endpoint can have that name.
+  /// The IP address of the endpoints and the proxy, or `0.0.0.0` for all addresses; nil for the loopback interface.
+  public var listen: String?
+  /// The size of the volume's pages, fixed when the volume is created; nil for 8192.
+  public var pageSize: Int?
+  /// The backend from `PluginRegistry` that stores the volume, as `NAME` or `NAME:ARGUMENT`; nil for local files.
+  public var backend: String?
+  /// The settings whose values only the Swift program that runs the cluster can supply.
+  package var program: [String]?
+  /// The JSON of the declared settings that have no property.
+  var otherSettings: [String: String] = [:]
+  /// The key of the DNS server in `ports`, which no endpoint can have as its name.
   public static let nameServer = "name server"
 
   /// Describes a new cluster: a writer and `readers` readers of one class.
@@ -184,6 +200,13 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
     return file
   }
+  /// Reads the file of a directory that must contain a cluster.
+  package static func existing(in directory: String) throws(ControlError) -> ClusterFile {
+    guard let file = try load(from: directory) else {
+      throw ControlError("\(directory) contains no cluster; create one with `borealis up`")
+    }
+    return file
+  }
   private static let lastRead = LastResult<Data, ClusterFile>()
   /// Writes the file: whole, or as it was before, whatever happens meanwhile.
   public func save(in directory: String) throws(ControlError) {
@@ -204,7 +227,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
   }
 
-  /// The file of a cluster that runs, as it is now.
+  /// Records the instances, endpoints and ports that a running cluster has now.
   public mutating func update(from status: ClusterStatus, _ customEndpoints: [CustomEndpoint]) {
     let before = instances
     // The reader scaler adds its own again. One that an endpoint names has to be there from the start.
@@ -214,7 +237,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       func name(_ text: String?) -> String? {
         text.flatMap { try? BuiltInScalers.capacity(named: $0) }.flatMap { BuiltInScalers.name(of: $0) }
       }
-      // As somebody wrote it, where that says the same; by its memory where its name could not be read again.
+      // A user's spelling is kept. A scaler without a name is recorded by its memory.
       let written = before.first { $0.identifier == instance.identifier }?.size
       let size = name(written) == instance.size ? written : name(instance.size)
       return Instance(
@@ -230,6 +253,9 @@ public struct ClusterFile: Codable, Sendable, Hashable {
       }
       ports = known
     }
+    setEndpoints(customEndpoints)
+  }
+  package mutating func setEndpoints(_ customEndpoints: [CustomEndpoint]) {
     endpoints = customEndpoints.map { endpoint in
       switch endpoint.members {
       case .only(let list): Endpoint(name: endpoint.name, kind: endpoint.kind, only: list.map(\.name))
@@ -238,8 +264,7 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     }
   }
 
-  /// Refuses another name than the one whose secrets are there: clients would have a password that the database no
-  /// longer takes.
+  /// Refuses a name other than the one that has the secrets, because the database would reject a new password.
   private func checkName(in directory: String) throws(ControlError) {
     let servers = engineKind.folder(in: directory)
     let names = ((try? FileManager.default.contentsOfDirectory(atPath: servers)) ?? []).filter {
@@ -262,51 +287,71 @@ public struct ClusterFile: Codable, Sendable, Hashable {
     case let other?: throw ControlError("unknown storage tier '\(other)'; valid values are standard, io-optimized")
     }
   }
-  /// The cluster that is described, with its data in `directory`, or where `storage` says.
+  /// Returns the configuration of the cluster in `directory`; `server` is its engine, unless that is SQLite.
   ///
-  /// - Parameter server: the engine, where the file names another one than SQLite.
-  /// - Throws: for a class, policy or engine that is not known here.
+  /// - Throws: An error if a setting is invalid, or names a class, a policy or an engine that this program lacks.
   public func configuration(
     in directory: String, engine server: (any ComputeEngine)? = nil
   ) throws(ControlError) -> ClusterConfiguration {
-    var configuration = ClusterConfiguration(identifier)
-    (configuration.zones, configuration.allowsEmptyEndpoints) = (zones, ManagedNetwork.exists(in: directory))
+    try configuration(in: directory, engine: server, over: nil)
+  }
+  /// Returns the configuration, with the parts of `base` that no setting describes.
+  package func configuration(
+    in directory: String, engine server: (any ComputeEngine)?, over base: ClusterConfiguration?
+  )
+    throws(ControlError) -> ClusterConfiguration
+  {
+    if let program, base == nil {
+      throw ControlError(
+        "only the Swift program that created the cluster in \(directory) can start it, because that program "
+          + "supplies these settings: \(program.joined(separator: ", "))")
+    }
     let available = server?.name ?? EngineKind.standard.name
     guard engine == available else {
       throw ControlError("engine '\(engine)' is not available; the available engine is \(available)")
     }
-    configuration.engine = server
     if server != nil, isBegun != true { try checkName(in: directory) }
-    guard var policy = BuiltInPolicies.named(replication) else {
-      let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
-      throw ControlError("unknown replication policy '\(replication)'; valid values are \(known)")
-    }
-    // The first start in a directory may find a volume that an earlier release has created with its default policy.
-    if isBegun == true, policy is FullAndTailPolicy { policy = .standard }
-    configuration.storage = Storage(try place(in: directory), replication: policy, spares: spares, tier: try tier())
+    var configuration = base ?? ClusterConfiguration(identifier)
+    configuration.zones = zones
+    configuration.allowsEmptyEndpoints = ManagedNetwork.exists(in: directory)
+    configuration.engine = server ?? base?.engine
+    configuration.storage = try volume(in: directory, over: base?.storage)
+    configuration.encryption = configuration.storage.encryption
     configuration.backup = try backup(in: directory)
-    configuration.encryption = try keyring()
-    configuration.storage.encryption = configuration.encryption
-    _ = try Self.networks(allow ?? [])
-    try addFeatures(to: &configuration)
-    do { try proxy?.validate() } catch { throw ControlError("the setting \"proxy\" is invalid: \(error)") }
-    for instance in instances {
-      let size: any CapacityScaler
-      do { size = try BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }
-      configuration.instances.append(
-        InstanceConfiguration(
-          instance.role, size, tier: PromotionTier(instance.tier),
-          identifier: InstanceIdentifier(instance.identifier), zone: instance.zone))
+    configuration.backup.sources += base?.backup.sources ?? []
+    try apply(ClusterSetting.all, to: &configuration)
+    let unnamed = (base?.resolvedInstances ?? []).filter { BuiltInScalers.name(of: $0.capacity) == nil }
+    configuration.instances = try instances.map { instance throws(ControlError) in
+      var size = unnamed.first { $0.identifier?.name == instance.identifier }?.capacity
+      do { size = try size ?? BuiltInScalers.capacity(named: instance.size) } catch { throw ControlError("\(error)") }
+      return InstanceConfiguration(
+        instance.role, size ?? .provisioned(.localSmall), tier: PromotionTier(instance.tier),
+        identifier: InstanceIdentifier(instance.identifier), zone: instance.zone)
     }
-    do throws(ScalerError) {
-      if let readerScaling {
-        configuration.readerScaling = ReaderScaling(try BuiltInScalers.readerScaler(named: readerScaling))
-      }
-    } catch { throw ControlError("\(error)") }
     configuration.customEndpoints = endpoints.map { endpoint in
       let names = (endpoint.only ?? endpoint.allExcept ?? []).map { InstanceIdentifier($0) }
       return CustomEndpoint(endpoint.name, endpoint.kind, endpoint.only != nil ? .only(names) : .allExcept(names))
     }
     return configuration
+  }
+  /// Describes the volume of the cluster in `directory`; nothing is opened yet.
+  package func volume(in directory: String, over base: Storage? = nil) throws(ControlError) -> Storage {
+    var volume = base ?? Storage(.inMemory)
+    if program?.contains("storage") != true {
+      volume.place = try place(in: directory)
+    } else if base == nil {
+      throw ControlError("only the Swift program that created the cluster in \(directory) can open its volume")
+    }
+    if base == nil || program?.contains("replication") != true {
+      volume.replication = try PluginRegistry.policy(replication)
+    }
+    // The first start in a directory may find a volume that an earlier release has created with its default policy.
+    if isBegun == true, volume.replication is FullAndTailPolicy { volume.replication = .standard }
+    volume.place.backupBeside = { .beside(directory) }
+    volume.spares = spares
+    volume.nodes.pageSize = pageSize ?? Storage.defaultNodes.pageSize
+    volume.owner = (identifier, engine, zones)
+    volume.encryption = try keyring()
+    return volume
   }
 }

@@ -1,6 +1,9 @@
+import Borealis
+import BorealisPostgreSQL
 import BorealisSQLShell
+import BorealisSystem
 
-/// The facts about a database engine that are known without its plugin.
+/// The description of a database engine.
 package struct EngineKind: Sendable {
   /// The name in `cluster.json` and `--engine`, and of the servers' folder in the cluster directory.
   package let name: String
@@ -15,6 +18,10 @@ package struct EngineKind: Sendable {
   package var logName: String?
   /// The statement that gives a new connection of `borealis sql` the settings of an ordinary client.
   package var shellSetup: String?
+  /// The engine's name in the RDS API.
+  package var rdsName: String?
+  /// The parameters that turn the audit of statements on; the first one tells whether it is on.
+  var auditParameters: KeyValuePairs<String, String> = [:]
 
   /// Whether the instances are server processes, which have ports, parameters and secrets.
   package var isServer: Bool { defaultPort != nil }
@@ -25,15 +32,20 @@ package struct EngineKind: Sendable {
     standard,
     EngineKind(
       name: "postgresql", title: "PostgreSQL", dialect: .postgresql, defaultPort: 5432,
-      copyParameters: ["archive_mode": "off", "max_logical_replication_workers": "0"], logName: "WAL"),
+      copyParameters: ["archive_mode": "off", "max_logical_replication_workers": "0"], logName: "WAL",
+      rdsName: "aurora-postgresql", auditParameters: ["pgaudit.log": "ddl,role,write"]),
     mySQLFamily(name: "mysql", title: "MySQL"),
-    mySQLFamily(name: "mariadb", title: "MariaDB"),
+    mySQLFamily(
+      name: "mariadb", title: "MariaDB",
+      audit: ["server_audit_logging": "ON", "server_audit_events": "QUERY_DDL,QUERY_DCL,QUERY_DML_NO_SELECT"]),
   ]
-  private static func mySQLFamily(name: String, title: String) -> EngineKind {
+  private static func mySQLFamily(name: String, title: String, audit: KeyValuePairs<String, String> = [:])
+    -> EngineKind
+  {
     EngineKind(
       name: name, title: title, dialect: .mysql, defaultPort: 3306,
       copyParameters: ["event_scheduler": "OFF", "skip_replica_start": "ON"], logName: "redo and binary logs",
-      shellSetup: "SET SESSION sql_mode = @@GLOBAL.sql_mode")
+      shellSetup: "SET SESSION sql_mode = @@GLOBAL.sql_mode", rdsName: "aurora-mysql", auditParameters: audit)
   }
 
   /// The names of all engines, separated by commas.
@@ -49,6 +61,27 @@ package struct EngineKind: Sendable {
       throw ControlError("unknown engine '\(name)'; valid values are \(names)")
     }
     return kind
+  }
+
+  func auditsStatements(in file: ClusterFile) -> Bool {
+    auditParameters.first.flatMap { file.parameters?[$0.key] }.map { !["off", "none"].contains($0.lowercased()) }
+      == true
+  }
+  /// Turns the audit of statements on or off, which for a server changes its parameters; blocks.
+  package func setStatementAudit(_ isOn: Bool, in file: inout ClusterFile) throws {
+    if isOn { try file.require(.statementAudit) }
+    file.auditSQL = isOn && !isServer ? true : nil
+    var parameters = file.parameters ?? [:]
+    defer { file.parameters = parameters.isEmpty ? nil : parameters }
+    let wasOn = auditsStatements(in: file)
+    for (name, value) in auditParameters { parameters[name] = isOn ? (wasOn ? parameters[name] : nil) ?? value : nil }
+    let libraries = listed(parameters["shared_preload_libraries"] ?? "")
+    guard isOn, dialect == .postgresql, !libraries.contains("pgaudit") else { return }
+    let base = Files.parent(of: try PostgreSQLInstallation.find().directory)
+    guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") }) else {
+      throw ControlError("it needs pgaudit; install that, for example with `apt-get install postgresql-15-pgaudit`")
+    }
+    parameters["shared_preload_libraries"] = (libraries + ["pgaudit"]).joined(separator: ",")
   }
 
   /// Returns the path of the servers' folder in a cluster directory.

@@ -96,15 +96,17 @@ extension ControlError {
 }
 
 extension ClusterFile {
-  /// Where the volume of the cluster in `directory` is.
+  /// Returns the location of the volume of the cluster in `directory`.
   func place(in directory: String) throws(ControlError) -> StorageLocation {
-    if let nodes { return try place(on: nodes, in: directory) }
+    guard [nodes != nil, storage != nil, backend != nil].count(where: \.self) <= 1 else {
+      throw ControlError("\"nodes\", \"storage\" and \"backend\" cannot be combined; keep only one of them")
+    }
+    if let nodes { return place(on: nodes, in: directory) }
+    if let backend { return try PluginRegistry.location(ofBackend: backend, in: directory) }
     guard let storage else { return .files(at: directory) }
     let address = try StorageAddress(storage)
-    var place = StorageLocation(address.text) { storage throws(StorageBackendError) in
+    return StorageLocation(address.text) { storage throws(StorageBackendError) in
       try address.openFleet(storage.replication, spares: storage.spares, storage.nodes)
     }
-    place.backupBeside = { .beside(directory) }
-    return place
   }
 }

@@ -1,18 +1,35 @@
 public import Borealis
 
-/// A running configuration: a single cluster, or a global database if the configuration lists Regions.
+/// A running configuration of any kind: a single cluster, one host, one Region, or a whole global database.
 ///
 ///     let deployment = try await Deployment.start(configuration)
 ///     try await deployment.writer.execute("CREATE TABLE orders (id INTEGER PRIMARY KEY)")
 ///     await deployment.stop()
 ///
-/// Use it when the same code has to run configurations with and without Regions. All Regions run in this process.
+/// The parts of the configuration decide the kind. With `Region` parts, all Regions run in this process. With
+/// `ClusterHost.Options` or `RegionHost.Options` as a part, this process is one of several. With a `Directory` from
+/// `BorealisService`, the cluster also has everything that `borealis up` gives it.
 public struct Deployment: Sendable {
   private enum Running {
     case cluster(Cluster)
+    case host(ClusterHost)
+    case region(RegionHost)
     case global(GlobalDatabase)
   }
+  /// The service that runs the cluster in a directory, and that has to stop it.
+  package struct Owner: Sendable {
+    package let directory: String
+    package let management: ManagementService
+    package let task: Task<Void, any Error>
+
+    package init(directory: String, management: ManagementService, task: Task<Void, any Error>) {
+      self.directory = directory
+      self.management = management
+      self.task = task
+    }
+  }
   private let running: Running
+  package var owner: Owner?
 
   /// Starts any configuration, with SQLite if it names no engine.
   ///
@@ -21,8 +38,25 @@ public struct Deployment: Sendable {
   /// - Throws: What `Cluster.start` throws, or what `GlobalDatabase.start` throws if the configuration lists Regions.
   ///   Nothing is left running after an error.
   public static func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Deployment {
-    if configuration.regions.isEmpty { return Deployment(running: .cluster(try await Cluster.start(configuration))) }
-    return Deployment(running: .global(try await GlobalDatabase.start(configuration)))
+    let starters = configuration.deploymentParts.compactMap { $0 as? any DeploymentStarter }
+    if let starter = starters.last { return try await starter.start(configuration) }
+    return try await start(configuration, observedBy: ClusterStart())
+  }
+  package static func start(_ configuration: ClusterConfiguration, observedBy start: ClusterStart)
+    async throws(ClusterError) -> Deployment
+  {
+    guard configuration.regions.isEmpty else {
+      return Deployment(running: .global(try await GlobalDatabase.start(configuration)))
+    }
+    var plain = configuration
+    plain.deploymentParts.removeAll { $0 is ClusterHost.Options || $0 is RegionHost.Options }
+    let region = configuration.deploymentParts.compactMap { $0 as? RegionHost.Options }.last
+    if var host = configuration.deploymentParts.compactMap({ $0 as? ClusterHost.Options }).last {
+      host.region = region ?? host.region
+      return Deployment(running: .host(try await ClusterHost.start(plain, host, observedBy: start)))
+    }
+    guard let region else { return Deployment(running: .cluster(try await Cluster.start(plain, observedBy: start))) }
+    return Deployment(running: .region(try await RegionHost.start(plain, region, observedBy: start)))
   }
 
   /// Starts a configuration, runs `body`, and stops the deployment whether `body` returns or throws.
@@ -42,17 +76,21 @@ public struct Deployment: Sendable {
   public var writer: ClusterEndpoint {
     switch running {
     case .cluster(let cluster): cluster.writer
+    case .host(let host): host.cluster.writer
+    case .region(let region): region.cluster.writer
     case .global(let database): database.writer
     }
   }
 
-  /// The cluster that has the writer now: the only cluster, or that of the primary Region.
+  /// The cluster that has the writer now: the only cluster of this process, or that of the primary Region.
   ///
   /// - Throws: `.refused` while the primary Region is lost, and `.stopped` if no Region is running.
   public var primary: Cluster {
     get throws(ClusterError) {
       switch running {
       case .cluster(let cluster): return cluster
+      case .host(let host): return host.cluster
+      case .region(let region): return region.cluster
       case .global(let database):
         guard let name = database.primary else { throw .stopped }
         return try database.region(name)
@@ -65,11 +103,37 @@ public struct Deployment: Sendable {
     if case .global(let database) = running { database } else { nil }
   }
 
+  /// This process's host of a multi-host cluster, or nil if the cluster has no other hosts.
+  public var host: ClusterHost? { if case .host(let host) = running { host } else { nil } }
+  /// This process's Region, or nil if the other Regions are not in other processes.
+  public var region: RegionHost? { if case .region(let region) = running { region } else { host?.region } }
+
   /// Stops all instances and storage nodes gracefully; acknowledged commits are already durable.
   public func stop() async {
+    if let owner {
+      owner.management.hooks.onStop()
+      _ = await owner.task.result
+      return
+    }
     switch running {
     case .cluster(let cluster): await cluster.stop()
+    case .host(let host): await host.stop()
+    case .region(let region): await region.stop()
     case .global(let database): await database.stop()
     }
   }
+}
+
+/// A part that takes over the start of a deployment.
+package protocol DeploymentStarter: ClusterPart {
+  func start(_ configuration: ClusterConfiguration) async throws(ClusterError) -> Deployment
+}
+
+extension ClusterHost.Options: ClusterPart {
+  /// Makes `Deployment.start` run one host of a multi-host cluster.
+  public func add(to configuration: inout ClusterConfiguration) { configuration.deploymentParts.append(self) }
+}
+extension RegionHost.Options: ClusterPart {
+  /// Makes `Deployment.start` run one Region of a global database.
+  public func add(to configuration: inout ClusterConfiguration) { configuration.deploymentParts.append(self) }
 }

@@ -8,7 +8,7 @@ final class AvailabilityKeeper: Sendable {
   private static let operation = ManagementOperation("availability-record")
 
   private let cluster: Cluster
-  private let launcher: ClusterLauncher
+  private let deployment: Deployment
   private let path: String
   private let state = Guarded<(record: AvailabilityRecord, last: AvailabilityRecord.Sample?)>(
     (AvailabilityRecord(), nil))
@@ -16,8 +16,8 @@ final class AvailabilityKeeper: Sendable {
   private let isFailing = Guarded(false)
   private let tasks = Guarded<[Task<Void, Never>]>([])
 
-  init(_ cluster: Cluster, _ launcher: ClusterLauncher, directory: String) {
-    (self.cluster, self.launcher, path) = (cluster, launcher, directory + "/availability.json")
+  init(_ cluster: Cluster, _ deployment: Deployment, directory: String) {
+    (self.cluster, self.deployment, path) = (cluster, deployment, directory + "/availability.json")
   }
 
   /// Reads the file, starts sampling, and adds the summary to every status.
@@ -51,10 +51,10 @@ final class AvailabilityKeeper: Sendable {
   }
 
   private func sample() async {
-    var (own, reported) = (await cluster.writerProgress, launcher.host?.reportedWriterEpoch)
+    var (own, reported) = (await cluster.writerProgress, deployment.host?.reportedWriterEpoch)
     // A host notices that it is cut off from the storage nodes before its connections to them time out.
-    if launcher.host != nil, reported == nil { own?.isReady = false }
-    if let global = launcher.region?.status {
+    if deployment.host != nil, reported == nil { own?.isReady = false }
+    if let global = deployment.region?.status {
       let isHeldBack = global.areCommitsWaiting && !global.regions.contains { $0.state == .following }
       if global.primary != global.region {
         // The writer endpoint of a secondary Region forwards to the primary.
@@ -79,7 +79,7 @@ final class AvailabilityKeeper: Sendable {
   private func keep() async {
     var (savedAt, savedOutage) = (ContinuousClock.now, -1.0)
     while (try? await Task.sleep(for: .seconds(5))) != nil {
-      let replies = await launcher.host?.performOnOtherHosts { _ in Self.operation } ?? []
+      let replies = await deployment.host?.performOnOtherHosts { _ in Self.operation } ?? []
       let records = replies.compactMap { (try? $0.result.get())?["record"].flatMap { AvailabilityRecord(text: $0) } }
       let now = SystemClock.wallClock / 1_000_000
       let outage = state.withLock { state in

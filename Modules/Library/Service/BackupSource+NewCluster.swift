@@ -32,34 +32,29 @@ extension BackupSource {
     new.setKey(new.key, reading: keyNames)
     try new.checkKeyLocation(in: directory)
     if new.key != nil { try new.keyring()?.prepare() }
+    let pageSize = try card().pageSize
+    new.pageSize = pageSize == Storage.defaultNodes.pageSize ? nil : pageSize
     var plain = new
     plain.engine = EngineKind.standard.name
-    let configuration = try plain.configuration(in: directory)
-    try configuration.validate()
-    let pageSize = try card().pageSize
-    guard pageSize == configuration.storage.nodes.pageSize else {
-      throw ControlError(
-        "the command line cannot restore a backup with \(pageSize)-byte pages; use `Cluster.restore` in Swift")
-    }
+    try plain.configuration(in: directory).validate()
     let (target, hold) = (try RestoreTarget(directory), BackupHistory.newHoldName())
     if let abandoned = target.abandonedHold { release(hold: abandoned) }
     var shared: SharedDirectory?
     defer { shared?.storage.release() }
     do {
       try target.begin(hold: hold)
-      shared = try storage.map {
-        try SharedDirectory.takeEmpty($0, for: target.staging, configuration.storage.replication)
+      var unmade = new
+      unmade.isBegun = new.nodes != nil
+      var volume = try unmade.volume(in: target.staging)
+      shared = try (storage ?? new.storage.map { try StorageAddress($0) }).map {
+        try SharedDirectory.takeEmpty($0, for: target.staging, volume.replication)
       }
+      volume.place = shared?.place ?? volume.place
       let owner = "\(new.identifier) in \(target.path)"
       let held = try wait {
         try await history.readableOrigin(at: point, as: hold, for: owner, isCopied: isCopied, expires: expires, places)
       }
-      var unmade = new
-      unmade.isBegun = true
-      let fleet =
-        try new.nodes == nil
-        ? Self.openLocalNodes(configuration.storage, in: target.staging, shared) : unmade.openNodes(in: target.staging)
-      try makeVolume(configuration.storage, on: fleet, from: held.origin, adding: lost)
+      try makeVolume(volume, from: held.origin, adding: lost)
       try replaced?.installSecrets(for: new, in: target.staging)
       try new.save(in: target.staging)
       try shared?.store()
@@ -72,18 +67,8 @@ extension BackupSource {
       throw error
     }
   }
-  private static func openLocalNodes(_ storage: Storage, in directory: String, _ shared: SharedDirectory?) throws
-    -> StorageFleet
-  {
-    try StorageFleet.encrypted(with: storage.encryption) { () throws(StorageBackendError) in
-      if let shared { return try shared.fleet(storage) }
-      return try StorageFleet.files(
-        at: directory, policy: storage.replication, spares: storage.spares, configuration: storage.nodes)
-    }
-  }
-  private func makeVolume(
-    _ storage: Storage, on fleet: StorageFleet, from origin: VolumeOrigin, adding lost: LostCommitFiles?
-  ) throws {
+  private func makeVolume(_ storage: Storage, from origin: VolumeOrigin, adding lost: LostCommitFiles?) throws {
+    let fleet = try storage.open()
     defer { fleet.stop() }
     var (access, options) = (fleet.access, storage.volume)
     access.findOrigins(in: places, own: nil)

@@ -68,7 +68,7 @@ actor DefinitionBackup {
       stored = nil
     }
     if mayInherit, try await inherit(from: history) { return false }
-    let text = try await onThread(throwing: { () throws(ControlError) in try current.text(revision: revision) })
+    let text = await onThread { current.text(revision: revision) }
     stored = (current, try await BackupDefinition.store(text, in: history))
     return true
   }

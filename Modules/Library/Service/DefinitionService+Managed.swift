@@ -1,18 +1,23 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisDatabaseServer
+import BorealisMachines
 import BorealisSystem
 
-// The handlers of `ManagedOperation`.
+// The handlers of reboots and of the operations that only `borealis serve` uses.
 extension DefinitionService {
   func addManagedOperations(to hooks: inout ManagementService.Hooks, _ passwords: PasswordService?) {
-    guard let engine, let passwords, engine.network != nil else { return }
-    hooks.operations[ManagedOperation.settingsName] = { [self, onChange = hooks.onChange] arguments, _ in
-      try Self.check(arguments, has: ["backupDays", "storageTier"], mayHave: ["readerScaling"])
-      try await inTurn { [self] in try await changeSettings(arguments) }
-      try await onChange()
+    hooks.operations[ManagedOperation.rebootName] = { arguments, cluster in
+      try Self.check(arguments, has: ["instance"])
+      try await cluster.reboot(InstanceIdentifier(arguments["instance"] ?? ""))
       return [:]
     }
+    hooks.operations[ManagementOperation.reboot("").name] = { [self] arguments, _ in
+      try Self.check(arguments, has: ["instance"])
+      try await reboot(arguments["instance"] ?? "")
+      return [:]
+    }
+    guard let engine, let passwords, engine.network != nil else { return }
     hooks.operations[ManagedOperation.masterUserName] = { [self] arguments, _ in
       try Self.check(arguments, has: ["name"], mayHave: ["password", "database", "overlap"])
       try Self.check(password: arguments["password"])
@@ -31,11 +36,6 @@ extension DefinitionService {
       }
       return [:]
     }
-    hooks.operations[ManagedOperation.rebootName] = { arguments, cluster in
-      try Self.check(arguments, has: ["instance"])
-      try await cluster.reboot(InstanceIdentifier(arguments["instance"] ?? ""))
-      return [:]
-    }
     hooks.operations[ManagedOperation.eventsName] = { arguments, cluster in
       guard arguments.count == 1, let time = arguments["after"].flatMap({ UInt64($0) }) else {
         throw ManagementError(.invalidArgument, "the only argument of this operation is 'after', which is a time")
@@ -51,30 +51,22 @@ extension DefinitionService {
     throw ManagementError(.invalidArgument, "the arguments of this operation are \(names.joined(separator: ", "))")
   }
 
-  private func changeSettings(_ arguments: [String: String]) async throws {
-    let before = state.withLock { $0.inEffect } ?? store.started
-    let days = arguments["backupDays"].flatMap { Int($0) } ?? 0
-    let change: @Sendable (inout ClusterFile) -> Void = { file in
-      (file.readerScaling, file.backupDays) = (arguments["readerScaling"], days)
-      file.storageTier = arguments["storageTier"]
-    }
-    var file = before
-    change(&file)
-    let configuration: ClusterConfiguration
-    do {
-      guard (1...35).contains(days) else { throw ControlError("the backup retention period must be 1 to 35 days") }
-      configuration = try file.configuration(in: store.directory, engine: engine?.engine)
-      try configuration.validate()
-    } catch { throw ManagementError(.invalidArgument, "\(error)") }
-    try await onThread(throwing: { [self, file] in
-      try applying.withLock { _ in
-        try keeper.edit(change)
-        state.withLock { $0.inEffect = file }
+  /// Reboots an instance on whichever host it runs.
+  private func reboot(_ name: String) async throws {
+    var failure: (any Error)?
+    if !cluster.instances.contains(InstanceIdentifier(name)), let host = deployment.host {
+      let replies = await host.performOnOtherHosts(within: 660_000) { _ in ManagedOperation.reboot(instance: name) }
+      for (_, result) in replies {
+        guard case .failure(let error) = result else { return }
+        if error.code != .notFound { failure = error }
       }
-    })
-    await cluster.setStorage(backupWindow: .days(days), tier: configuration.storage.tier)
-    // An unchanged scaler keeps its measurements and cooldowns.
-    guard file.readerScaling != before.readerScaling || file.readerScaling == nil else { return }
-    try await cluster.setReaderScaling(configuration.readerScaling)
+    }
+    if let failure { throw failure }
+    try await cluster.reboot(InstanceIdentifier(name))
   }
+}
+
+extension ManagementOperation {
+  /// Restarts an instance in its current role, on whichever host it runs.
+  package static func reboot(_ instance: String) -> Self { Self("reboot", arguments: ["instance": instance]) }
 }

@@ -24,21 +24,22 @@ package struct ParameterReport: Codable, Sendable {
     self = try JSONDecoder().decode(Self.self, from: Data((results["report"] ?? "").utf8))
   }
 
-  fileprivate static let operationName = "parameters"
+  static let operationName = "parameters"
   /// Returns the operation that applies `changes`, in which nil resets a parameter, and reports the parameters.
   package static func operation(changing changes: [String: String?]) -> ManagementOperation {
     var arguments: [String: String] = [:]
     for (name, value) in changes { arguments[(value == nil ? "reset " : "set ") + name] = value ?? "" }
     return ManagementOperation(operationName, arguments: arguments)
   }
-  fileprivate static func changes(in arguments: [String: String]) throws(ManagementError) -> [String: String?] {
-    var changes: [String: String?] = [:]
+  /// Returns the JSON of the new values, by their names in `ClusterFile.values`.
+  static func changes(in arguments: [String: String]) throws(ManagementError) -> [String: String] {
+    var changes: [String: String] = [:]
     for (argument, value) in arguments {
       let words = argument.split(separator: " ", maxSplits: 1)
       guard words.count == 2, words[0] == "set" || words[0] == "reset" else {
         throw ManagementError(.invalidArgument, "the operation '\(operationName)' has no argument '\(argument)'")
       }
-      changes.updateValue(words[0] == "set" ? value : nil, forKey: ClusterFile.key(ofParameter: words[1].lowercased()))
+      changes["parameters." + words[1].lowercased()] = words[0] == "set" ? StoredJSON.encode(value) : "null"
     }
     return changes
   }
@@ -49,26 +50,7 @@ extension DefinitionService {
   /// The time before a check that could not be made is repeated, and between checks of the password, in milliseconds.
   private static let rechecking: UInt64 = 60_000
 
-  func addParameterOperations(to hooks: inout ManagementService.Hooks) {
-    hooks.operations[ParameterReport.operationName] = { [self] arguments, _ in
-      let changes = try ParameterReport.changes(in: arguments)
-      guard let engine else {
-        throw ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have parameters")
-      }
-      if !changes.isEmpty {
-        try await inTurn { [self] in
-          do { try await check(changes, engine) } catch {
-            throw ManagementError(.refused, "\(error). No parameter was changed")
-          }
-          try await onThread(throwing: { [self] in try store.change(changes, keeper) })
-          await apply()
-        }
-        await distribute()
-      }
-      return ["report": String(decoding: try JSONEncoder().encode(await parameterReport()), as: UTF8.self)]
-    }
-  }
-  private func parameterReport() async -> ParameterReport {
+  func parameterReport() async -> ParameterReport {
     let snapshot = await snapshot()
     var report = ParameterReport(snapshot.accepted, revision: snapshot.definition.revision)
     let parameters = snapshot.accepted.engineParameters
@@ -99,7 +81,7 @@ extension DefinitionService {
   }
 
   /// Refuses changes with which no server starts on this machine, or which the database's contents do not allow.
-  private func check(_ changes: [String: String?], _ engine: ServerEngine) async throws {
+  func check(_ changes: [String: String?], _ engine: ServerEngine) async throws {
     var file = await snapshot().accepted
     for (key, value) in changes { file.set(key, to: value) }
     var parameters = file.engineParameters

@@ -45,7 +45,7 @@ extension DefinitionService {
         throw ManagementError(.invalidArgument, "the step must be start, switch or finish")
       }
       _ = try await cluster.writer.rows("select 1")
-      guard await cluster.standing.writer?.address != nil || launcher.host == nil && launcher.region == nil else {
+      guard await cluster.standing.writer?.address != nil || deployment.host == nil && deployment.region == nil else {
         throw ManagementError(
           .refused,
           "this directory does not run the writer; run the command again, in the primary Region if there are several")
@@ -67,9 +67,8 @@ extension DefinitionService {
     }
   }
   private func serverEngine() throws(ManagementError) -> ServerEngine {
-    guard let engine else {
-      throw ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have passwords and server certificates")
-    }
+    try require(.passwords)
+    guard let engine else { throw ManagementError(.refused, "the cluster has no database server") }
     return engine
   }
   /// Waits until the other hosts have copied the secrets, and returns those that have not.
@@ -77,8 +76,8 @@ extension DefinitionService {
     await distribute()
     let deadline = ContinuousClock.now + time
     while true {
-      _ = await launcher.host?.performOnOtherHosts { _ in SecurityOperation.copySecrets }
-      let behind = await launcher.host?.hostsWithOtherSecrets() ?? []
+      _ = await deployment.host?.performOnOtherHosts { _ in SecurityOperation.copySecrets }
+      let behind = await deployment.host?.hostsWithOtherSecrets() ?? []
       guard !behind.isEmpty, .now < deadline, (try? await Task.sleep(for: .milliseconds(100))) != nil else {
         return behind
       }
@@ -96,8 +95,8 @@ extension DefinitionService {
     await onThread { [self] in
       let snapshot = store.snapshot
       let names =
-        snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (launcher.host?.machineNames ?? [])
-        + (launcher.region?.machineNames ?? []) + (engine.network?.addresses ?? [])
+        snapshot.accepted.knownServerNames + snapshot.definition.serverNames + (deployment.host?.machineNames ?? [])
+        + (deployment.region?.machineNames ?? []) + (engine.network?.addresses ?? [])
       do throws(ServerError) {
         try engine.engine.updateCertificates(of: engine.cluster, names: names)
         report(nil, of: .certificates)

@@ -32,24 +32,30 @@ final class DefinitionService: Sendable {
     var password: (text: String, until: Instant)?
     /// When the servers' certificates are checked next.
     var nextCertificateCheck = Instant.zero
-    /// The file of the start with the settings that have been applied since, or nil if there are none.
-    var inEffect: ClusterFile?
+    /// The file whose live settings were applied last, or nil for that of the start.
+    var applied: ClusterFile?
+    /// The settings that wait for a restart, and why they would make it fail.
+    var waiting: (names: [String], problem: String?) = ([], nil)
   }
   let store: DefinitionStore
   let cluster: Cluster
   let keeper: FileKeeper
   let engine: ServerEngine?
   let state = Guarded(State())
-  let launcher: ClusterLauncher
+  let deployment: Deployment
   private let backup: DefinitionBackup
   /// Held while the definition is applied, so that an older one is never applied last.
   let applying = Guarded(())
 
   init(
-    _ store: DefinitionStore, _ cluster: Cluster, _ launcher: ClusterLauncher, _ keeper: FileKeeper,
+    _ store: DefinitionStore, _ cluster: Cluster, _ deployment: Deployment, _ keeper: FileKeeper,
     _ engine: ServerEngine?
   ) {
-    (self.store, self.cluster, self.launcher, self.keeper, self.engine) = (store, cluster, launcher, keeper, engine)
+    self.store = store
+    self.cluster = cluster
+    self.deployment = deployment
+    self.keeper = keeper
+    self.engine = engine
     backup = DefinitionBackup(store, cluster, keeper)
   }
 
@@ -63,19 +69,18 @@ final class DefinitionService: Sendable {
       await apply()
       Task { await backUp() }
     }
-    addParameterOperations(to: &hooks)
     addSecretOperations(to: &hooks, passwords)
     addManagedOperations(to: &hooks, passwords)
-    if let failover = store.failover { launcher.host?.relocate(failover.store) }
+    if let failover = store.failover { deployment.host?.relocate(failover.store) }
     var tasks = [
       repeating { [self] in await apply() }, repeating { [self] in await backUp() },
       Task { [self] in await backUpFirst() },
     ]
     if engine != nil { tasks.append(repeating { [self] in await reviewParameters() }) }
     if store.failover != nil { tasks.append(repeating { [self] in await exchangeWithStore() }) }
-    if let host = launcher.host { tasks.append(Task { [onStop = hooks.onStop] in await Self.watch(host, onStop) }) }
-    launcher.host?.definitionReceiver.use { [self] in await receive($0) }
-    launcher.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
+    if let host = deployment.host { tasks.append(Task { [onStop = hooks.onStop] in await Self.watch(host, onStop) }) }
+    deployment.host?.definitionReceiver.use { [self] in await receive($0) }
+    deployment.region?.definitionReceiver.use { [self] in betweenRegions(await receive(betweenRegions($0))) }
     if !receivers.isEmpty {
       tasks.append(repeating { [self] in await exchangeWithPeers() })
     }
@@ -90,7 +95,7 @@ final class DefinitionService: Sendable {
     _ = await withTimeLimit(milliseconds: 3000) { [backup] in try? await backup.update(isLast: true) }
   }
   private var receivers: [DefinitionReceiver] {
-    [launcher.host?.definitionReceiver, launcher.region?.definitionReceiver].compactMap(\.self)
+    [deployment.host?.definitionReceiver, deployment.region?.definitionReceiver].compactMap(\.self)
   }
   /// Stops a host once its machine has been removed from the cluster.
   private static func watch(_ host: ClusterHost, _ stop: @Sendable () -> Void) async {
@@ -100,6 +105,19 @@ final class DefinitionService: Sendable {
   }
   func repeating(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
     Task { repeat { await body() } while (try? await Task.sleep(for: SystemClock.untilNextSecond)) != nil }
+  }
+  /// Throws unless the cluster supports a feature.
+  func require(_ feature: Feature) throws(ManagementError) {
+    do { try store.started.require(feature) } catch { throw ManagementError(.refused, "\(error)") }
+  }
+  /// Throws if the cluster may have a host of an earlier release, which would ignore a feature.
+  func require(formatLevel: Int, for feature: String) async throws(ManagementError) {
+    guard deployment.host != nil, formatLevel > FormatLevel.first,
+      await cluster.status().formatLevel ?? FormatLevel.first < formatLevel
+    else { return }
+    throw ManagementError(
+      .refused,
+      "\(feature) needs format level \(formatLevel); upgrade all machines, and run `borealis upgrade finish DIRECTORY`")
   }
   func snapshot() async -> DefinitionStore.Snapshot { await onThread { [store] in store.snapshot } }
 
@@ -137,18 +155,42 @@ final class DefinitionService: Sendable {
         } catch { report("the cluster definition and cluster.json cannot be synchronized: \(error)", of: .file) }
         let snapshot = store.snapshot
         state.withLock { $0.revision = snapshot.definition.revision }
+        update(snapshot.accepted)
         reportSettings(snapshot)
         reload(snapshot)
       }
     }
   }
+  /// Applies the live settings to the cluster, and finds those that wait for a restart; blocks.
+  private func update(_ file: ClusterFile) {
+    let (applied, waiting) = state.withLock { ($0.applied ?? store.started, $0.waiting) }
+    guard file != applied || waiting.problem != nil else { return }
+    var configuration = cluster.configuration
+    var problem: String?
+    do throws(ControlError) {
+      try file.apply(ClusterSetting.all.filter { $0.effect == .live }, to: &configuration)
+      // An unchanged scaler keeps its measurements and cooldowns.
+      let hasNewScaler = file.changedNames(from: applied).contains { ["readerScaling", "readerClass"].contains($0) }
+      blocking { [cluster, configuration] in await cluster.update(from: configuration, replacingScaler: hasNewScaler) }
+      // The readers stay if they cannot be removed now, and the status lists them.
+      if hasNewScaler { Task { [cluster] in try? await cluster.removeScaledReaders() } }
+    } catch { problem = "a setting was not applied, because \(error)" }
+    // The cluster itself records the ports that it has chosen.
+    let changed = ClusterSetting.all.filter {
+      $0.effect == .restart && $0.name != "ports" && $0.json(file) != $0.json(store.started)
+    }
+    // Another host may have accepted a setting that needs a file or a plugin which is missing here.
+    do { try file.apply(changed, to: &configuration) } catch { problem = "its next start would fail, because \(error)" }
+    state.withLock { [problem] state in
+      state.applied = file
+      state.waiting = (changed.map(\.name), problem)
+    }
+  }
   private func reportSettings(_ snapshot: DefinitionStore.Snapshot) {
-    let started = (state.withLock { $0.inEffect } ?? store.started).settings
-    let (file, wanted) = (snapshot.accepted, snapshot.accepted.settings)
-    let waiting = ClusterFile.restartSettings.filter { started[file.key(of: $0)] != wanted[file.key(of: $0)] }
-    var problems: [String] = []
-    if !waiting.isEmpty {
-      problems.append("this process waits for a restart to apply \(waiting.joined(separator: ", "))")
+    let (file, waiting) = (snapshot.accepted, state.withLock { $0.waiting })
+    var problems = [waiting.problem].compactMap(\.self)
+    if !waiting.names.isEmpty {
+      problems.insert("this process waits for a restart to apply \(waiting.names.joined(separator: ", "))", at: 0)
     }
     if !snapshot.conflicts.isEmpty {
       let names = snapshot.conflicts.map { file.parameter(of: $0) ?? $0 }.joined(separator: ", ")
@@ -194,8 +236,8 @@ final class DefinitionService: Sendable {
   }
   private func exchangeWithPeers() async {
     let text = await snapshot().definition.text
-    if let host = launcher.host { await merge(await host.exchange(definition: text)) }
-    if let region = launcher.region {
+    if let host = deployment.host { await merge(await host.exchange(definition: text)) }
+    if let region = deployment.region {
       await merge(await region.exchange(definition: betweenRegions(text)).map(betweenRegions))
     }
   }
@@ -203,7 +245,7 @@ final class DefinitionService: Sendable {
   ///
   /// The keys of hosts do not name their Region, so a Region of several hosts exchanges only the shared parameters.
   private func betweenRegions(_ text: String) -> String {
-    guard launcher.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
+    guard deployment.host != nil, let definition = try? ClusterDefinition(text, at: "") else { return text }
     return definition.sharedParameters.text
   }
   private func merge(_ texts: [String]) async {

@@ -1,136 +1,143 @@
-import BorealisEncryption
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisMachines
 import BorealisDatabaseServer
-import BorealisRouter
+import BorealisEncryption
+import BorealisMachines
 import BorealisSystem
-import Foundation
 
-/// Puts a running service together from a directory: the cluster, its endpoints, its desk, and the doors to that.
+/// Runs the cluster of a directory with all its features, for `borealis up` and for Swift programs.
+///
+/// It locks the directory, starts a `Deployment`, starts the features, and serves the control socket.
 package struct DirectoryService: Sendable {
   private let directory: String
-  private let showsServerLog: Bool
-  /// The file to which the load is appended; nil: it is not recorded.
+  /// The report for a terminal, or nil if the cluster is part of a Swift program, whose process is left alone.
+  private let terminal: TerminalReport?
+  private let stopping = StopSignal(catchingSignals: false)
+  /// The configuration of a Swift program, which supplies the parts that `cluster.json` cannot describe.
+  var base: ClusterConfiguration?
+  /// Whether every line of the servers' logs is printed, instead of only the failures.
+  package var showsServerLog = false
+  /// The file to which the load is appended, or nil if it is not recorded.
   package var tracePath: String?
-  /// The shared storage that was asked for; nil: as the directory says.
+  /// The shared storage that was requested, or nil for the one in `cluster.json`.
   package var storage: StorageAddress?
-  /// The settings of `cluster.json` that the command line specifies, with `class` and `readers` for the instances.
+  /// The settings that the command line specifies, with `class` and `readers` for the instances.
   package var givenSettings: Set<String> = []
   /// The duration from which a statement of SQLite is logged.
   package var slowQueryTime = Duration.seconds(1)
-  #if Router
-    /// What leads clients to the instances of a server engine.
-    package var forwarding = Forwarding.automatic
-  #endif
+  /// Whether this process or the kernel forwards the connections of the endpoints, or nil to choose automatically.
+  package var isRelayed: Bool?
 
-  /// Describes the service; `showsServerLog` prints every line of the servers' logs, not only what failed.
-  package init(_ directory: String, showsServerLog: Bool = false) {
+  /// Describes the service; in the foreground, it prints what happens and stops on a signal.
+  package init(_ directory: String, isInForeground: Bool) {
     self.directory = directory
-    self.showsServerLog = showsServerLog
+    terminal = isInForeground ? TerminalReport(directory) : nil
   }
 
-  /// Runs the cluster until a signal or a request stops it, and tells the terminal what happens.
+  /// Starts the cluster, or returns nil if it was stopped before it ran.
   ///
-  /// - Parameter describe: gives the cluster that is to run; called once nobody else can run one in the directory.
-  /// - Throws: `ControlError` with reason `.taken` where another process runs it; what keeps it from starting.
-  package func run(_ describe: () throws -> ClusterFile) async throws {
-    // Servers of another user have to get through the directories that are made; what is secret is closed by itself.
-    if geteuid() == 0 { umask(0o022) }
-    // Before anything is read there.
+  /// - Parameter describe: Returns the cluster's settings; it is called once the directory is locked, and may block.
+  /// - Throws: A `ControlError` with the reason `.taken` if another process runs the cluster, or why it cannot start.
+  package func start(_ describe: @escaping @Sendable () throws -> ClusterFile) async throws -> Deployment? {
+    let (started, continuation) = AsyncStream.makeStream(of: (Deployment, ManagementService).self)
+    let task = Task {
+      defer { continuation.finish() }
+      do { try await run(describe) { continuation.yield(($0, $1)) } } catch {
+        await terminal?.finish()
+        throw error
+      }
+      await terminal?.finish()
+    }
+    for await (var deployment, management) in started {
+      deployment.owner = Deployment.Owner(directory: directory, management: management, task: task)
+      return deployment
+    }
+    // The loop also ends if the caller is canceled.
+    stopping.raise()
+    try await task.value
+    return nil
+  }
+  private typealias Listener = @Sendable (Deployment, ManagementService) -> Void
+
+  /// Holds the directory and its shared storage while the cluster runs.
+  private func run(_ describe: @escaping @Sendable () throws -> ClusterFile, onRunning: Listener) async throws {
+    terminal?.prepareProcess()
     try ClusterDirectory.prepare(directory)
     OpenFileLimit.raise()
-    MemoryScore.protect()
-    ResourceGroup.acceptDelegation()
     let lease = try await UpLease.take(directory)
-    // Before signals are caught: nothing is lost where Ctrl-C ends this wait at once.
     let shared = try await SharedDirectory.take(directory, telling: storage)
-    do { try await run(describe, lease, shared) } catch {
-      await shared?.end()
-      throw error
-    }
+    // Until here, a signal may end the process at once, because nothing has to be stopped.
+    if terminal != nil { stopping.catchSignals() }
+    shared?.storage.onTaken { [stopping] in stopping.raise() }
+    // A cluster that was killed stays marked as running if its next start fails.
+    var keepsMark = true
+    var failure: (any Error)?
+    do {
+      let file = try await onThread(throwing: { try checked(describe()) })
+      do { keepsMark = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
+      try await run(file, shared, onRunning: onRunning)
+      keepsMark = false
+    } catch { failure = error }
+    if !keepsMark { lease.clear() }
+    let takeover = shared?.takeover
     await shared?.end()
+    if let error = takeover ?? failure { throw error }
   }
-
-  /// Runs the cluster that this process has become the one to run.
-  private func run(_ describe: () throws -> ClusterFile, _ lease: ClusterLease, _ shared: SharedDirectory?) async throws
-  {
-    let stopping = StopSignal()
-    shared?.storage.onTaken { stopping.raise() }
-    let file = try describe()
+  private func checked(_ file: ClusterFile) throws -> ClusterFile {
     try UpLease.checkCopy(directory, file)
     try file.checkKey(in: directory)
     do { if file.key != nil { try file.keyring()?.prepare() } } catch {
       throw ControlError("\(error). No data was changed")
     }
-    var wasMeantToRun = false
-    do throws(ControlError) { wasMeantToRun = try lease.mark() } catch { LineWriter.errors.add("warning: \(error)") }
-    do { try await run(file, stopping, shared) } catch {
-      // One that was killed is still meant to run, and one that has never run is not.
-      if !wasMeantToRun { lease.clear() }
-      await LineWriter.output.finish()
-      await LineWriter.errors.finish()
-      throw shared?.takeover ?? error
-    }
-    lease.clear()
-    await LineWriter.output.finish(milliseconds: 10_000)
-    await LineWriter.errors.finish()
-    if let takeover = shared?.takeover { throw takeover }
+    return file
   }
 
-  /// Starts the cluster and serves it until somebody stops it.
-  private func run(_ described: ClusterFile, _ stopping: StopSignal, _ shared: SharedDirectory?) async throws {
-    let definition = try await DefinitionStore.open(described, given: givenSettings, in: directory)
-    var file = definition.started
-    let launcher = try ClusterLauncher(file, in: directory)
-    var room = await onThread { shared?.watchRoom() }
-    if file.nodes != nil { room = { launcher.room } }
+  /// Starts the cluster, and serves it until it is told to stop.
+  private func run(_ described: ClusterFile, _ shared: SharedDirectory?, onRunning: Listener) async throws {
+    let store = try await DefinitionStore.open(described, given: givenSettings, in: directory)
+    let file = store.started
+    let fleet = Guarded<StorageFleet?>(nil)
+    var freeSpace = await onThread { shared?.watchRoom() }
+    if file.nodes != nil || file.backend != nil || file.program?.contains("storage") == true {
+      freeSpace = { MountCapacity(of: fleet.withLock { $0 }) }
+    }
     let audit = try AuditTrail(file, in: directory)
-    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, sharedRoom: room)
+    let engine = try ServerEngine(file, in: directory, showsLog: showsServerLog, audit: audit, sharedRoom: freeSpace)
     let access = try engine.map { try AccessService($0, file, in: directory) }
     var configuration = try configuration(of: file, engine, audit)
     try PortCheck.check(file, in: directory)
-    let keeper = FileKeeper(file, directory: directory, shared: shared)
-    try configuration.validate()
     try await shared?.lend(to: &configuration.storage)
+    configuration.storage.onOpen = { opened in fleet.withLock { $0 = opened } }
     let recorder = try tracePath.map(LoadRecorder.init)
     let history = LoadHistoryFile(in: directory)
-    configuration.loadHistory = await history.load()
+    if base == nil || Files.exists(history.path) { configuration.loadHistory = await history.load() }
     await ExistingBackups.warn(about: file, to: configuration.backup, in: directory)
+    let keeper = FileKeeper(file, directory: directory, shared: shared)
     if file.isBegun == true { try await keeper.make() }
-    // Who asks how it is, or wants it to stop, gets an answer from now on.
+    // From now on, the socket reports the progress of the start and accepts a request to stop.
     let start = ClusterStart()
-    let server = try ControlServer(starting: start, directory: directory, onStop: { stopping.raise() })
+    defer { start.finish() }
+    let server = try ControlServer(starting: start, directory: directory) { [stopping] in stopping.raise() }
     defer { server.stop() }
-    let report = StartReport(start)
-    let started: Cluster?
+    terminal?.observe(start)
     let attempt = StartAttempt(start, stopping) { [configuration] () async throws(ClusterError) in
-      try await launcher.start(configuration, observedBy: start)
+      try await Deployment.start(configuration, observedBy: start)
     }
-    do { started = try await attempt.run() } catch {
-      await report.finish()
-      throw error
-    }
-    guard let cluster = started else {
-      await report.finish()
-      LineWriter.output.add(
-        "Startup was canceled. Run `borealis up \(ShellWord.quoted(directory))` to start the cluster again.")
-      return
-    }
+    guard let deployment = try await attempt.run() else { return terminal?.startWasCanceled() ?? () }
+    let cluster = try deployment.primary
     Task { await history.keep(cluster) }
     let recording = Task { [loads = cluster.loads] in await recorder?.record(loads) }
     defer { recording.cancel() }
-    // Whatever fails from here on, the cluster is ended in good order: no server and no mount is left behind.
-    let settings = DefinitionService(definition, cluster, launcher, keeper, engine)
-    let security = SecurityService(settings, access, audit) { stopping.raise() }
+    let definition = DefinitionService(store, cluster, deployment, keeper, engine)
+    let security = SecurityService(definition, access, audit) { [stopping] in stopping.raise() }
     do {
       // The cluster has done this for a database server. It follows the start, so that a wrong key changes nothing.
       if engine == nil, file.key != nil { try file.keyring()?.protect(file.secretFolder(in: directory)) }
-      try await serve(&file, settings, security, server, report, stopping)
+      try await serve(definition, security, server, onRunning: onRunning)
     } catch {
+      // This leaves no server and no mount behind.
       await cluster.stop()
-      await report.finish()
       throw error
     }
     try security.checkIsNotRevoked()
@@ -138,98 +145,115 @@ package struct DirectoryService: Sendable {
   private func configuration(of file: ClusterFile, _ engine: ServerEngine?, _ audit: AuditTrail) throws
     -> ClusterConfiguration
   {
-    var configuration = try file.configuration(in: directory, engine: engine?.engine)
-    file.addSpool(to: &configuration, in: directory)
+    var configuration = try file.configuration(in: directory, engine: engine?.engine, over: base)
+    // `ProxyService` runs the proxy, so that it can change.
+    configuration.proxy = nil
+    configuration.deploymentParts = []
     if engine == nil, file.auditSQL == true {
-      var audited = SQLiteEngine()
+      var audited = configuration.engine as? SQLiteEngine ?? SQLiteEngine()
       audited.auditor = SQLiteEngine.Auditor { audit.add(AuditRecord("sql", caller: "on \($0)", $1)) }
       configuration.engine = audited
     }
+    try configuration.validate()
+    // The range itself is valid everywhere, so only its pause is refused.
+    do { if file.instances.contains(where: { $0.size.contains(" 0-") }) { try file.require(.pause) } } catch {
+      LineWriter.errors.add("warning: \(error)")
+    }
+    file.addSpool(to: &configuration, in: directory)
+    try file.hostOptions(in: directory)?.add(to: &configuration)
+    try file.regionOptions(in: directory)?.add(to: &configuration)
     return configuration
   }
 
-  /// Offers the cluster's endpoints and takes requests until somebody stops it.
+  /// Opens the endpoints, starts the features, and handles requests until the cluster is told to stop.
   private func serve(
-    _ file: inout ClusterFile, _ settings: DefinitionService, _ security: SecurityService, _ server: ControlServer,
-    _ report: StartReport, _ stopping: StopSignal
+    _ definition: DefinitionService, _ security: SecurityService, _ server: ControlServer, onRunning: Listener
   ) async throws {
-    let (cluster, launcher, keeper) = (settings.cluster, settings.launcher, settings.keeper)
-    let (host, engine) = (launcher.host, settings.engine)
-    let managed = try await ManagedEndpoints.start(cluster, engine, in: directory)
-    #if Router
-      let listening = try await ListeningEndpoints.start(
-        cluster, &file, engine, file.listeningHost == nil ? forwarding : .relay, of: host, in: directory)
-    #else
-      let listening = try await ListeningEndpoints.start(cluster, &file, engine, in: directory)
-    #endif
-    do {
-      let (ports, policy) = (file.ports, adoptPolicy(of: cluster, into: &file))
-      try await keeper.change { file in (file.isBegun, file.ports, file.replication) = (nil, ports, policy) }
-    } catch {
-      await listening?.stop()
-      await managed?.stop()
-      throw error
-    }
+    let cluster = definition.cluster
+    let deployment = definition.deployment
+    let keeper = definition.keeper
+    let file = definition.store.started
+    let listeners = try await openEndpoints(definition)
     keeper.keepFile(of: cluster)
-    var surroundings = ManagementService.Hooks()
-    surroundings.onChange = { try await keeper.save(cluster) }
     let usage = UsageKeeper(cluster, directory: directory)
     let counting = Task { await usage.run() }
+    var hooks = hooks(definition, usage)
     let activity = ActivitySampler(file, in: directory, slowQueryTime: slowQueryTime)
-    let sampling = MetricSampler.start(cluster, launcher, activity, directory: directory, with: &surroundings)
-    surroundings.onSaveUsage = { try await usage.save() }
-    surroundings.onStop = { stopping.raise() }
-    surroundings.operations[CloneDetachment.operation.name] = CloneDetachment.handler
-    let proxy = ProxyService(settings, security.access)
-    listening?.serve(with: &surroundings, proxy, keeper)
-    managed?.serve(with: &surroundings)
-    addForwarding(to: &surroundings, launcher)
-    let availability = AvailabilityKeeper(cluster, launcher, directory: directory)
-    await addReports(to: &surroundings, launcher, engine, availability)
-    await settings.start(with: &surroundings, passwords: security.passwords)
-    await security.start(with: &surroundings)
-    EngineService(settings)?.start(with: &surroundings)
-    await proxy.start(with: &surroundings)
-    AccessConfirmation(settings: settings, security: security, proxy: proxy).serve(with: &surroundings)
-    let desk = ManagementService(cluster, surroundings)
-    host?.use(desk)
-    server.serve(desk)
-    let events = cluster.events
-    let current = if let host { await host.status() } else { await cluster.status() }
-    let status = await surroundings.onStatus(current)
-    let help = engine.flatMap { connectionHelp(status, $0) } ?? listening?.help
-    await report.begun(status.picture + "\n" + advice(file) + greeting(help, isRegion: file.region != nil))
-    let saving = Task { await keeper.save(cluster, after: events) }
+    let sampling = MetricSampler.start(cluster, deployment, activity, directory: directory, with: &hooks)
+    listeners?.serve(with: &hooks)
+    let availability = AvailabilityKeeper(cluster, deployment, directory: directory)
+    await availability.start(with: &hooks)
+    await definition.start(with: &hooks, passwords: security.passwords)
+    await security.start(with: &hooks)
+    EngineService(definition)?.start(with: &hooks)
+    let proxy = ProxyService(definition, security.access, part: base?.proxy?.part)
+    await proxy.start(with: &hooks)
+    SettingsService(definition: definition, security: security, proxy: proxy, listeners: listeners).serve(with: &hooks)
+    let management = ManagementService(cluster, hooks)
+    deployment.host?.use(management)
+    server.serve(management)
+    let saving = Task { [events = cluster.events] in await keeper.save(cluster, after: events) }
+    if let terminal {
+      let status = if let host = deployment.host { await host.status() } else { await cluster.status() }
+      await terminal.started(hooks.onStatus(status), file, definition.engine, nameServer: listeners?.nameServer)
+    }
+    onRunning(deployment, management)
     await stopping.wait()
     server.beginStop()
     sampling.cancel()
-    await host?.handOverBeforeStopping()
+    await deployment.host?.handOverBeforeStopping()
+    // `save` prints its own warning.
     if keeper.shared?.storage.isTaken != true { try? await keeper.save(cluster) }
     await proxy.stop()
     await availability.stop()
-    await settings.stop()
+    await definition.stop()
     await security.stop()
-    await listening?.stop()
-    await managed?.stop()
+    await listeners?.stop()
     await cluster.stop()
     counting.cancel()
     await usage.saveOrWarn()
     await saving.value
     await keeper.shared?.storeOrWarn()
-    await report.finish()
   }
-  /// Records and returns the replication policy of the cluster's volume, which may be older than the directory.
-  private func adoptPolicy(of cluster: Cluster, into file: inout ClusterFile) -> String {
-    let policy = cluster.configuration.storage.replication.name
+  /// Opens the endpoints, and records their ports and the end of the first start in `cluster.json`.
+  private func openEndpoints(_ definition: DefinitionService) async throws -> EndpointListeners? {
+    let file = definition.store.started
+    var listeners: EndpointListeners?
+    if let engine = definition.engine {
+      listeners = try await EndpointListeners(definition.deployment, engine, file, in: directory, isRelayed: isRelayed)
+    }
+    let ports = definition.engine?.network == nil ? await listeners?.ports ?? file.ports : file.ports
+    // The volume may be older than the directory.
+    let policy = definition.cluster.configuration.storage.replication.name
     if policy != file.replication {
       LineWriter.errors.add("note: the volume was created with the replication policy \(policy), and keeps it")
     }
-    file.replication = policy
-    return policy
+    do {
+      try await definition.keeper.change { file in
+        file.isBegun = nil
+        file.ports = ports
+        file.replication = policy
+      }
+    } catch {
+      await listeners?.stop()
+      throw error
+    }
+    return listeners
   }
-  /// Sends requests that concern another Region or another host there.
-  private func addForwarding(to hooks: inout ManagementService.Hooks, _ launcher: ClusterLauncher) {
-    let (host, region) = (launcher.host, launcher.region)
+  /// Returns the hooks that every cluster has, to which the features add their own.
+  private func hooks(_ definition: DefinitionService, _ usage: UsageKeeper) -> ManagementService.Hooks {
+    let host = definition.deployment.host
+    let region = definition.deployment.region
+    var hooks = ManagementService.Hooks()
+    hooks.onChange = { try await definition.keeper.save(definition.cluster) }
+    hooks.onSaveUsage = { try await usage.save() }
+    hooks.onStop = { [stopping] in stopping.raise() }
+    hooks.onStatus = { status in
+      var status = status
+      if let global = region?.status { status.describeRegions(global) }
+      if let engine = definition.engine { status.describeConnections(engine) }
+      return status
+    }
     hooks.forward = { request async throws(ManagementError) in
       if let reply = try await region?.forward(request) { return reply }
       return try await host?.forward(request)
@@ -237,82 +261,16 @@ package struct DirectoryService: Sendable {
     hooks.forwardOperation = { operation async throws(ManagementError) in
       try await host?.forward(operation: operation)
     }
+    hooks.operations[CloneDetachment.operation.name] = CloneDetachment.handler
+    if let host { MergedEvents.serve(host, with: &hooks) }
+    return hooks
   }
-  /// Adds the Regions, the connection strings and the availability to each status, and serves the events of all hosts.
-  private func addReports(
-    to hooks: inout ManagementService.Hooks, _ launcher: ClusterLauncher, _ engine: ServerEngine?,
-    _ availability: AvailabilityKeeper
-  ) async {
-    let onStatus = hooks.onStatus
-    hooks.onStatus = { status in
-      var status = await onStatus(status)
-      if let global = launcher.region?.status { status.describeRegions(global) }
-      if let engine { status.describeConnections(engine) }
-      return status
-    }
-    if let host = launcher.host { MergedEvents.serve(host, with: &hooks) }
-    await availability.start(with: &hooks)
-  }
-  /// The client commands for endpoints that clients reach through several hosts; nil if there are none.
-  private func connectionHelp(_ status: ClusterStatus, _ engine: ServerEngine) -> String? {
-    let lines = status.endpoints.filter { $0.addresses != nil }.compactMap { endpoint -> String? in
-      guard let text = endpoint.connectionString, let address = EngineAddress(reported: endpoint.address) else {
-        return nil
-      }
-      return "endpoint \(endpoint.name):\n  \(engine.adapter.command(engine, address, connectionString: text))\n"
-    }
-    return lines.isEmpty ? nil : "Connect with any \(engine.kind.title) client:\n" + lines.joined()
-  }
-  private func advice(_ file: ClusterFile) -> String {
-    let backup =
-      file.host == nil
-      ? """
-        The backup is in the cluster directory and would be lost with it; use `--backup-to` to store it \
-      elsewhere.\n
-      """
-      : """
-        Each host backs up to its own directory while it runs the writer; for a single backup, use the same \
-      `--backup-to s3://…` on all hosts.\n
-      """
-    let takeover = file.storage.map {
-      "  If this machine fails, run `borealis up DIRECTORY --storage \($0)` on another one to take over.\n"
-    }
-    return (takeover ?? "") + (file.backupTo == nil ? backup : "") + adviceOnCopies(file)
-  }
-  /// What several copies cost where they share a disk; the nodes' folders may be links to others.
-  private func adviceOnCopies(_ file: ClusterFile) -> String {
-    guard let copies = BuiltInPolicies.named(file.replication)?.copies, copies > 1 else { return "" }
-    func folders(in path: String, _ prefix: String) -> [String] {
-      let names = (try? FileManager.default.contentsOfDirectory(atPath: path)) ?? []
-      return names.filter { $0.hasPrefix(prefix) }.map { path + "/" + $0 }
-    }
-    let logs = folders(in: directory, "zone-").flatMap { folders(in: $0, "node-") }.map { $0 + "/log" }
-    let devices = logs.compactMap { log in
-      let path = URL(filePath: log).resolvingSymlinksInPath().path
-      return (try? FileManager.default.attributesOfItem(atPath: path))?[.systemNumber] as? NSNumber
-    }
-    guard devices.count >= copies, Set(devices).count == 1 else { return "" }
-    return "  All \(copies) copies are on one disk, which receives each write \(copies) times; "
-      + "consider `--replication single` for a single disk.\n"
-  }
-  private func greeting(_ help: String?, isRegion: Bool) -> String {
-    let word = ShellWord.quoted(directory)
-    let lines = [
-      ("sql --cluster \(word)", "run SQL on the writer"),
-      ("sql --cluster \(word) --endpoint reader", "run SQL on a reader"),
-      ("status \(word)", "show the status"), ("add-reader \(word)", "add a reader"),
-      isRegion
-        ? ("global status \(word)", "show the status of the Regions")
-        : ("chaos \(word) kill-writer", "test a failover"),
-    ]
-    let width = lines.map(\.0.count).max() ?? 0
-    let shown = lines.map { "  borealis \($0.padding(toLength: width, withPad: " ", startingAt: 0))    \($1)" }
-    return """
+}
 
-      The cluster runs. \(help ?? "")In another terminal:
-      \(shown.joined(separator: "\n"))
-      Ctrl-C stops it.
-
-      """
+extension MountCapacity {
+  /// The space for one copy on other machines; a backend that reports none is taken to have 1 TiB.
+  fileprivate init(of fleet: StorageFleet?) {
+    let space = fleet?.remote?.room ?? (.tebibytes(1), .tebibytes(1))
+    self.init(total: space.total, free: space.free)
   }
 }

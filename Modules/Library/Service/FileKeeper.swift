@@ -101,12 +101,11 @@ final class FileKeeper: Sendable {
       if edited != found { try edited.save(in: directory) }
       state.written = edited
       // If the file is ever rewritten from `known`, the values of the start would count as edits.
-      (state.known.backupTo, state.known.backupDays) = (edited.backupTo, edited.backupDays)
-      (state.known.storageTier, state.known.readerScaling) = (edited.storageTier, edited.readerScaling)
-      (state.known.key, state.known.otherKeys) = (edited.key, edited.otherKeys)
-      (state.known.allow, state.known.iamCredentials) = (edited.allow, edited.iamCredentials)
-      state.known.proxy = edited.proxy
-      (state.known.parameters, state.known.localParameters) = (edited.parameters, edited.localParameters)
+      let running = state.known
+      state.known = edited
+      state.known.instances = running.instances
+      state.known.endpoints = running.endpoints
+      state.known.ports = running.ports
     }
   }
 

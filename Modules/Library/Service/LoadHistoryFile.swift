@@ -5,7 +5,7 @@ import BorealisSystem
 ///
 /// The file is an ordinary load trace. Nothing but the forecast depends on it, so a failure is only a warning.
 struct LoadHistoryFile: Sendable {
-  private let path: String
+  let path: String
 
   init(in directory: String) { path = directory + "/load-history.csv" }
 

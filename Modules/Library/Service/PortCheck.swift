@@ -7,8 +7,9 @@ import BorealisSystem
 enum PortCheck {
   /// Refuses a cluster whose endpoints could not listen.
   static func check(_ file: ClusterFile, in directory: String) throws(ControlError) {
-    // A host listens on another address than the loopback's, and makes no server before its endpoints listen.
+    // A host creates no server before its endpoints listen.
     guard file.engineKind.isServer, file.listeningHost == nil, !ManagedNetwork.exists(in: directory) else { return }
+    guard file.listen == nil else { return try file.checkListeningAddress() }
     let names = ["cluster", "reader"] + file.endpoints.map(\.name) + [ClusterFile.nameServer]
     for name in names {
       guard let port = file.ports?[name], let code = failure(port, isDatagram: name == ClusterFile.nameServer) else {

@@ -19,9 +19,6 @@ package enum ProxyOperation {
     arguments["settings"] = settings.map { StoredJSON.encode($0) }
     return ManagementOperation(setName, arguments: arguments)
   }
-  static func settings(in arguments: [String: String]) throws -> ProxySettings? {
-    try arguments["settings"].map { try JSONDecoder().decode(ProxySettings.self, from: Data($0.utf8)) }
-  }
 }
 
 #if Router
@@ -37,9 +34,10 @@ package enum ProxyOperation {
     private let supervisor: ProxySupervisor?
     private let state = Guarded(State())
 
-    init(_ settings: DefinitionService, _ access: AccessService?) {
+    /// Creates the service; `part` is the `Proxy` of a Swift program, which may have a pooler of its own.
+    init(_ settings: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {
       var peers = ProxySupervisor.Peers()
-      if let host = settings.launcher.host {
+      if let host = settings.deployment.host {
         peers.count = { host.hostCount }
         peers.send = { hold, readersOnly in
           var arguments = ["hold": hold]
@@ -50,19 +48,14 @@ package enum ProxyOperation {
           }
         }
       }
-      (self.settings, self.access, supervisor) = (
-        settings, access, try? ProxySupervisor(settings.cluster, peers: peers)
-      )
+      self.settings = settings
+      self.access = access
+      // The engine may have no pooler.
+      supervisor = try? ProxySupervisor(settings.cluster, using: (part as? Proxy)?.pooler, peers: peers)
     }
 
     /// Starts the proxy, whose failure does not keep the cluster from running, and adds its operations to `hooks`.
     func start(with hooks: inout ManagementService.Hooks) async {
-      hooks.operations[ProxyOperation.setName] = { [self] arguments, _ in
-        try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
-        try await set(ProxyOperation.settings(in: arguments), isChecked: arguments["checked"] == "true")
-        await settings.distribute()
-        return [:]
-      }
       guard let supervisor else { return }
       hooks.operations[ProxyOperation.holdName] = { arguments, _ in
         try DefinitionService.check(arguments, has: ["hold"], mayHave: ["readersOnly"])
@@ -99,25 +92,14 @@ package enum ProxyOperation {
       }
     }
 
-    /// Applies settings on this host, and makes them a revision of the definition.
-    func set(_ new: ProxySettings?, isChecked: Bool) async throws {
-      guard let supervisor else {
-        throw ManagementError(.refused, "\(ProxyError.noPooler(for: settings.engine?.kind.title ?? "SQLite"))")
+    /// Starts, changes or removes the proxy of this host; unless it `isRequired`, a failure only shows in the status.
+    func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
+      var effective = new
+      if new?.host == nil, settings.engine?.listenNames.isEmpty == false {
+        effective?.host = settings.engine?.endpointHost
       }
-      if new != nil { try await settings.requireFormatLevel(for: "a proxy") }
-      try await settings.inTurn { [self] in
-        let file = await settings.snapshot().accepted
-        guard !isChecked || new?.requiresIAM != true || file.iamCredentials != nil else {
-          throw ManagementError(.refused, "IAM authentication is not enabled; start the cluster with --iam-credentials")
-        }
-        do { try await supervisor.apply(new, isRequired: isChecked) } catch {
-          throw ManagementError(.refused, "\(error). Nothing was changed")
-        }
-        state.withLock { $0.applied = new }
-        let change = [file.key(of: "proxy"): new.map { StoredJSON.encode($0) }]
-        try await onThread(throwing: { [settings] in try settings.store.change(change, settings.keeper) })
-        await settings.apply()
-      }
+      try await supervisor?.apply(effective, isRequired: isRequired)
+      state.withLock { $0.applied = new }
     }
     /// Returns when the proxy of this host has the current definition, access rules and certificates.
     func reload() async throws(ManagementError) {
@@ -136,7 +118,7 @@ package enum ProxyOperation {
       try? await settings.inTurn { [self] in
         guard let wanted = await change() else { return }
         state.withLock { $0.applied = wanted }
-        try await supervisor?.apply(wanted, isRequired: false)
+        try await apply(wanted, isRequired: false)
       }
     }
 
@@ -149,7 +131,7 @@ package enum ProxyOperation {
       if await isConnectingHere(as: role, token) { return true }
       var arguments = ["role": role]
       arguments["token"] = token
-      let replies = await settings.launcher.host?.performOnOtherHosts { _ in
+      let replies = await settings.deployment.host?.performOnOtherHosts { _ in
         ManagementOperation(ProxyOperation.vouchName, arguments: arguments)
       }
       return replies?.contains { (try? $0.result.get())?["connecting"] == "true" } == true
@@ -158,11 +140,10 @@ package enum ProxyOperation {
 #else
   /// A placeholder for builds without the trait Router, which have no proxy.
   struct ProxyService: Sendable {
-    init(_ settings: DefinitionService, _ access: AccessService?) {}
-    func start(with hooks: inout ManagementService.Hooks) async {
-      hooks.operations[ProxyOperation.setName] = { _, _ in
-        throw ManagementError(.refused, "a proxy needs endpoints; rebuild borealis with the trait Router")
-      }
+    init(_ settings: DefinitionService, _ access: AccessService?, part: (any ClusterPart)?) {}
+    func start(with hooks: inout ManagementService.Hooks) async {}
+    func apply(_ new: ProxySettings?, isRequired: Bool) async throws {
+      throw ControlError("a proxy needs endpoints; rebuild the program with the trait Router")
     }
     func reload() async throws(ManagementError) {}
     func stop() async {}

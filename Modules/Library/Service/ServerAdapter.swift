@@ -58,9 +58,9 @@ struct ServerSettings {
   let onLog: @Sendable (InstanceIdentifier, String) -> Void
 
   /// Whether each server gets a loopback address of its own, with the engine's standard port.
-  var hasAddressForEach: Bool { file.listeningHost == nil && network == nil }
+  var hasAddressForEach: Bool { file.listeningHost ?? file.listen == nil && network == nil }
   /// Whether TLS is required on the loopback interface, through which the endpoints relay clients of other machines.
-  var encryptsLocally: Bool { host != nil || network?.isLoopback == false }
+  var encryptsLocally: Bool { host != nil || network?.isLoopback == false || file.listen?.hasPrefix("127.") == false }
   /// The ports of the servers of a host or a Region, which firewall rules rely on.
   ///
   /// It is nil on the default loopback address, where no firewall applies and many clusters may run.

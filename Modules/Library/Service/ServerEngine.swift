@@ -15,6 +15,10 @@ package struct ServerEngine: Sendable {
   let adapter: any ServerAdapter
   /// The addresses of a managed cluster as they were at the start, or nil if no service manages it.
   let network: ManagedNetwork?
+  /// The address on which the endpoints listen.
+  let endpointHost: String
+  /// The names by which clients reach the address of the setting `listen`, if the cluster has one.
+  let listenNames: [String]
   /// The default database, or nil for the engine's own.
   let database: String?
   /// The cluster's directory if the password file is encrypted.
@@ -47,7 +51,7 @@ package struct ServerEngine: Sendable {
     }
     let path = URL(fileURLWithPath: directory).standardizedFileURL.path
     var freeSpace = sharedRoom
-    if file.storage == nil, file.nodes == nil {
+    if file.storage == nil, file.nodes == nil, sharedRoom == nil {
       let copies = (BuiltInPolicies.named(file.replication) ?? AuroraPolicy()).copies
       freeSpace = { MountCapacity(ofDiskWith: path, copies: copies) }
     }
@@ -70,6 +74,8 @@ package struct ServerEngine: Sendable {
     engine = try adapter.makeEngine(settings)
     (self.kind, self.adapter, cluster, isOfHost) = (kind, adapter, file.identifier, !isLocal)
     (self.network, database) = (network, file.database)
+    listenNames = file.listenNames
+    endpointHost = (listenNames.isEmpty ? nil : file.listen) ?? engine.options.host
     try ClusterFile.check(serverNames: file.serverNames ?? [])
     try engine.updateCertificates(of: cluster, names: file.knownServerNames + (network?.addresses ?? []))
   }

@@ -1,31 +1,33 @@
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisMachines
 import Foundation
 import Synchronization
 
-/// A start of the cluster that waits for who uses the storage at the moment, and that can be given up.
+/// A start of the cluster that waits for other users of its storage, and that can be canceled.
 struct StartAttempt: Sendable {
   /// How long others may go on using the storage: a statement of `borealis sql`, for instance.
   private static let patience = Duration.seconds(20)
 
   /// Makes one try.
-  private let attempt: @Sendable () async throws(ClusterError) -> Cluster
+  private let attempt: @Sendable () async throws(ClusterError) -> Deployment
   private let start: ClusterStart
   private let stopping: StopSignal
 
   init(
     _ start: ClusterStart, _ stopping: StopSignal,
-    _ attempt: @escaping @Sendable () async throws(ClusterError) -> Cluster
+    _ attempt: @escaping @Sendable () async throws(ClusterError) -> Deployment
   ) {
     self.attempt = attempt
     self.start = start
     self.stopping = stopping
   }
 
-  /// The cluster; nil where somebody wanted the end before it ran.
-  func run() async throws -> Cluster? {
-    let result = try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Cluster?, any Error>) in
+  /// Returns the deployment, or nil if it was told to stop before it ran.
+  func run() async throws -> Deployment? {
+    let result = try await withCheckedThrowingContinuation {
+      (continuation: CheckedContinuation<Deployment?, any Error>) in
       let once = FirstResult(continuation)
       Task {
         do { once.resume(.success(try await begin())) } catch {
@@ -44,12 +46,12 @@ struct StartAttempt: Sendable {
         once.resume(.success(nil))
       }
     }
-    guard let cluster = result, stopping.isRaised else { return result }
-    await cluster.stop()
+    guard let deployment = result, stopping.isRaised else { return result }
+    await deployment.stop()
     return nil
   }
 
-  private func begin() async throws -> Cluster {
+  private func begin() async throws -> Deployment {
     let begin = ContinuousClock.now
     while true {
       do throws(ClusterError) { return try await attempt() } catch {

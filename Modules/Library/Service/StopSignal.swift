@@ -2,16 +2,17 @@ import Dispatch
 import Foundation
 import Synchronization
 
-/// Waits for Ctrl-C, a termination signal, the end of the terminal, or somebody who asks.
+/// A request to stop, which can also come from Ctrl-C, a termination signal or the end of the terminal.
 package final class StopSignal: @unchecked Sendable {
-  // @unchecked: `sources` is made in `init` and only kept; everything else is behind `state`.
+  // @unchecked: `sources` is set once and only kept; everything else is behind `state`.
   private let state = Mutex<(raised: Bool, waiting: [CheckedContinuation<Void, Never>])>((false, []))
-  private let sources: [any DispatchSourceSignal]
+  private var sources: [any DispatchSourceSignal] = []
 
-  package init() {
-    // `| tee log` hears the same Ctrl-C, and ends first: who writes to it then has work left to do.
+  package init(catchingSignals: Bool = true) { if catchingSignals { catchSignals() } }
+  func catchSignals() {
+    // In `| tee log`, Ctrl-C ends the reader of the output before this process has finished.
     signal(SIGPIPE, SIG_IGN)
-    // `nohup` has it ignored, so that it outlasts the terminal.
+    // Under `nohup`, the process has to outlast its terminal.
     let outlasts = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self) == unsafeBitCast(SIG_IGN, to: Int.self)
     sources = ([SIGINT, SIGTERM] + (outlasts ? [] : [SIGHUP])).map { number in
       signal(number, SIG_IGN)

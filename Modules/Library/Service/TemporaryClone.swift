@@ -12,7 +12,7 @@ package struct TemporaryClone {
 
   /// Calls `body` while the clone runs, and removes it afterwards.
   package static func with<T>(
-    _ source: BackupSource, at point: ArchivedPoint, readers: Int, program path: String = SystemInfo.executable,
+    _ source: BackupSource, at point: ArchivedPoint, readers: Int, program path: String = ToolProgram.path,
     adjusting adjust: (inout ClusterFile) throws -> Void = { _ in }, _ body: (TemporaryClone) throws -> T
   ) throws -> T {
     let directory = FileManager.default.temporaryDirectory.appending(

@@ -1,6 +1,7 @@
 import BorealisClusterModel
 import BorealisCore
 import BorealisParsing
+import Synchronization
 
 /// A text that does not describe a valid scaler.
 public struct ScalerError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -31,6 +32,7 @@ public enum BuiltInScalers {
   /// - Throws: A `ScalerError` if the text is malformed or a setting is out of range.
   public static func capacity(named text: String) throws(ScalerError) -> any CapacityScaler {
     let plain = text.lowercased().split(whereSeparator: \.isWhitespace).joined(separator: " ")
+    if let own = NamedScalers.capacity.withLock({ $0[plain] }) { return NamedScaler(name: plain, base: own) }
     if let size = InstanceClass.named(plain) ?? InstanceClass.named("db." + plain) ?? size(plain, name: text) {
       return ProvisionedScaler(size)
     }
@@ -61,6 +63,7 @@ public enum BuiltInScalers {
   ///
   /// - Throws: A `ScalerError` if the text is malformed or a setting is out of range.
   public static func readerScaler(named text: String) throws(ScalerError) -> any ReaderScaler {
+    if let own = NamedScalers.readers.withLock({ $0[text] }) { return NamedReaderScaler(name: text, base: own) }
     let invalid = ScalerError(
       description: "'\(text)' is not a valid reader scaler; use a form such as '1-8 cpu 0.6', "
         + "'1-8 connections 100 cooldown 60/300', '1-8 cpu 0.6; mon-fri 8-18 3-8', 'predictive 1-8 cpu 0.6 lead 600' "
@@ -110,6 +113,7 @@ public enum BuiltInScalers {
 
   /// Returns the text of a built-in capacity scaler, with times in whole seconds, or nil for any other scaler.
   public static func name(of scaler: any CapacityScaler) -> String? {
+    if let named = scaler as? NamedScaler { return named.name }
     if let provisioned = scaler as? ProvisionedScaler { return provisioned.instanceClass.name }
     let predictive = scaler as? PredictiveScaler
     guard let scaler = predictive?.reactive ?? scaler as? ServerlessScaler else { return nil }
@@ -121,6 +125,7 @@ public enum BuiltInScalers {
   }
   /// Returns the text of a built-in reader scaler, with times in whole seconds, or nil for any other scaler.
   public static func name(of scaler: any ReaderScaler) -> String? {
+    if let named = scaler as? NamedReaderScaler { return named.name }
     func text(_ range: ClosedRange<Int>) -> String { "\(range.lowerBound)-\(range.upperBound)" }
     func ending(_ out: Duration, _ back: Duration, lead: Duration? = nil, _ schedule: Schedule<Int>) -> String {
       let isDefault = [out, back].allSatisfy { $0 == TargetTrackingScaler.defaultCooldown }

@@ -104,9 +104,4 @@ public struct ProxyError: Error, Hashable, Sendable, CustomStringConvertible {
 
   /// Creates an error.
   public init(_ code: Code, _ description: String) { (self.code, self.description) = (code, description) }
-
-  /// The error for an engine that has no pooler.
-  package static func noPooler(for engine: String) -> ProxyError {
-    ProxyError(.notInstalled, "there is no connection proxy for \(engine); only PostgreSQL has one")
-  }
 }

@@ -1,11 +1,16 @@
 import ArgumentParser
 import Borealis
-import BorealisClusterDirectory
+@_exported public import BorealisClusterDirectory
 import BorealisControl
+import BorealisService
 import BorealisSystem
 
-/// The `borealis` command.
-@main
+/// The `borealis` command, for a program that registers plugins of its own first.
+public enum BorealisCommand {
+  /// Runs the command that the process's arguments name, and exits the process if it fails.
+  public static func main() async { await BorealisTool.main() }
+}
+
 struct BorealisTool: AsyncParsableCommand {
   /// The output of `borealis --version`, which is also the version of the Debian package.
   static let version = ProcessStatus.currentRelease
@@ -39,6 +44,7 @@ struct BorealisTool: AsyncParsableCommand {
   static func main() async {
     // Whatever the caller's umask is, other users must not be able to change a cluster's files or directories.
     umask(umask(0o077) | 0o022)
+    ToolProgram.isThisProcess.withLock { $0 = true }
     LaboratoryLauncher.executeIfRequested(Array(CommandLine.arguments.dropFirst()))
     do {
       var command = try parseAsRoot()
@@ -54,7 +60,8 @@ struct BorealisTool: AsyncParsableCommand {
 
   private static let clusters: [any ParsableCommand.Type] = [
     UpCommand.self, DownCommand.self, SQLCommand.self, StatusCommand.self, EventsCommand.self, AddReaderCommand.self,
-    RemoveInstanceCommand.self, ModifyCommand.self, FailoverCommand.self, EndpointCommand.self, ParametersCommand.self,
+    RemoveInstanceCommand.self, ModifyCommand.self, RebootCommand.self, FailoverCommand.self, EndpointCommand.self,
+    SetCommand.self, ParametersCommand.self,
     ProxyCommand.self, PatchCommand.self, BlueGreenCommand.self, ChaosCommand.self, CapacityCommand.self,
     CostCommand.self, HealthCheckCommand.self,
     ServeCommand.self,

@@ -1,8 +1,9 @@
-import BorealisEncryption
 import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisEncryption
+import BorealisSystem
 import Foundation
 
 /// `borealis fs`.
@@ -62,7 +63,7 @@ struct MountedDirectory {
     var options = VolumeOptions()
     // The volume's own word: a cluster's file comes later than its volume, or never.
     if let name = file?.storage == nil && file?.nodes == nil ? metadata?.policy : file?.replication {
-      guard let policy = BuiltInPolicies.named(name) else {
+      guard let policy = PluginRegistry.policies.first(where: { $0.name == name }) else {
         throw ValidationError(
           """
           cannot open the volume in \(directory): its replication policy '\(name)' is not built in; use the \
@@ -72,18 +73,11 @@ struct MountedDirectory {
       options.policy = policy
     }
     copies = options.policy.copies
-    // A cluster of a Swift program has no file; each node that it had is noted there.
-    let nodes = (try? FileManager.default.contentsOfDirectory(atPath: directory + "/nodes"))?.count ?? 0
-    let spares = file?.spares ?? max(0, nodes - copies)
-    if let file, file.nodes != nil {
-      fleet = try file.openNodes(in: directory)
-    } else {
-      let (address, policy) = (try file?.storage.map { try StorageAddress($0) }, options.policy)
-      fleet = try StorageFleet.encrypted(with: file?.keyring()) { () throws(StorageBackendError) in
-        if let address { return try address.openFleet(policy, spares: spares, StorageNodeConfiguration()) }
-        return try StorageFleet.files(at: directory, policy: policy, spares: spares)
-      }
-    }
+    // A volume without a file has an entry in this folder for each of its nodes.
+    let spares = max(0, Files.names(in: directory + "/nodes").count - copies)
+    var storage = try file?.volume(in: directory)
+    storage?.replication = options.policy
+    fleet = try storage?.open() ?? StorageFleet.files(at: directory, policy: options.policy, spares: spares)
     let command = CommandLine.arguments.dropFirst()
     CommandAudit(in: directory)?.add(
       "request", "borealis " + command.prefix(command.first == "fs" ? 2 : 1).joined(separator: " "))

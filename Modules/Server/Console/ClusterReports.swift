@@ -60,6 +60,7 @@
         ["events": Array(try backend.events(of: self).filter { request.finds($0.text) }.suffix(Self.entriesMax))]
       case "api/logs": try logs(request)
       case "api/cost": try cost()
+      case "api/settings": try settings()
       default: nil
       }
     }
@@ -111,6 +112,17 @@
       let snapshots = (backend as? ServiceBackend)?.service.catalog.snapshots ?? []
       let names = snapshots.map { ($0.id, $0.identifier) } + backend.clusters.map { ($0.directory, $0.name) }
       return ["backup": summary, "names": Dictionary(names) { $1 }]
+    }
+
+    /// The settings without the values that may hold credentials.
+    private func settings() throws -> JSON {
+      var file = try ClusterFile.existing(in: directory)
+      for path in [\ClusterFile.parameters, \.localParameters, \.models] {
+        for entry in file[keyPath: path] ?? [:] where BackupDefinition.mayHoldCredentials(entry) {
+          file[keyPath: path]?[entry.key] = "(not shown)"
+        }
+      }
+      return ["settings": file.listing, "managed": record.map { _ in ["backupDays", "storageTier"] }]
     }
 
     private func logs(_ request: ConsoleRequest) throws -> JSON {

@@ -1,6 +1,7 @@
 #if API
   import Borealis
   import BorealisClusterDirectory
+  import BorealisService
   import BorealisSystem
 
   /// What differs between the console of a service and that of a cluster's directory; all calls block.
@@ -37,7 +38,7 @@
     /// Returns a step that runs this program.
     static func tool(_ arguments: String...) -> ConsoleStep { tool(arguments) }
     static func tool(_ arguments: [String]) -> ConsoleStep {
-      let program = Program.inheriting(SystemInfo.executable, arguments)
+      let program = Program.inheriting(ToolProgram.path, arguments)
       return ConsoleStep(command: line(["borealis"] + arguments)) {
         try await onThread(throwing: {
           try ChildProcess.run(program, milliseconds: timeoutMilliseconds, failing: SystemError.self).joined(

@@ -7,7 +7,7 @@
     /// A change that a user can make.
     enum Action: String, Decodable, Sendable {
       case create, start, stop, delete, failover, addReader, removeInstance, killWriter, loseZone, restoreZone
-      case snapshot, restore, clone, backtrack, switchover
+      case snapshot, restore, clone, backtrack, switchover, reboot, set
 
       /// Whether the user has to type the name of the cluster.
       var isDestructive: Bool { [.stop, .delete, .removeInstance, .killWriter, .loseZone, .backtrack].contains(self) }
@@ -40,6 +40,8 @@
     var engine: String?
     var readers: UInt8?
     var password: String?
+    /// The new value of the setting `name`.
+    var value: String?
 
     /// The range and the period, which must make at most 1500 periods.
     func range() throws(ControlError) -> (times: Range<Int>, period: Int) {

@@ -21,6 +21,7 @@
       "clusters.js": PackageResources.clusters_js, "overview.js": PackageResources.overview_js,
       "performance.js": PackageResources.performance_js, "backups.js": PackageResources.backups_js,
       "query.js": PackageResources.query_js, "reports.js": PackageResources.reports_js,
+      "settings.js": PackageResources.settings_js,
     ]
 
     private let backend: any ConsoleBackend

@@ -61,6 +61,8 @@
         ]
       case .addReader: return [.tool("add-reader", directory, "--name", try request.word(\.name, "a name"))]
       case .removeInstance: return [.tool("remove", directory, try request.word(\.instance, "an instance"))]
+      case .reboot: return [.tool("reboot", directory, try request.word(\.instance, "an instance"))]
+      case .set: return [.tool("set", directory, "\(try request.word(\.name, "a setting"))=\(request.value ?? "")")]
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: directory)]
       case .snapshot: return [.tool("snapshot", "create", directory, try request.word(\.name, "a name"))]
       case .backtrack: return [.tool("backtrack", directory, "--to", try point(), "--yes")]
@@ -88,7 +90,7 @@
         try await onThread(throwing: {
           guard !ControlClient.isRunning(directory) else { throw ControlError("The cluster is already running.") }
           if !Files.exists(directory) { try Files.makeDirectory(directory, mode: 0o755) }
-          try ClusterProcess(directory: directory).start(program: SystemInfo.executable, options: options) { true }
+          try ClusterProcess(directory: directory).start(program: ToolProgram.path, options: options) { true }
         })
         return "The cluster in \(directory) is running. Its output is in up.log."
       }

@@ -63,11 +63,19 @@
       case .failover:
         return [step("FailoverDBCluster", target.map { [("TargetDBInstanceIdentifier", .string($0))] } ?? [])]
       case .addReader: return [instance(try request.word(\.name, "a name"), in: cluster.name, like: record)]
-      case .removeInstance:
+      case .removeInstance, .reboot:
         guard let target, cluster.names.values.contains(target) else {
           throw ControlError("The cluster has no such instance.")
         }
-        return [removal(target)]
+        let reboot = rds("RebootDBInstance", [("DBInstanceIdentifier", .string(target))], region: record.region)
+        return [action == .reboot ? reboot : removal(target)]
+      case .set:
+        let members: [String: (String, AWSValue)?] = [
+          "backupDays": Int64(request.value ?? "").map { ("BackupRetentionPeriod", .integer($0)) },
+          "storageTier": ("StorageType", request.value == "io-optimized" ? "aurora-iopt1" : "aurora"),
+        ]
+        guard case let member?? = members[request.name ?? ""] else { throw ControlError("Enter a number of days.") }
+        return [step("ModifyDBCluster", [member, ("ApplyImmediately", .bool(true))])]
       case .killWriter, .loseZone, .restoreZone: return [try .drill(action, request, in: cluster.directory)]
       case .snapshot:
         return [

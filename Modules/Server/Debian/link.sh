@@ -16,6 +16,6 @@ link() { # link PRODUCT MODULE OUTPUT
   "$swiftc" -static-stdlib -emit-executable -module-name "${1//-/_}" -o "$3" \
     -Xlinker --defsym -Xlinker "main=$2_main" "@$objects" -lsqlite3 "${foundation[@]}"
 }
-link borealis BorealisCommandLine "$2"
+link borealis BorealisMain "$2"
 link borealis-lab BorealisLaboratory "$(dirname "$2")/borealis-lab"
 cp "$build/borealis_access.so" "$(dirname "$2")/"

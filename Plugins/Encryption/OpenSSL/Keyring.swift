@@ -41,6 +41,7 @@ package final class Keyring: DataEncryption {
   }
 
   package var keyName: String? { state.withLock { $0.key?.name } }
+  package var otherKeys: [any KeyProvider] { state.withLock { $0.otherKeys } }
   package var keyNames: [String] { state.withLock { $0.otherKeys.map(\.name) + [$0.key?.name].compactMap(\.self) } }
   package func adoptKeys(of other: any DataEncryption) {
     guard let other = other as? Keyring, other !== self else { return }

@@ -20,7 +20,8 @@ package enum SealedText {
     return bytes.flatMap { String(validating: $0, as: UTF8.self) }
   }
   private static func cipher(_ password: String, _ salt: [UInt8]) -> SIVCipher {
-    SIVCipher(key: Crypto.derive(from: Crypto.pbkdf2(password, salt: salt, iterations: 600_000), purpose: "sealed text"))
+    SIVCipher(
+      key: Crypto.derive(from: Crypto.pbkdf2(password, salt: salt, iterations: 600_000), purpose: "sealed text"))
   }
 
   /// Reads the output of `openssl enc -aes-256-cbc -pbkdf2 -iter 100000 -a` for a text in Base64.
@@ -39,6 +40,7 @@ package enum SealedText {
       ERR_clear_error()
       return nil
     }
-    return Crypto.bytes(base64: String(decoding: text[..<Int(counts.text)] + tail[..<Int(counts.tail)], as: UTF8.self)[...])
+    return Crypto.bytes(
+      base64: String(decoding: text[..<Int(counts.text)] + tail[..<Int(counts.tail)], as: UTF8.self)[...])
   }
 }

@@ -35,7 +35,8 @@ package enum Crypto {
     var key = [UInt8](repeating: 0, count: Int(count))
     let (length, salted) = (Int32(password.utf8.count), Int32(salt.count))
     require(
-      isReady && PKCS5_PBKDF2_HMAC(password, length, salt, salted, iterations, EVP_sha256(), count, &key) == 1, "PBKDF2")
+      isReady && PKCS5_PBKDF2_HMAC(password, length, salt, salted, iterations, EVP_sha256(), count, &key) == 1, "PBKDF2"
+    )
     return key
   }
   /// Returns the PEM blocks of a new key, of its certificate for ten years, and of the authority's certificate.

@@ -18,7 +18,9 @@ package struct ServerCertificates: Hashable, Sendable {
     let (key, certificate) = (directory + "/ca.key", directory + "/ca.crt")
     if SystemFiles.exists(certificate), SystemFiles.exists(key) { return certificate }
     let made = try issue("Borealis \(cluster)", by: nil, in: directory)
-    do { try SecretFolder(SystemFiles.parent(of: directory)).write(made[0], to: key) } catch { throw ServerError(error) }
+    do { try SecretFolder(SystemFiles.parent(of: directory)).write(made[0], to: key) } catch {
+      throw ServerError(error)
+    }
     try SystemFiles.write(made[1], to: certificate, mode: 0o644)
     return certificate
   }

@@ -53,7 +53,8 @@ public struct ClusterAuthority: Sendable {
   ///   - name: The name that `borealis status` shows, of which the first 52 characters are kept.
   ///   - bundle: The path of the file, for `TCPOptions.Security.mutualTLS`.
   public func makeApplicationBundle(named name: String, at bundle: String) throws(TCPError) {
-    try write(CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle, isApplication: true)
+    try write(
+      CertificateName.applicationPrefix + String(name.unicodeScalars.prefix(52)), [], to: bundle, isApplication: true)
   }
 
   /// Returns a signed revocation list as PEM, which names the certificates with these hexadecimal serial numbers.
@@ -75,7 +76,8 @@ public struct ClusterAuthority: Sendable {
     guard let authority = Files.text(of: path) else {
       throw TCPError(.certificates, path, "the certificate authority cannot be read")
     }
-    let text = try issue(name, by: authority, names, usage: isApplication ? "critical," + BOREALIS_TLS_APPLICATION_USAGE : nil)
+    let text = try issue(
+      name, by: authority, names, usage: isApplication ? "critical," + BOREALIS_TLS_APPLICATION_USAGE : nil)
     // This checks the authority's dates.
     _ = try TLSContext(bundle: path)
     do { try Files.write(text, to: bundle, mode: 0o600) } catch { throw TCPError(.certificates, bundle, error.detail) }

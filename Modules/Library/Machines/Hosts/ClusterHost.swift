@@ -50,8 +50,6 @@ public final class ClusterHost: Sendable {
     ///
     /// Give all hosts the same Region name, and each its own listening address. It requires `failover`.
     public var region: RegionHost.Options?
-    /// Is told of the storage nodes before any instance starts.
-    package var onStorage: @Sendable (StorageFleet) -> Void = { _ in }
 
     /// Creates the options of a read-only host.
     ///
@@ -190,11 +188,9 @@ public final class ClusterHost: Sendable {
     configuration.storage.place = StorageLocation(options.nodes.joined(separator: ",")) {
       storage throws(StorageBackendError) in
       do throws(MachinesError) {
-        let fleet = try link.open(
+        return try link.open(
           storage, keys?.metadata ?? InMemoryMetadataStore(), mayCreate: keys != nil,
           isOnlyReading: keys == nil && storage.owner?.engine == SQLiteEngine().name)
-        options.onStorage(fleet)
-        return fleet
       } catch { throw StorageBackendError(error) }
     }
     configuration.storage.place.backupBeside = described.storage.place.backupBeside

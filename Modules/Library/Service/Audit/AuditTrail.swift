@@ -5,16 +5,17 @@ import BorealisSystem
 import Foundation
 
 /// One line of an audit trail.
-package struct AuditRecord: Codable, Equatable, Sendable {
+public struct AuditRecord: Codable, Equatable, Sendable {
   /// The time in nanoseconds since 1970.
-  package var time = SystemClock.wallClock
+  public package(set) var time = SystemClock.wallClock
   /// `request`, `succeeded`, `failed`, `refused`, `sql`, `gap` or `retention`.
-  package var kind: String
-  package var caller: String
+  public package(set) var kind: String
+  /// Who has made the request.
+  public package(set) var caller: String
   /// The request or the statement.
-  package var text: String
+  public package(set) var text: String
   /// Why the request has failed or was refused.
-  package var error: String?
+  public package(set) var error: String?
   /// For `retention`, the number of the first record that is kept.
   var keptFrom: UInt64?
   /// The position in its chain, and the SHA-256 of the line before it; nil until the record is stored.

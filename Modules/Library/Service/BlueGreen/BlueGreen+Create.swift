@@ -24,11 +24,6 @@ extension BlueGreen {
     guard try Record.load(from: blue) == nil else {
       throw ControlError("\(blue) is already part of a deployment; run `borealis blue-green finish` first")
     }
-    guard production.file.storage == nil, production.file.nodes == nil else {
-      throw ControlError(
-        "nothing was created, because the volume of \(blue) is \(production.file.nodes == nil ? "in Ceph" : "on storage machines"), "
-          + "and the copy would be on one local disk; upgrade it in place with `borealis upgrade --engine-version`")
-    }
     try RestoreTarget.checkIsEmpty(record.standby)
     let obstacles = try production.server.obstacles(isSetUp: false)
     guard obstacles.isEmpty else {
@@ -100,7 +95,8 @@ extension BlueGreen {
     }
     guard let port = blue.file.ports?["cluster"] else { throw ControlError("\(blue.directory) has no endpoints") }
     let green = try Side(directory)
-    try green.server.subscribe(to: EngineAddress(host: blue.engine.engine.options.host, port: port), after: position)
+    try green.server.subscribe(
+      to: EngineAddress(host: blue.engine.listenNames.first ?? blue.engine.endpointHost, port: port), after: position)
     return try green.server.digestOfDefinitions()
   }
 

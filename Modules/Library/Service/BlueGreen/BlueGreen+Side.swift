@@ -15,17 +15,14 @@ extension BlueGreen {
     private let lock: Int32
 
     init(_ directory: String) throws {
-      guard let file = try ClusterFile.load(from: directory) else {
-        throw ControlError("\(directory) contains no cluster")
-      }
-      guard file.host == nil, file.region == nil, !ManagedNetwork.exists(in: directory) else {
-        throw ControlError(
-          "a blue/green deployment needs a cluster that `borealis up` runs in one process and one Region; upgrade "
-            + "others in place, with `borealis upgrade --engine-version` or `aws rds modify-db-cluster`")
-      }
-      guard let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine
+      let file = try ClusterFile.existing(in: directory)
+      try file.require(.blueGreen)
+      guard !ManagedNetwork.exists(in: directory), file.program == nil, file.backend == nil,
+        let engine = try ServerEngine(file, in: directory), let postgreSQL = engine.engine as? PostgreSQLEngine
       else {
-        throw ControlError("only PostgreSQL clusters have blue/green deployments")
+        throw ControlError(
+          "a blue/green deployment needs a cluster that `borealis up` runs on local files; upgrade others in place, "
+            + "with `borealis upgrade --engine-version` or `aws rds modify-db-cluster`")
       }
       let address = try Self.writerAddress(in: directory)
       server = try BlueGreenServer(AdminClient(postgreSQL, cluster: file.identifier, at: address))

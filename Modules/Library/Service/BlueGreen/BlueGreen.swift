@@ -157,7 +157,8 @@ package struct BlueGreen {
       try production.perform(listeners.production.opening)
       let opened = ContinuousClock.now
       try standby.server.dropSlots()
-      try standby.server.subscribe(to: EngineAddress(host: production.engine.engine.options.host, port: port))
+      let host = production.engine.listenNames.first ?? production.engine.endpointHost
+      try standby.server.subscribe(to: EngineAddress(host: host, port: port))
       record.unfinished = nil
       try record.save()
       return opened

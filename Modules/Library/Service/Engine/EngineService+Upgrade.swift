@@ -6,10 +6,8 @@ import BorealisSystem
 // The part of a major upgrade that the writer's process performs; `EngineUpgrade` rehearses it first.
 extension EngineService {
   func upgrade(_ arguments: [String: String]) async throws -> [String: String] {
-    guard let postgreSQL = engine.engine as? PostgreSQLEngine else {
-      throw ManagementError(
-        .refused, "only PostgreSQL has major upgrades; move a \(engine.kind.title) database with a dump")
-    }
+    try settings.require(.majorUpgrade)
+    guard let postgreSQL = engine.engine as? PostgreSQLEngine else { return [:] }
     guard let version = Int(arguments["version"] ?? ""), PostgreSQLInstallation.versions.contains(version) else {
       let range = PostgreSQLInstallation.versions
       throw ManagementError(

@@ -48,7 +48,7 @@ final class EngineService: Sendable {
     }
     hooks.operations[EngineOperation.hostStepName] = handler { [self] in try await performOnThisHost($0) }
     let inRegion = RegionOperation(handler { [self] in try await performInThisRegion($0) })
-    settings.launcher.region?.operations.withLock { $0[EngineOperation.regionStepName] = inRegion }
+    settings.deployment.region?.operations.withLock { $0[EngineOperation.regionStepName] = inRegion }
   }
   private func handler(_ body: @escaping @Sendable (Step) async throws -> [String]) -> ManagementOperation.Handler {
     { arguments, _ in
@@ -106,7 +106,7 @@ final class EngineService: Sendable {
 
   /// Performs a step in each Region, the primary last, and returns what was done.
   func performInAllRegions(_ step: Step, onDone: ([String]) -> Void = { _ in }) async throws {
-    guard let region = settings.launcher.region else { return onDone(try await performInThisRegion(step)) }
+    guard let region = settings.deployment.region else { return onDone(try await performInThisRegion(step)) }
     for name in region.regionsInPatchOrder {
       cluster.showProgress("\(step.kind == .restart ? "patching" : "checking") Region \(name)")
       let operation = ManagementOperation(EngineOperation.regionStepName, arguments: step.arguments)
@@ -124,7 +124,7 @@ final class EngineService: Sendable {
     return try await done + performOnAllHosts(Step(kind: .readers, isForced: step.isForced && done.isEmpty))
   }
   private func performOnAllHosts(_ step: Step) async throws -> [String] {
-    guard let host = settings.launcher.host else { return try await performOnThisHost(step) }
+    guard let host = settings.deployment.host else { return try await performOnThisHost(step) }
     var done = try await Self.at("host \(host.name)") { try await performOnThisHost(step) }
     let operation = ManagementOperation(EngineOperation.hostStepName, arguments: step.arguments)
     for (name, result) in await host.performOnOtherHosts(within: 86_400_000, { _ in operation }) {

@@ -19,7 +19,7 @@ package struct EngineUpgrade {
   private let version: Int
   private let onProgress: (String) -> Void
   /// The program that runs the clone.
-  package var program = SystemInfo.executable
+  package var program = ToolProgram.path
 
   package init(_ directory: String, to version: Int, onProgress: @escaping (String) -> Void) {
     (self.directory, self.version, self.onProgress) = (directory, version, onProgress)
@@ -27,6 +27,7 @@ package struct EngineUpgrade {
 
   /// Checks the cluster, and upgrades a clone of it; returns the cluster's major version and the clone's downtime.
   package func rehearse() throws -> (from: Int, milliseconds: Int) {
+    try ClusterFile.existing(in: directory).require(.majorUpgrade)
     let from = try perform(EngineOperation.checkUpgrade(to: version), in: directory)["from"].flatMap { Int($0) } ?? 0
     guard try ClusterFile.load(from: directory)?.backupTo != ClusterFile.noBackup else {
       throw ControlError("an upgrade needs a backup for its rehearsal and its snapshot; start with --backup-to")
@@ -35,7 +36,7 @@ package struct EngineUpgrade {
     let source = try BackupSource(directory, named: nil, for: .latest)
     do {
       let results = try TemporaryClone.with(source, at: source.resolve(.latest), readers: 1, program: program) { file in
-        file.parameters = (file.parameters ?? [:]).merging(file.engineKind.copyParameters) { $1 }
+        file.disableActionsOfOriginal()
       } _: { clone in
         try perform(EngineOperation.upgrade(to: version, snapshot: nil), in: clone.directory, prefix: "rehearsal: ")
       }

@@ -30,17 +30,17 @@ package struct MetricSampler: Sendable {
 
   /// Registers `operation`, and samples until the task is canceled; nothing needs to wait for its end.
   static func start(
-    _ cluster: Cluster, _ launcher: ClusterLauncher, _ activity: ActivitySampler, directory: String,
+    _ cluster: Cluster, _ deployment: Deployment, _ activity: ActivitySampler, directory: String,
     with hooks: inout ManagementService.Hooks
   ) -> Task<Void, Never> {
     let published = Guarded(CurrentMetrics())
     hooks.operations[operation.name] = { _, _ in
       ["samples": String(decoding: try JSONEncoder().encode(published.withLock { $0 }.samples), as: UTF8.self)]
     }
-    return Task { await run(cluster, launcher, activity, directory: directory, publishingTo: published) }
+    return Task { await run(cluster, deployment, activity, directory: directory, publishingTo: published) }
   }
   private static func run(
-    _ cluster: Cluster, _ launcher: ClusterLauncher, _ activity: ActivitySampler, directory: String,
+    _ cluster: Cluster, _ deployment: Deployment, _ activity: ActivitySampler, directory: String,
     publishingTo published: Guarded<CurrentMetrics>
   ) async {
     let history = MetricHistory(ofClusterIn: directory)
@@ -54,7 +54,7 @@ package struct MetricSampler: Sendable {
           Int(SystemClock.wallClock / 1_000_000_000), max(1, (now - wokeAt) / .seconds(1))
         )
         let loads = Task.isCancelled ? [:] : activity.sample(reading, of: cluster, at: sampler.time)
-        sampler.sample(reading, loads, launcher.region?.status)
+        sampler.sample(reading, loads, deployment.region?.status)
         published.withLock { [current = sampler.current] in $0 = current }
         (sampledAt, wasPaused) = (now, reading.instances.contains(where: \.isPaused))
       }

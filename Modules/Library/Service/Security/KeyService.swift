@@ -61,7 +61,8 @@ actor KeyService {
       try machines?.check(key)
       return key
     })
-    for (host, result) in await settings.launcher.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) }) ?? []
+    for (host, result) in await settings.deployment.host?.performOnOtherHosts({ _ in SecurityOperation.check(key) })
+      ?? []
     {
       guard case .failure(let error) = result, error.code == .refused else { continue }
       throw ManagementError(.refused, "host \(host): \(error). The key was not changed")
@@ -69,7 +70,7 @@ actor KeyService {
     var behind = try await onThread(throwing: { try machines?.rotate(to: key) ?? [] })
     let holds = try await adopt(name)
     applied = key
-    let others = await settings.launcher.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
+    let others = await settings.deployment.host?.performOnOtherHosts { _ in SecurityOperation.followKey } ?? []
     behind += others.filter { (try? $0.result.get()) == nil }.map { "host \($0.host)" }
     behind += await settings.cluster.status().nodes.filter { !$0.isRunning && machines == nil }.map {
       "storage node \($0.identifier)"

@@ -18,7 +18,7 @@ struct LoginKeeper: Sendable {
       try DefinitionService.check(arguments, has: [])
       // From now on this host copies the mark of the writer's host, and later its removal.
       try await onThread(throwing: { try engine.engine.directories.keepLogins(nil, of: engine.cluster) })
-      await settings.launcher.host?.copySecretsNow()
+      await settings.deployment.host?.copySecretsNow()
       return [:]
     }
   }
@@ -41,6 +41,7 @@ struct LoginKeeper: Sendable {
       try engine.engine.directories.keepLogins(isCurrent ? statements : nil, of: engine.cluster)
     })
     await settings.keeper.shared?.storeOrWarn()
-    _ = await settings.launcher.host?.performOnOtherHosts { _ in ManagementOperation(SecurityOperation.keepLoginsName) }
+    _ = await settings.deployment.host?.performOnOtherHosts { _ in ManagementOperation(SecurityOperation.keepLoginsName)
+    }
   }
 }

@@ -88,7 +88,7 @@ actor PasswordService {
         "this directory does not run the writer; run the command again, in the primary Region if there are several")
     }
     guard overlap > 0 else { return }
-    try await settings.requireFormatLevel(for: "an overlap of two passwords")
+    try await settings.require(formatLevel: 2, for: "an overlap of two passwords")
     if let reason = await onThread({ [engine] in engine.adapter.whyLoginsCannotBeChecked(engine) }) {
       throw ManagementError(.refused, "two passwords cannot be valid, because \(reason); use --overlap 0")
     }
@@ -154,7 +154,7 @@ actor PasswordService {
   private func awaitReaders(accepting password: String, of user: String) async {
     let deadline = ContinuousClock.now + .seconds(10)
     try? await Task.sleep(for: .milliseconds(200))
-    let status = if let host = settings.launcher.host { await host.status() } else { await cluster.status() }
+    let status = if let host = settings.deployment.host { await host.status() } else { await cluster.status() }
     for instance in status.instances where instance.role != "writer" && instance.state == "available" {
       guard let address = EngineAddress(reported: instance.address) else { continue }
       while .now < deadline {

@@ -41,7 +41,7 @@ final class SecurityService: Sendable {
   /// Starts the loops, and adds the status, the operations and the audit to `hooks`.
   func start(with hooks: inout ManagementService.Hooks) async {
     hooks.audit = ManagementAudit(recordingIn: audit)
-    settings.launcher.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
+    settings.deployment.region?.audit.withLock { [audit = hooks.audit] in $0 = audit }
     hooks.onStatus = { [self, onStatus = hooks.onStatus] in await described(onStatus($0)) }
     addKeyOperations(to: &hooks)
     addAccessOperations(to: &hooks)
@@ -81,7 +81,7 @@ final class SecurityService: Sendable {
     (security.keyCheckedAt, security.keyProblem) = (report?.checkedAt, report?.problem.map { "\($0)" })
     (security.allowedNetworks, security.acceptsIAMTokens) = (file?.allow, file?.iamCredentials != nil)
     if let engine = access?.engine, file?.allow == nil {
-      let host = engine.engine.options.host
+      let host = engine.endpointHost
       let isLoopback = engine.network?.isLoopback ?? (host.hasPrefix("127.") || ["localhost", "::1"].contains(host))
       security.isOpenToAllNetworks = !isLoopback
     }
@@ -129,7 +129,7 @@ final class SecurityService: Sendable {
   // MARK: Access
 
   private var machineNames: [String] {
-    (settings.launcher.host?.machineNames ?? []) + (settings.launcher.region?.machineNames ?? [])
+    (settings.deployment.host?.machineNames ?? []) + (settings.deployment.region?.machineNames ?? [])
   }
   /// Applies the access rules of the definition, and returns why a server does not enforce them; blocks.
   @discardableResult
@@ -148,7 +148,7 @@ final class SecurityService: Sendable {
     return failure
   }
   /// Does the work that needs the writer, without resuming a paused cluster.
-  private func reviewWriter() async {
+  func reviewWriter() async {
     guard let access, let passwords else { return }
     let address = await cluster.standing.writer?.address
     let server = access.engine.engine.parameters.servers.first { $0.address == address && $0.isRunning }
@@ -162,9 +162,9 @@ final class SecurityService: Sendable {
   }
 
   private func addAccessOperations(to hooks: inout ManagementService.Hooks) {
-    let refusal = ManagementError(.refused, "only \(EngineKind.serverTitles) clusters have passwords and allow-lists")
     hooks.operations[SecurityOperation.rotateSecretName] = { [settings, passwords] arguments, _ in
-      guard let passwords else { throw refusal }
+      try settings.require(.passwords)
+      guard let passwords else { return [:] }
       try DefinitionService.check(arguments, has: [], mayHave: ["overlap", "interval"])
       let (overlap, interval) = (
         arguments["overlap"].map { Int($0) ?? -1 }, arguments["interval"].map { Int($0) ?? -1 }
@@ -182,45 +182,16 @@ final class SecurityService: Sendable {
       return results
     }
     hooks.operations[SecurityOperation.copySecretsName] = { [settings] _, _ in
-      await settings.launcher.host?.copySecretsNow()
-      return [:]
-    }
-    hooks.operations[SecurityOperation.accessName] = { [self] arguments, _ in
-      guard let access else { throw refusal }
-      try DefinitionService.check(arguments, has: ["allow"], mayHave: ["iamCredentials"])
-      try await settings.requireFormatLevel(for: "an allow-list")
-      try await onThread(throwing: { [self] in try changeAccess(arguments, access) })
-      await settings.apply()
-      await onThread { [self] in _ = updateAccess() }
-      if arguments["iamCredentials"]?.isEmpty == false { await reviewWriter() }
-      await settings.distribute()
+      await settings.deployment.host?.copySecretsNow()
       return [:]
     }
   }
-  /// Stores new rules after the running servers have accepted them; blocks.
-  private func changeAccess(_ arguments: [String: String], _ access: AccessService) throws {
-    try settings.applying.withLock { _ in
-      let snapshot = settings.store.snapshot
-      var file = snapshot.accepted
-      file.allow = arguments["allow"].flatMap { $0 == "all" ? nil : $0.split(separator: ",").map(String.init) }
-      if let path = arguments["iamCredentials"] { file.iamCredentials = path.isEmpty ? nil : path }
-      do { try access.update(file, machines: machineNames) } catch {
-        try? access.update(snapshot.accepted, machines: machineNames)
-        throw ManagementError(.refused, "\(error). Nothing was changed")
-      }
-      let keys = ["allow", "iamCredentials"].map(file.key(of:)).filter {
-        file.settings[$0] != snapshot.accepted.settings[$0]
-      }
-      try settings.store.change(Dictionary(uniqueKeysWithValues: keys.map { ($0, file.settings[$0]) }), settings.keeper)
+  /// Applies new rules to the running servers, or restores the former ones and throws; blocks.
+  func tryAccess(_ file: ClusterFile, replacing old: ClusterFile) throws {
+    do { try access?.update(file, machines: machineNames) } catch {
+      // The periodic update reports it if the former rules cannot be restored.
+      try? access?.update(old, machines: machineNames)
+      throw error
     }
-  }
-}
-
-extension DefinitionService {
-  /// Refuses a feature that a host of an earlier release would ignore.
-  func requireFormatLevel(for feature: String) async throws(ManagementError) {
-    guard launcher.host != nil, await cluster.status().formatLevel ?? FormatLevel.first < 2 else { return }
-    throw ManagementError(
-      .refused, "\(feature) needs format level 2; upgrade all machines, and run `borealis upgrade finish DIRECTORY`")
   }
 }

@@ -53,6 +53,7 @@ extension TokenEndpoints {
     let isOnLoopback = options.host == "127.0.0.1"
     let own =
       [options.host] + [file.listeningHost, file.proxy?.host].compactMap(\.self) + (isOnLoopback ? ["localhost"] : [])
+      + engine.listenNames
     let served = [file.identifier, file.identifier + "-ro", "*." + file.identifier]
     let names = (file.serverNames ?? []) + (definition?.serverNames ?? [])
     let dnsNames = (served + file.instances.map(\.identifier)).map { "\($0).\(options.domain)" }

@@ -24,32 +24,12 @@ struct BackupOptions: ParsableArguments {
       """)
   var backupSpool: Bool?
 
-  func applied(to described: ClusterFile, in directory: String) throws(ControlError) -> ClusterFile {
-    var file = described
-    var isNewDestination = false
-    if let backupTo { isNewDestination = try file.setBackupDestination(backupTo) }
-    if let note = file.noteOnBackupEndpoint { tell(note) }
-    if let backupSpool { file.backupSpool = backupSpool ? true : nil }
-    if backupSpool == true, file.backupTo == nil || file.backupTo == ClusterFile.noBackup {
-      throw ControlError("--backup-spool requires a backup destination; specify one with --backup-to")
-    }
-    if isNewDestination || file.backupSpool == nil, described.backupSpool == true,
-      ClusterFile.hasSpooled(in: directory)
-    {
-      throw ControlError(
-        """
-        cannot change the backup settings: \(directory)/spool contains commits that have not reached \
-        \(described.backupTo ?? "the backup"); run the cluster with its current settings until `borealis status` \
-        shows no backlog, or remove the spool directory to discard that part of the backup
-        """)
-    }
-    guard let backupWindow else { return file }
-    let days = Double(backupWindow) ?? PointInTimeParser.span(backupWindow).map { $0 / .days(1) }
-    guard let whole = days.flatMap({ Int(exactly: $0) }), (1...35).contains(whole) else {
-      throw ControlError("invalid value '\(backupWindow)' for --backup-window: specify 1 to 35 whole days, such as 7d")
-    }
-    file.backupDays = whole
-    return file
+  var assignments: [Assignment?] {
+    [
+      Assignment("backupTo", backupTo, from: "--backup-to"),
+      Assignment("backupSpool", backupSpool, from: "--backup-spool"),
+      Assignment("backupDays", backupWindow, from: "--backup-window"),
+    ]
   }
 }
 

@@ -17,18 +17,11 @@ struct ParameterOptions: ParsableArguments {
   }
   /// Sets the parameters; unless the cluster `isLive`, it first disables whatever would act on behalf of the original.
   func apply(to file: inout ClusterFile, isLive: Bool) throws(ControlError) {
-    guard file.engineKind.isServer else {
-      guard !parameter.isEmpty else { return }
-      throw ControlError(
-        "--parameter applies only to \(EngineKind.serverTitles), and this backup belongs to a SQLite cluster; omit it")
+    if !parameter.isEmpty { try file.require(.parameters) }
+    if !isLive { file.disableActionsOfOriginal() }
+    for case let change? in parameter.map(Assignment.init(argument:)) {
+      file.set(ClusterFile.key(ofParameter: change.name.lowercased()), to: change.text)
     }
-    var parameters = file.parameters ?? [:]
-    if !isLive { parameters.merge(file.engineKind.copyParameters) { $1 } }
-    for text in parameter {
-      let name = text.prefix { $0 != "=" }
-      parameters[name.lowercased()] = String(text.dropFirst(name.count + 1))
-    }
-    file.parameters = parameters.isEmpty ? nil : parameters
   }
 }
 
@@ -60,7 +53,7 @@ struct NewClusterOptions: ParsableArguments {
   var live = false
   @Option(
     help: """
-      The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: single with \
+      The replication policy: \(PluginRegistry.policies.map(\.name).joined(separator: ", ")). Default: single with \
       --storage, majority with --zone-pools, the original's for a restore unless it was in Ceph, and otherwise \
       full-and-tail.
       """)
@@ -77,6 +70,7 @@ struct NewClusterOptions: ParsableArguments {
   var zonePools: String?
   @OptionGroup var machines: NodesOptions
   @Option(help: KeyName.helpForCopies) var key: String?
+  @OptionGroup var others: SetOption
 
   /// The equivalent options of `borealis up`, which have the same rules.
   private func asFirstStart() throws -> FirstStartOptions {

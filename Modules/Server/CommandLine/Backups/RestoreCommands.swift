@@ -87,7 +87,8 @@ struct RestoreCommand: ParsableCommand {
       throw ControlError(
         """
         cannot use --replace: this backup has no cluster definition, because an earlier release or a Swift program \
-        wrote it; restore it with --live, and specify the original's --port, --parameter and --backup-to
+        without a directory wrote it; restore it with --live, and specify the original's --port, --parameter and \
+        --backup-to
         """)
     }
     guard !definition.isLocked || target.withoutPassword else {
@@ -175,8 +176,8 @@ private struct NewCluster {
     var file = derived ?? ClusterFile(identifier: name, readers: 1, size: InstanceClass.localSmall.name)
     if derived == nil, let definition { file.adoptServerSettings(of: definition) }
     (file.engine, file.key) = (card.engine, try KeyName.ofCopy(options.key, of: source))
-    file = try backup.applied(to: file, in: directory)
     try options.apply(to: &file, in: directory, isReplacement: isReplacement)
+    try file.apply(backup.assignments + options.others.set, in: directory)
     if isReplacement { try source.checkOriginalIsStopped(before: file) }
     let point = try source.resolve(moment)
     if let lost, point.commit.lsn != lost.after {

@@ -1,6 +1,4 @@
 import ArgumentParser
-import Borealis
-import BorealisClusterDirectory
 
 /// The scaling and billing options of `borealis up`, which apply at any start and are saved in `cluster.json`.
 struct CapacityOptions: ParsableArguments {
@@ -13,16 +11,10 @@ struct CapacityOptions: ParsableArguments {
   var readerScaling: String?
   @Option(help: "The storage tier for cost estimates: standard or io-optimized. Default: standard.") var tier: String?
 
-  func applied(to known: ClusterFile) throws -> ClusterFile {
-    var file = known
-    if let readerScaling {
-      file.readerScaling =
-        readerScaling == "none" ? nil : BuiltInScalers.name(of: try BuiltInScalers.readerScaler(named: readerScaling))
-    }
-    if let tier {
-      file.storageTier = tier.lowercased()
-      if try file.tier() == .standard { file.storageTier = nil }
-    }
-    return file
+  var assignments: [Assignment?] {
+    [
+      Assignment("readerScaling", readerScaling, from: "--reader-scaling"),
+      Assignment("storageTier", tier, from: "--tier"),
+    ]
   }
 }

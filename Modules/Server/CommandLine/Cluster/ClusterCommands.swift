@@ -120,6 +120,19 @@ struct ModifyCommand: ParsableCommand {
   }
 }
 
+/// `borealis reboot`.
+struct RebootCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "reboot", abstract: "Restart an instance in its current role, without a failover.")
+  @Argument(help: "The cluster directory.") var directory: String
+  @Argument(help: "The name of the instance.") var instance: String
+
+  func run() throws {
+    _ = try ControlClient(directory: directory).perform(.reboot(instance)) { tell("waiting: \(printable($0))") }
+    print("\(printable(instance)) was rebooted")
+  }
+}
+
 /// `borealis failover`.
 struct FailoverCommand: ParsableCommand {
   static let configuration = CommandConfiguration(

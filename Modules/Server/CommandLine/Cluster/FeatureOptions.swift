@@ -1,7 +1,5 @@
 import ArgumentParser
-import Borealis
 import BorealisClusterDirectory
-import BorealisParsing
 
 /// The options of `borealis up` and `borealis host` for the replica lag, several writers, Parallel Query and models.
 struct FeatureOptions: ParsableArguments {
@@ -27,28 +25,17 @@ struct FeatureOptions: ParsableArguments {
       """, valueName: "model"))
   var model: [String] = []
 
-  func apply(to file: inout ClusterFile) throws {
-    if let maxReaderLag {
-      guard let lag = DurationParser.duration(maxReaderLag, defaultUnit: .seconds(1)), lag > .zero else {
-        throw ControlError(
-          "invalid value '\(maxReaderLag)' for --max-reader-lag: specify a duration such as 500ms or 1min")
+  func assignments() throws -> [Assignment?] {
+    let models = try model.map { text in
+      guard let pair = Assignment(argument: text) else {
+        throw ControlError("--model needs a name, as in search=openai:URL")
       }
-      file.maxReaderLag = lag / .seconds(1)
+      return Assignment("models." + pair.name, pair.text == "none" ? "default" : pair.text, from: "--model")
     }
-    if let multipleWriters { file.multipleWriters = multipleWriters ? true : nil }
-    if let parallelQuery { file.parallelQuery = parallelQuery ? true : nil }
-    var models = file.models ?? [:]
-    for text in model {
-      let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
-      guard parts.count == 2 else { throw ControlError("--model needs a name, as in search=openai:URL") }
-      models[parts[0]] = parts[1] == "none" ? nil : parts[1]
-    }
-    file.models = models.isEmpty ? nil : models
-    // A setting with which the cluster cannot start must not be saved.
-    var configuration = ClusterConfiguration(file.identifier)
-    try file.addFeatures(to: &configuration)
-    var problems: [String] = []
-    configuration.checkFeatures(of: file.engine) { problems.append("\($0): \($1); \($2)") }
-    guard problems.isEmpty else { throw ControlError(problems.joined(separator: "\n")) }
+    return models + [
+      Assignment("maxReaderLag", maxReaderLag, from: "--max-reader-lag"),
+      Assignment("multipleWriters", multipleWriters, from: "--multiple-writers"),
+      Assignment("parallelQuery", parallelQuery, from: "--parallel-query"),
+    ]
   }
 }

@@ -32,7 +32,7 @@ struct FirstStartOptions: ParsableArguments {
   var size: String?
   @Option(
     help: """
-      The replication policy: \(BuiltInPolicies.all.map(\.name).joined(separator: ", ")). Default: \
+      The replication policy: \(PluginRegistry.policies.map(\.name).joined(separator: ", ")). Default: \
       full-and-tail, or single with --storage, or majority with --zone-pools.
       """)
   var replication: String?

@@ -2,7 +2,6 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
-import BorealisDatabaseServer
 import BorealisService
 import Foundation
 
@@ -90,26 +89,13 @@ struct ParametersCommand: ParsableCommand {
   }
   /// Applies the changes to the file of a cluster that is not running.
   private func changeFile(_ changes: [String: String?]) throws -> ParameterReport {
-    guard let known = try ClusterFile.load(from: directory) else {
-      throw ControlError("\(directory) contains no cluster; create one with `borealis up`")
-    }
-    guard known.engineKind.isServer else {
-      throw ControlError("only \(EngineKind.serverTitles) clusters have parameters")
-    }
+    let known = try ClusterFile.existing(in: directory)
+    try known.require(.parameters)
     if action == .reset { noteUnset(changes, ParameterReport(known)) }
-    var file = known
-    for (name, value) in changes { file.set(ClusterFile.key(ofParameter: name), to: value) }
-    guard file != known else { return ParameterReport(file) }
-    try ClusterDirectory.prepare(directory)
-    // A reset is the way out of a value with which the cluster does not start, so it is not checked.
-    if action == .set {
-      do {
-        let parameters = file.engineParameters.merging(changes.compactMapValues(\.self)) { $1 }
-        try ServerEngine(file, in: directory)?.engine.check(parameters: parameters, of: file.identifier)
-      } catch { throw ControlError("\(error). No parameter was changed") }
+    try SettingsChange(in: directory) { file in
+      for (name, value) in changes { file.set(ClusterFile.key(ofParameter: name), to: value) }
     }
-    try file.save(in: directory)
-    return ParameterReport(file)
+    return ParameterReport(try ClusterFile.existing(in: directory))
   }
 
   private func show(_ report: ParameterReport, _ status: ClusterStatus?, _ changes: [String: String?]) throws {

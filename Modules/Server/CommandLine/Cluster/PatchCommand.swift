@@ -30,17 +30,9 @@ struct PatchCommand: ParsableCommand {
         "invalid value '\(patience)' for --patience: specify a duration of up to a day, such as 5min")
     }
     let operation = EngineOperation.patch(isForced: force, patienceSeconds: Int((duration / .seconds(1)).rounded(.up)))
-    try ClusterFile.existing(in: directory).requireServer(for: "patches")
+    try ClusterFile.existing(in: directory).require(.patches)
     let done = try ControlClient(directory: directory).perform(operation) { tell(printable($0)) }["done"] ?? ""
     guard !done.isEmpty else { return print("No running server has an older version or a pending change.") }
     for line in done.split(separator: "\n") { print(printable(String(line))) }
-  }
-}
-
-extension ClusterFile {
-  /// Throws unless the instances are servers, which `feature` needs.
-  func requireServer(for feature: String) throws(ControlError) {
-    guard !engineKind.isServer else { return }
-    throw ControlError("only \(EngineKind.serverTitles) clusters have \(feature); SQLite is part of Borealis")
   }
 }

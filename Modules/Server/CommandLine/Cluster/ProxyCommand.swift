@@ -3,8 +3,6 @@ import Borealis
 import BorealisClusterDirectory
 import BorealisControl
 import BorealisParsing
-import BorealisPostgreSQL
-import BorealisSQLShell
 import BorealisService
 import BorealisSystem
 
@@ -121,20 +119,12 @@ struct ProxyCommand: ParsableCommand {
   private static func change(_ directory: String, _ change: (ProxySettings?) throws -> ProxySettings?) throws {
     let known = try ClusterFile.existing(in: directory)
     try ControlClient.checkIsNotManaged(directory, insteadUse: "create-db-proxy")
-    guard known.engineKind.dialect == .postgresql else { throw ProxyError.noPooler(for: known.engineKind.title) }
-    var file = known
-    file.proxy = try change(known.proxy)
-    guard !ControlClient.isRunning(directory) else {
-      _ = try ControlClient(directory: directory).perform(ProxyOperation.set(file.proxy))
-      return try show(directory)
-    }
-    if let settings = file.proxy { try PostgreSQLEngine.checkPooler(for: settings) }
-    _ = try file.save(in: directory, since: known)
-    CommandAudit(in: directory)?.add(
-      "request", "borealis proxy \(file.proxy.map { StoredJSON.encode($0) } ?? "remove")")
+    try known.require(.proxy)
+    let new = try change(known.proxy)
+    try SettingsChange(in: directory, as: { ProxyOperation.set($0.proxy) }, { $0.proxy = new })
+    guard !ControlClient.isRunning(directory) else { return try show(directory) }
     print(
-      file.proxy.map { "The proxy will listen on port \($0.port) when the cluster starts." }
-        ?? "The cluster has no proxy.")
+      new.map { "The proxy will listen on port \($0.port) when the cluster starts." } ?? "The cluster has no proxy.")
   }
   private static func show(_ directory: String) throws {
     try ControlClient(directory: directory).ask(ControlRequest(.status)) { reply in

@@ -2,6 +2,7 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisControl
+import BorealisMachines
 import BorealisParsing
 import BorealisRouter
 import BorealisService
@@ -16,8 +17,11 @@ struct UpCommand: AsyncParsableCommand {
       The first run creates the cluster in the given directory, by default with one writer, one reader and six \
       storage nodes in three zones. Later runs start the cluster that cluster.json in that directory describes. \
       Options that define the cluster apply only when it is created. The backup options, the security options \
-      other than --key, the optional features, --reader-scaling and --tier apply whenever you specify them, and \
-      are saved.
+      other than --key, the optional features, --listen, --set, --reader-scaling and --tier apply whenever you \
+      specify them, and are saved.
+
+      Only this machine can connect unless you specify --listen. The endpoints and the proxy then accept clients on \
+      that address, require TLS, and enforce the allow-list.
 
       With --engine postgresql, mysql or mariadb, each instance is a process of the installed database server that \
       runs on a mount of the volume.
@@ -34,7 +38,7 @@ struct UpCommand: AsyncParsableCommand {
 
       Examples:
         borealis up /tmp/orders
-        borealis up /srv/shop --engine postgresql --readers 2 --port 5432
+        borealis up /srv/shop --engine postgresql --readers 2 --listen 10.0.0.1 --port 5432
         borealis up /srv/shop --backup-to s3://bucket/shop --backup-window 7d
       """)
 
@@ -89,29 +93,24 @@ struct ServiceOptions: ParsableArguments {
       "The duration from which SQLite logs a statement as slow. This setting is not saved.", valueName: "duration"))
   var slowQueryTime = "1s"
   @Flag(help: "Print the complete database server logs instead of only the failures.") var verbose = false
-
-  /// The names of the settings that these options specify, which a new directory does not take from the cluster.
-  private var givenSettings: Set<String> {
-    let options = [
-      "class": first.size != nil, "readers": first.readers != nil, "storageTier": capacity.tier != nil,
-      "readerScaling": capacity.readerScaling != nil, "backupTo": backup.backupTo != nil,
-      "backupDays": backup.backupWindow != nil, "backupSpool": backup.backupSpool != nil,
-      "allow": protection.allow != nil, "iamCredentials": protection.iamCredentials != nil,
-      "maxReaderLag": features.maxReaderLag != nil,
-    ]
-    return Set(options.filter(\.value).keys)
-  }
+  @OptionGroup(title: "Cluster options") var others: SetOption
 
   /// Runs the cluster until it is stopped.
   ///
-  /// - Parameter asHost: makes the file that of one of several hosts.
-  func run(in directory: String, regions: RegionOptions? = nil, asHost: ((inout ClusterFile) throws -> Void)? = nil)
-    async throws
-  {
-    var service = DirectoryService(directory, showsServerLog: verbose)
+  /// - Parameter asHost: Makes the file that of one of several hosts.
+  func run(
+    in directory: String, regions: RegionOptions? = nil, asHost: (@Sendable (inout ClusterFile) throws -> Void)? = nil
+  ) async throws {
+    let assignments =
+      try backup.assignments + capacity.assignments + protection.assignments + features.assignments()
+      + [Assignment("serverNames", names.serverNames, from: "--server-names")] + others.set
+    var service = DirectoryService(directory, isInForeground: true)
+    service.showsServerLog = verbose
     service.tracePath = recordLoad
     service.storage = try first.address()
-    service.givenSettings = givenSettings
+    service.givenSettings = Set(
+      try assignments.compactMap { try $0.map { try ClusterSetting.named($0.name).name } }
+        + [first.size.map { _ in "class" }, first.readers.map { _ in "readers" }].compactMap(\.self))
     guard let slow = DurationParser.duration(slowQueryTime), slow <= .days(1) else {
       throw ValidationError("invalid value '\(slowQueryTime)' for --slow-query-time: specify a duration such as 100ms")
     }
@@ -119,30 +118,31 @@ struct ServiceOptions: ParsableArguments {
     try await metrics.serve(.cluster(directory: directory))
     var forServers = first.port.map { $0 > 0 } == true ? ["--port"] : []
     #if Router
-      service.forwarding = forwarding ?? .automatic
+      service.isRelayed = forwarding.flatMap { $0 == .automatic ? nil : $0 == .relay }
       if forwarding != nil { forServers.append("--forwarding") }
     #endif
     do {
-      try await service.run {
+      let deployment = try await service.start { [forServers] in
         let known = try first.cluster(in: directory, defaultReaders: asHost == nil ? 1 : 0)
-        var file = try capacity.applied(to: backup.applied(to: known, in: directory))
+        var file = known
         try moved.apply(to: &file)
-        if let list = names.list { file.serverNames = list.isEmpty ? nil : list }
         try regions?.apply(to: &file, in: directory)
         try first.machines.apply(to: &file, in: directory)
         try asHost?(&file)
+        let listen = Assignment("listen", file.region == nil ? regions?.listen : nil, from: "--listen")
+        try file.apply([listen] + assignments, in: directory)
         try protection.apply(to: &file, in: directory)
-        try features.apply(to: &file)
         if file != known, file.isBegun != true { _ = try file.save(in: directory, since: known) }
         if !file.engineKind.isServer { tellUnused(forServers, file, in: directory) }
         return file
       }
+      try await deployment?.waitUntilStopped()
     } catch let error as ControlError where error.reason == .taken {
       tell("Error: \(error)")
       throw ExitCode(64)
     }
   }
-  /// SQLite's instances are in this process: nobody connects to a port.
+  /// Warns of options that have no effect on SQLite.
   private func tellUnused(_ options: [String], _ file: ClusterFile, in directory: String) {
     let parameters = file.parameters?.isEmpty == false ? ["\"parameters\" in \(ClusterFile.path(in: directory))"] : []
     for option in options + parameters {

@@ -102,7 +102,7 @@ struct HostCommand: AsyncParsableCommand {
   @OptionGroup(title: "Global database options") var region: HostRegionOptions
   @OptionGroup var options: ServiceOptions
 
-  func run() async throws { try await options.run(in: directory, asHost: apply) }
+  func run() async throws { try await options.run(in: directory, asHost: { try apply(to: &$0) }) }
 
   private func apply(to file: inout ClusterFile) throws {
     let (listen, etcd, hostName) = (host.listen, host.etcd, host.hostName)

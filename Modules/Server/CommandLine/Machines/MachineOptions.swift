@@ -66,11 +66,6 @@ struct ServerNamesOption: ParsableArguments {
   }
 }
 
-/// The parts of a list with commas between them.
-func listed(_ text: String) -> [String] {
-  text.split(separator: ",").map { $0.trimmingCharacters(in: .whitespaces) }.filter { !$0.isEmpty }
-}
-
 /// Tells the terminal of a long-running command what happens, with the time.
 @Sendable func tellEvent(_ level: LogLevel, _ text: String) {
   LineWriter.output.add(line(time: SystemClock.wallClock, level: level.rawValue, text: text))

@@ -169,7 +169,6 @@ struct UpgradeCommand: ParsableCommand {
     }
     private func upgradeEngine(to version: Int) throws {
       let file = try clusterFile(in: directory)
-      try file.requireServer(for: "major upgrades")
       let upgrade = EngineUpgrade(directory, to: version) { tell(printable($0)) }
       guard !rehearse else {
         return print(

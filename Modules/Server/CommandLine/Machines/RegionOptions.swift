@@ -15,7 +15,11 @@ struct RegionOptions: ParsableArguments {
   var region: String?
   @Option(
     help: ArgumentHelp(
-      "The address at which other Regions reach this one, such as 10.0.0.1:\(port). Default: the first free loopback port from \(port).",
+      """
+      The IP address on which the endpoints and the proxy accept clients, or 0.0.0.0 for all. For a Region, the address \
+      at which other Regions reach it too, such as 10.0.0.1:\(port). Default: the loopback interface, for a Region with \
+      the first free port from \(port).
+      """,
       valueName: "address"))
   var listen: String?
   @Option(
@@ -42,7 +46,6 @@ struct RegionOptions: ParsableArguments {
   func apply(to file: inout ClusterFile, in directory: String) throws {
     let known = file.isBegun == true && (region != nil || follow != nil) ? nil : file.region
     guard known != nil || region != nil || follow != nil else {
-      if listen != nil { throw ValidationError("--listen requires --region or --follow") }
       if waitForSecondary != nil { throw ValidationError("--wait-for-secondary requires --region or --follow") }
       return
     }
@@ -59,6 +62,7 @@ struct RegionOptions: ParsableArguments {
     }
     let address = try listen.map { try TCPAddress($0).description } ?? known?.listen ?? Self.freeAddress()
     file.region = ClusterFile.Region(name: name, listen: address, follow: follow ?? known?.follow)
+    file.listen = nil
     file.region?.bundle = known?.bundle
     file.region?.waitsForSecondary = (waitForSecondary ?? known?.waitsForSecondary) == true ? true : nil
   }

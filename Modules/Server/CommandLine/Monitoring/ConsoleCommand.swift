@@ -6,7 +6,6 @@ import Foundation
 
 #if API
   import BorealisAPI
-  import BorealisAWSProtocol
   import BorealisConsole
 #endif
 
@@ -45,15 +44,10 @@ struct ConsoleCommand: AsyncParsableCommand {
         let service = ShellWord.quoted(Files.parent(of: Files.parent(of: path)))
         throw ControlError("a service manages this cluster and would undo changes; run `borealis console \(service)`")
       }
-      let (site, stop) = (ConsoleSite(clusterIn: path), StopSignal())
-      let server: HTTPServer
-      do {
-        server = try await HTTPServer(address: "127.0.0.1", port: Int(port ?? 0)) { await site.respond(to: $0) }
-      } catch {
-        throw ControlError("cannot listen on port \(port ?? 0): \(error); choose another with --port")
-      }
+      let stop = StopSignal()
+      let console = try await WebConsole(clusterIn: path, port: port ?? 0)
       @Sendable func newLink() async throws -> LoginLink {
-        let link = try await onThread(throwing: { try LoginLink(to: "http://127.0.0.1:\(server.port)", in: path) })
+        let link = try await console.newLink()
         LineWriter.output.add(link.url)
         return link
       }
@@ -70,7 +64,7 @@ struct ConsoleCommand: AsyncParsableCommand {
       await stop.wait()
       links.cancel()
       await links.value
-      await server.close()
+      await console.stop()
       await LineWriter.output.finish()
     }
 

@@ -31,20 +31,12 @@ struct AllowCommand: ParsableCommand {
     }
   }
   func run() throws {
-    let known = try ClusterFile.existing(in: directory)
-    guard known.engineKind.isServer else {
-      throw ControlError("only \(EngineKind.serverTitles) clusters accept clients from the network")
-    }
-    var file = known
+    var file = try ClusterFile.existing(in: directory)
+    try file.require(.allowList)
     if !networks.isEmpty || none || all {
       try ControlClient.checkIsNotManaged(directory, insteadUse: "authorize-db-security-group-ingress")
-      file.allow = try changed(known.allow)
-      if ControlClient.isRunning(directory) {
-        _ = try ControlClient(directory: directory).perform(SecurityOperation.allow(file.allow))
-      } else {
-        _ = try file.save(in: directory, since: known)
-        CommandAudit(in: directory)?.add("request", "borealis allow \(file.allow?.joined(separator: ",") ?? "--all")")
-      }
+      file.allow = try changed(file.allow)
+      try SettingsChange(in: directory, as: { SecurityOperation.allow($0.allow) }, { $0.allow = file.allow })
     }
     guard let list = file.allow else { return print("Clients may connect from all networks.") }
     print("Clients may connect from the cluster's own machines" + (list.isEmpty ? " only." : ", and from:"))

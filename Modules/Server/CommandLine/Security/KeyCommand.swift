@@ -88,13 +88,3 @@ struct KeyCommand: ParsableCommand {
     }
   }
 }
-
-extension ClusterFile {
-  /// Reads the file of a directory that must contain a cluster.
-  static func existing(in directory: String) throws(ControlError) -> ClusterFile {
-    guard let file = try load(from: directory) else {
-      throw ControlError("\(directory) contains no cluster; create one with `borealis up`")
-    }
-    return file
-  }
-}

@@ -2,10 +2,8 @@ import ArgumentParser
 import Borealis
 import BorealisClusterDirectory
 import BorealisEncryption
-import BorealisPostgreSQL
 import BorealisService
 import BorealisSystem
-import Foundation
 
 /// The options of `borealis up` and `borealis host` for encryption, authentication, the allow-list and the audit.
 struct ProtectionOptions: ParsableArguments {
@@ -31,21 +29,18 @@ struct ProtectionOptions: ParsableArguments {
   @Flag(inversion: .prefixedNo, help: "Add the statements that change data, schemas or roles to the audit trail.")
   var auditSql: Bool?
 
+  var assignments: [Assignment?] {
+    [
+      Assignment("allow", allow, from: "--allow"), Assignment("auditSQL", auditSql, from: "--audit-sql"),
+      Assignment("iamCredentials", iamCredentials, from: "--iam-credentials"),
+    ]
+  }
+  /// Applies the keys, and checks the file of access keys that the options name.
   func apply(to file: inout ClusterFile, in directory: String) throws {
-    guard file.engineKind.isServer || allow == nil && iamCredentials == nil else {
-      throw ControlError("--allow and --iam-credentials apply only to \(EngineKind.serverTitles); omit them")
-    }
     file.setKey(file.key, reading: try otherKey.map(KeyName.normalized))
     if let key { try apply(key: KeyName.normalized(key), to: &file, in: directory) }
-    if let allow {
-      file.allow =
-        allow == "all" ? nil : allow == "none" ? [] : try ClusterFile.networks(listed(allow)).map(\.description)
-    }
-    if let iamCredentials {
-      file.iamCredentials = iamCredentials == "none" ? nil : URL(fileURLWithPath: iamCredentials).standardized.path
-      if let problem = file.iamCredentials.flatMap({ AccessKeys(path: $0).problem }) { throw ControlError(problem) }
-    }
-    if let auditSql { try Self.setStatementAudit(auditSql, in: &file) }
+    guard let iamCredentials, iamCredentials != "none", file.engineKind.isServer else { return }
+    if let problem = AccessKeys(path: iamCredentials).problem { throw ControlError(problem) }
   }
 
   private func apply(key: String, to file: inout ClusterFile, in directory: String) throws {
@@ -66,32 +61,6 @@ struct ProtectionOptions: ParsableArguments {
     }
     file.setKey(key)
     try file.checkKeyLocation(in: directory)
-  }
-
-  private static func setStatementAudit(_ isOn: Bool, in file: inout ClusterFile) throws {
-    var parameters = file.parameters ?? [:]
-    defer { file.parameters = parameters.isEmpty ? nil : parameters }
-    switch file.engine {
-    case "postgresql":
-      parameters["pgaudit.log"] = isOn ? parameters["pgaudit.log"] ?? "ddl,role,write" : nil
-      let libraries = listed(parameters["shared_preload_libraries"] ?? "")
-      guard isOn, !libraries.contains("pgaudit") else { return }
-      let base = Files.parent(of: try PostgreSQLInstallation.find().directory)
-      guard ["lib", "lib/postgresql", "lib64/pgsql"].contains(where: { Files.exists("\(base)/\($0)/pgaudit.so") })
-      else {
-        throw ControlError(
-          "--audit-sql needs pgaudit; install it, for example with `apt-get install postgresql-15-pgaudit`")
-      }
-      parameters["shared_preload_libraries"] = (libraries + ["pgaudit"]).joined(separator: ",")
-    case "mariadb":
-      let events = parameters["server_audit_events"] ?? "QUERY_DDL,QUERY_DCL,QUERY_DML_NO_SELECT"
-      (parameters["server_audit_logging"], parameters["server_audit_events"]) = isOn ? ("ON", events) : (nil, nil)
-    case "mysql":
-      guard isOn else { return }
-      throw ControlError(
-        "--audit-sql is not available, because MySQL Community Server has no audit plugin; use MariaDB")
-    default: file.auditSQL = isOn ? true : nil
-    }
   }
 }
 

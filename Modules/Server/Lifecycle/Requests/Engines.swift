@@ -1,3 +1,4 @@
+import BorealisClusterDirectory
 import BorealisMySQL
 import BorealisPostgreSQL
 
@@ -23,11 +24,11 @@ public struct InstalledEngine: Equatable, Sendable {
   /// The family of parameter groups, such as `aurora-postgresql15`.
   public var family: String { Self.rdsName(of: engine) + majorVersion }
   /// The port of a cluster for which none is specified.
-  public var defaultPort: UInt16 { engine == "postgresql" ? 5432 : 3306 }
+  public var defaultPort: UInt16 { EngineKind.all.first { $0.name == engine }?.defaultPort ?? 3306 }
 
   /// Returns the name by which RDS knows the engine that a server runs.
   public static func rdsName(of engine: String) -> String {
-    engine == "postgresql" ? "aurora-postgresql" : "aurora-mysql"
+    EngineKind.all.first { $0.name == engine }?.rdsName ?? "aurora-mysql"
   }
 
   /// The available engine versions, with the default version of each engine first.
@@ -79,7 +80,7 @@ public struct InstalledEngine: Equatable, Sendable {
   }
 
   private static func versions(of rdsEngine: String) throws(LifecycleError) -> [InstalledEngine] {
-    guard ["aurora-postgresql", "aurora-mysql"].contains(rdsEngine) else {
+    guard EngineKind.all.contains(where: { $0.rdsName == rdsEngine }) else {
       throw LifecycleError(
         .invalidValue, nil, "The engine '\(rdsEngine)' is not supported; use aurora-postgresql or aurora-mysql.")
     }

@@ -66,8 +66,8 @@ extension Catalog {
     return proxy
   }
   private func check(_ cluster: ClusterRecord, isTargetFor proxy: ProxyRecord) throws(LifecycleError) {
-    guard cluster.engine == "postgresql" else {
-      throw LifecycleError(.invalidValue, .cluster, "Only an aurora-postgresql cluster can be the target of a proxy.")
+    do { try Feature.proxy.check(engine: cluster.engine, from: .api) } catch {
+      throw LifecycleError(.invalidValue, .cluster, "The cluster cannot be the target of a proxy: \(error).")
     }
     if let other = proxies.first(where: { $0.cluster == cluster.id && $0.id != proxy.id }) {
       throw cluster.stateError("is the target of the proxy \(other.name), and can have only one. Deregister it first.")

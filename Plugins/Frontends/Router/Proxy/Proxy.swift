@@ -13,8 +13,8 @@
   ///
   /// The start of the cluster fails with `.refused` if the pooler is not installed or cannot listen.
   public struct Proxy: ClusterPart {
-    private let settings: ProxySettings
-    private let pooler: (any ConnectionProxy)?
+    package let settings: ProxySettings
+    package let pooler: (any ConnectionProxy)?
 
     /// Describes a proxy with the engine's own pooler, which is PgBouncer for PostgreSQL.
     ///
@@ -39,7 +39,7 @@
 
     /// Sets the proxy of the cluster.
     public func add(to configuration: inout ClusterConfiguration) {
-      configuration.proxy = ProxyStarter { cluster, hasWriter async throws(ClusterError) in
+      configuration.proxy = ProxyStarter(self) { cluster, hasWriter async throws(ClusterError) in
         do throws(ProxyError) {
           try await ProxySupervisor(cluster, using: pooler).apply(settings, isRequired: hasWriter)
         } catch { throw .refused("the proxy cannot start: \(error)") }

@@ -48,7 +48,10 @@
       throws(ProxyError)
     {
       guard let proxy = proxy ?? (cluster.computeEngine as? any PoolingEngine)?.connectionProxy else {
-        throw .noPooler(for: cluster.computeEngine.name)
+        do { try Feature.proxy.check(engine: cluster.computeEngine.name) } catch {
+          throw ProxyError(.notInstalled, "\(error)")
+        }
+        throw ProxyError(.notInstalled, "the engine has no pooler of its own; pass one to `Proxy`")
       }
       (self.cluster, self.proxy, self.peers) = (cluster, proxy, peers)
     }

@@ -5,28 +5,17 @@ import BorealisS3
 import BorealisSystem
 import Foundation
 
-// The limit of the replica lag, several writers, Parallel Query and models.
-extension ClusterFile {
-  /// Adds the optional features to a configuration; blocks while it reads the keys of models.
-  package func addFeatures(to configuration: inout ClusterConfiguration) throws(ControlError) {
-    if let maxReaderLag {
-      guard (0.001...31_536_000).contains(maxReaderLag) else {
-        throw ControlError("the setting \"maxReaderLag\" is invalid: specify from 1 ms to one year, in seconds")
-      }
-      configuration.maxReaderLag = .seconds(maxReaderLag)
-    }
-    if multipleWriters == true { MultipleWriters().add(to: &configuration) }
-    if parallelQuery == true { ParallelQuery().add(to: &configuration) }
-    for (name, text) in (models ?? [:]).sorted(by: { $0.key < $1.key }) {
-      do throws(ControlError) { try ModelDescription(name, text).model().add(to: &configuration) } catch {
+/// A model as `KIND:URL,OPTION=VALUE,…` describes it.
+struct ModelDescription {
+  /// Returns the models of the setting `models`; blocks while it reads their keys.
+  static func models(_ texts: [String: String]) throws(ControlError) -> [InferenceModel] {
+    try texts.sorted { $0.key < $1.key }.map { name, text throws(ControlError) in
+      do throws(ControlError) { return try ModelDescription(name, text).model() } catch {
         throw ControlError("the model '\(name.prefix(64))' is invalid: \(error)")
       }
     }
   }
-}
 
-/// A model as `KIND:URL,OPTION=VALUE,…` describes it.
-private struct ModelDescription {
   /// The options of each kind, besides `timeout` and `applications`.
   private static let kinds = [
     "openai": ["model", "key-file", "batch"], "sagemaker": ["endpoint", "region", "batch"], "comprehend": ["region"],

@@ -1,0 +1,13 @@
+// A `borealis` command of your own, in which options choose your implementations of the five protocols:
+//
+//     swift run CustomCommand up /tmp/orders --replication mine --class mine --backup-to mine:///tmp/orders-backup \
+//       --set balancing=mine --set backend=mine:/tmp/orders-nodes
+import Borealis
+import BorealisCommandLine
+
+PluginRegistry.register(LastInstance(), as: "mine")
+PluginRegistry.register(ServerlessScaler(0.5...2), as: "mine")
+PluginRegistry.register(TwoMirrors())
+PluginRegistry.register(backend: "mine") { node, path, _ in try FileStorageBackend(directory: "\(path)/\(node.node)") }
+PluginRegistry.register(sink: "mine") { address in DirectoryBackupSink(at: String(address.dropFirst("mine://".count))) }
+await BorealisCommand.main()

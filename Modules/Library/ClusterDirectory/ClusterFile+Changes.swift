@@ -1,0 +1,133 @@
+import Borealis
+import BorealisParsing
+import BorealisSystem
+import Foundation
+
+// The changes of settings that users request through options, `borealis set`, the console and Swift.
+extension ClusterFile {
+  /// The JSON of each setting that does not have its default, with each parameter as `parameters.NAME`.
+  package var values: [String: String] {
+    var values: [String: String] = [:]
+    for setting in ClusterSetting.all where !setting.holdsParameters { values[setting.name] = setting.json(self) }
+    for (name, value) in parameters ?? [:] { values["parameters." + name] = StoredJSON.encode(value) }
+    for (name, value) in localParameters ?? [:] { values["localParameters." + name] = StoredJSON.encode(value) }
+    return values
+  }
+  /// Returns the sorted names of the `values` that differ from those of `old`.
+  package func changedNames(from old: ClusterFile) -> [String] {
+    let (new, old) = (values, old.values)
+    return Set(new.keys).union(old.keys).filter { new[$0] != old[$0] }.sorted()
+  }
+  /// A setting as `borealis set` and the console list it.
+  package struct Entry: Encodable, Sendable {
+    package let name: String, value: String, applies: String, help: String
+    package let isDefault: Bool, canChange: Bool
+    package let choices: [String]?
+  }
+  /// The settings that this cluster supports.
+  package var listing: [Entry] {
+    let supported = ClusterSetting.all.filter { setting in setting.feature.map { (try? require($0)) != nil } ?? true }
+    return supported.filter { $0.effect != .bookkeeping }.map {
+      let isSupplied = program?.contains($0.name) == true
+      let flags: [String]? = $0.type == Bool.self ? ["false", "true"] : nil
+      let choices = if case .words(let words) = $0.values { words() } else { flags }
+      return Entry(
+        name: $0.name, value: text(of: $0) ?? $0.unset, applies: isSupplied ? "in the program" : $0.effect.text,
+        help: $0.help, isDefault: text(of: $0) == nil, canChange: !isSupplied && [.live, .restart].contains($0.effect),
+        choices: choices)
+    }
+  }
+  /// Returns the value of a setting as `assign` accepts it, or nil for the default.
+  private func text(of setting: ClusterSetting) -> String? {
+    if setting.name == "auditSQL", engineKind.auditsStatements(in: self) { return "true" }
+    guard let json = setting.json(self), let value = try? JSONValue(parsing: Array(json.utf8)) else { return nil }
+    if case .string(let text) = value.value { return text }
+    guard let list = try? JSONDecoder().decode([String].self, from: Data(json.utf8)) else { return json }
+    return list.isEmpty ? "none" : list.joined(separator: ",")
+  }
+
+  /// Sets a setting, or a member such as `proxy.port`, from a user's text; `default` resets it; may block.
+  package mutating func assign(_ name: String, _ text: String, option: String? = nil) throws(ControlError) {
+    let setting = try ClusterSetting.named(name)
+    do {
+      let (word, isMember) = (text.lowercased(), name.contains("."))
+      var json = (try? JSONValue(parsing: Array(text.utf8)))?.text ?? StoredJSON.encode(text)
+      if word == "default" || word == setting.unset.lowercased() && !isMember && !setting.isRequired {
+        json = "null"
+      } else if isMember ? setting.type == [String: String].self : setting.type == String.self && setting.parse == nil {
+        json = StoredJSON.encode(text)
+      } else if !isMember, let parse = setting.parse {
+        json = try parse(text, self)
+      } else if setting.type == [String].self {
+        json = StoredJSON.encode(listed(text))
+      }
+      try assign(name, json: json)
+      if setting.name == "auditSQL" { try engineKind.setStatementAudit(auditSQL == true, in: &self) }
+    } catch {
+      // An address can contain a password.
+      let shown = text.contains("://") ? "" : " '\(text.prefix(200))'"
+      throw ControlError("invalid value\(shown) for \(option ?? name): \(error)")
+    }
+  }
+  /// Sets a setting or one of its members, with all the checks of a file that is read; `null` resets it.
+  package mutating func assign(_ name: String, json: String) throws {
+    func replacing(_ path: ArraySlice<String>, in object: JSONValue?) throws -> JSONValue? {
+      guard let first = path.first else { return json == "null" ? nil : try JSONValue(parsing: Array(json.utf8)) }
+      let others = (object?.members ?? []).filter { $0.name.lowercased() != first.lowercased() }
+      let members =
+        others + [try replacing(path.dropFirst(), in: object?[first])].compactMap { $0 }.map { .init(first, $0) }
+      return members.isEmpty ? nil : JSONValue(.object(members))
+    }
+    let path =
+      [try ClusterSetting.named(name).name] + name.split(separator: ".", maxSplits: 1).dropFirst().map(String.init)
+    let root = try replacing(path[...], in: JSONValue(parsing: Array(StoredJSON.encode(self).utf8)))
+    self = try Self.read(root ?? JSONValue(.null)) { ControlError($1) }
+  }
+
+  /// The kind of deployment that the file describes.
+  package var layout: Feature.Layout {
+    region != nil ? .regions : host != nil ? .hosts : nodes != nil ? .nodes : storage != nil ? .ceph : .machine
+  }
+  /// Throws unless the cluster supports a feature.
+  package func require(_ feature: Feature) throws(ControlError) {
+    do { try feature.check(engine: engine, layout) } catch { throw ControlError("\(error)") }
+  }
+
+  /// Refuses a change from `old` that cannot be made, or with which the cluster could not start; blocks.
+  ///
+  /// Settings that have not changed are not checked, so that a fault in one does not prevent the change of another.
+  package func checkChange(from old: ClusterFile, in directory: String, byProgram: Bool = false) throws(ControlError) {
+    let changed = ClusterSetting.all.filter { $0.json(self) != $0.json(old) }
+    for setting in changed {
+      if let feature = setting.feature, setting.json(self) != nil { try require(feature) }
+      let obstacle: String? =
+        switch setting.effect {
+        case .creation where old.isBegun != true: "can only be chosen for a new cluster; restore a backup into one"
+        case _ where byProgram: nil
+        case _ where program?.contains(setting.name) == true: "comes from the Swift program; change it there"
+        case .command(let command): "can only be changed with `\(command)`"
+        case .bookkeeping: "cannot be changed in this way; use its option, if it has one"
+        default: nil
+        }
+      if let obstacle { throw ControlError("the setting \"\(setting.name)\" \(obstacle)") }
+    }
+    var configuration = ClusterConfiguration(identifier)
+    try apply(changed, to: &configuration)
+    do { try configuration.validate() } catch {
+      throw ControlError(error.problems.map { "\($0)" }.joined(separator: "\n"))
+    }
+    if listen != old.listen { try checkListeningAddress() }
+    if spares != old.spares, old.isBegun != true, spares < old.spares || nodes != nil {
+      throw ControlError("spare storage nodes can only be added, and only to a cluster without remote storage")
+    }
+    try checkBackupChange(from: old, in: directory)
+  }
+  /// Applies settings to a configuration, except those that a Swift program supplies; may block.
+  package func apply(_ settings: [ClusterSetting], to configuration: inout ClusterConfiguration) throws(ControlError) {
+    for setting in settings where program?.contains(setting.name) != true {
+      do { try setting.apply(self, &configuration) } catch {
+        throw ControlError("the setting \"\(setting.name)\" is invalid: \(error)")
+      }
+    }
+  }
+}

@@ -1,0 +1,82 @@
+public import Borealis
+import BorealisSystem
+import Synchronization
+
+/// Gives your implementations of the five protocols names, by which options and `cluster.json` choose them.
+///
+/// Register them before `BorealisCommand.main()` or `Deployment.start`. A registration lasts as long as the process.
+public enum PluginRegistry {
+  /// Opens the backend of a storage node, given the text after `NAME:` in the setting and the cluster's directory.
+  public typealias OpenBackend =
+    @Sendable (NodePlacement, _ argument: String, _ directory: String) throws -> any StorageBackend
+  struct State: Sendable {
+    var policies = BuiltInPolicies.all
+    var resolvers: [String: any EndpointResolver] = [
+      "round-robin": .roundRobin, "least-connections": .leastConnections, "zone-aware": .zoneAware,
+    ]
+    var backends: [String: OpenBackend] = [:]
+    var sinks: [String: @Sendable (String) throws -> any BackupSink] = [:]
+    var keys: [String: any KeyProvider] = [:]
+    var destinations: [String: BackupDestination] = [:]
+    var settings: [ClusterSetting] = []
+  }
+  static let state = Guarded(State())
+
+  /// Registers a policy under its own name, for `--replication NAME`.
+  public static func register(_ policy: any ReplicationPolicy) {
+    state.withLock { $0.policies = $0.policies.filter { $0.name != policy.name } + [policy] }
+  }
+  /// Registers a resolver, for `--set balancing=NAME`.
+  public static func register(_ resolver: any EndpointResolver, as name: String) {
+    state.withLock { $0.resolvers[name] = resolver }
+  }
+  /// Registers a scaler under a name in lowercase, for `--class NAME`.
+  public static func register(_ scaler: any CapacityScaler, as name: String) {
+    NamedScalers.capacity.withLock { $0[name.lowercased()] = scaler }
+  }
+  /// Registers a reader scaler, for `--reader-scaling NAME`.
+  public static func register(_ scaler: any ReaderScaler, as name: String) {
+    NamedScalers.readers.withLock { $0[name] = scaler }
+  }
+  /// Registers a storage backend, for `--set backend=NAME`; `StorageLocation.custom` describes its contract.
+  public static func register(backend name: String, open: @escaping OpenBackend) {
+    state.withLock { $0.backends[name] = open }
+  }
+  /// Registers a backup sink, for `--backup-to SCHEME://…`; `open` receives the whole address, and may block.
+  public static func register(sink scheme: String, open: @escaping @Sendable (String) throws -> any BackupSink) {
+    state.withLock { $0.sinks[scheme] = open }
+  }
+  package static func register(_ key: any KeyProvider) { state.withLock { $0.keys[key.name] = key } }
+  package static func register(_ place: BackupDestination) {
+    state.withLock { $0.destinations[place.location] = place }
+  }
+
+  package static var policies: [any ReplicationPolicy] { state.withLock { $0.policies } }
+  package static func policy(_ name: String) throws(ControlError) -> any ReplicationPolicy {
+    try find(name, "replication policy", in: policies.map { ($0.name, $0) })
+  }
+  static var resolverNames: [String] { state.withLock { $0.resolvers.keys.sorted() } }
+  static func resolver(_ name: String) throws(ControlError) -> any EndpointResolver {
+    try find(name, "endpoint resolver", in: state.withLock { $0.resolvers.sorted { $0.key < $1.key } })
+  }
+  static func location(ofBackend text: String, in directory: String) throws(ControlError) -> StorageLocation {
+    let name = String(text.prefix { $0 != ":" })
+    let open = try find(name, "storage backend", in: state.withLock { $0.backends.sorted { $0.key < $1.key } })
+    return .custom(metadataIn: directory) { try open($0, String(text.dropFirst(name.count + 1)), directory) }
+  }
+  /// Returns the registered destination with an address, or nil if there is none; may block.
+  static func destination(_ address: String) throws(ControlError) -> BackupDestination? {
+    let (known, open) = state.withLock { ($0.destinations[address], $0.sinks[String(address.prefix { $0 != ":" })]) }
+    guard known == nil, address.contains("://"), let open else { return known }
+    do { return BackupDestination(address, sink: try open(address)) } catch {
+      throw ControlError("cannot open the backup destination: \(error)")
+    }
+  }
+  private static func find<Value>(_ name: String, _ kind: String, in all: [(key: String, value: Value)])
+    throws(ControlError) -> Value
+  {
+    if let found = all.first(where: { $0.key == name }) { return found.value }
+    let advice = "valid values are \(all.map(\.key).joined(separator: ", "))"
+    throw ControlError("unknown \(kind) '\(name)'; \(all.isEmpty ? "use the program that registers it" : advice)")
+  }
+}

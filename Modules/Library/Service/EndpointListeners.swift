@@ -1,0 +1,211 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisRouter
+import BorealisSystem
+
+#if Router
+  /// Keeps the endpoints of a cluster of servers listening.
+  ///
+  /// A cluster that `borealis serve` manages gives each endpoint and instance its own address from `network.json`. Any
+  /// other cluster gives each endpoint a port on one address, and runs a DNS server.
+  actor EndpointListeners {
+    private let cluster: Cluster
+    private let engine: ServerEngine
+    private let host: ClusterHost?
+    private let directory: String
+    private let router: EndpointRouter
+    /// The loopback address to which this machine's own name resolves, on which the endpoints listen too.
+    private let loopback: String?
+    /// The ports by the name of the endpoint, or nil while the endpoints are closed.
+    private(set) var ports: [String: UInt16]?
+    private var names: NameServer?
+    /// The last update that was begun; the next one waits for it.
+    private var lastUpdate: Task<Void, any Error>?
+    private var watch: Task<Void, Never>?
+
+    /// Opens all endpoints; after an error, which names the port, nothing listens.
+    init(_ deployment: Deployment, _ engine: ServerEngine, _ file: ClusterFile, in directory: String, isRelayed: Bool?)
+      async throws
+    {
+      cluster = try deployment.primary
+      self.engine = engine
+      self.directory = directory
+      host = deployment.host
+      ports = file.ports ?? [:]
+      loopback = await onThread {
+        guard let name = file.listeningHost, name != engine.endpointHost, engine.network == nil else { return nil }
+        return TCPAddress(host: name, port: 0).ownLoopback
+      }
+      // The kernel forwards only within this machine, and for fewer clusters than a service may run.
+      let needsRelay = isRelayed == true || engine.network != nil || file.listeningHost ?? file.listen != nil
+      let forwarding: Forwarding = needsRelay ? .relay : isRelayed == nil ? .automatic : .kernel
+      router = try await EndpointRouter.start(cluster, [], forwarding: forwarding) { error in
+        LineWriter.errors.add("warning: \(error)")
+      }
+      if engine.network != nil { followScaler(cluster.events) }
+      let advice = """
+        choose another port with --port for a new cluster, or with "ports" in \(ClusterFile.path(in: directory)) for \
+        an existing one. The cluster was stopped, and its data is unchanged
+        """
+      do { try await update(advice: advice) } catch {
+        await stop()
+        throw error
+      }
+    }
+    /// Updates the routes after each change, and counts their connections in each status.
+    nonisolated func serve(with hooks: inout ManagementService.Hooks) {
+      hooks.onStatus = { [self, onStatus = hooks.onStatus] in await counted(onStatus($0)) }
+      hooks.onEndpoints = { [self] requested in
+        guard requested.isEmpty || engine.network == nil else {
+          throw ManagementError(.refused, "all endpoints of a managed cluster have the same port; omit the port")
+        }
+        try await update(requested, advice: "specify another port, or omit the port to use any free one")
+      }
+      guard engine.network != nil else { return }
+      hooks.onChange = { [self, save = hooks.onChange] in
+        try await save()
+        try await update()
+      }
+    }
+    /// Closes all ports, and opens the given ones instead; connections that are open stay.
+    func move(to new: [String: UInt16]?) async throws {
+      ports = nil
+      try await update()
+      ports = new
+      try await update(advice: "run the command again when the port is free")
+    }
+    func stop() async {
+      watch?.cancel()
+      await router.stop()
+      await names?.stop()
+    }
+    /// The address of the DNS server, if it runs.
+    var nameServer: EngineAddress? { names?.address }
+
+    private func followScaler(_ events: AsyncStream<ClusterEvent>) {
+      watch = Task {
+        for await event in events {
+          switch event.kind {
+          case .readersScaled, .instanceStarted, .instanceRemoved:
+            do { try await update() } catch { if !Task.isCancelled { LineWriter.errors.add("warning: \(error)") } }
+          default: break
+          }
+        }
+      }
+    }
+    private func update(_ requested: [String: UInt16] = [:], advice: String = "") async throws {
+      let update = Task { [before = lastUpdate] in
+        _ = await before?.result
+        try await replaceRoutes(with: try await wantedRoutes(requested), advice: advice)
+        guard engine.network == nil else { return }
+        guard let known = ports else { return await names.take()?.stop() ?? () }
+        do throws(RouterError) {
+          if names == nil { names = try await NameServer.start(cluster, port: known[ClusterFile.nameServer] ?? 0) }
+        } catch { throw failure("the DNS server", error, advice, isDatagram: true) }
+        ports?[ClusterFile.nameServer] = names?.address.port
+      }
+      lastUpdate = update
+      try await update.value
+    }
+    private func wantedRoutes(_ requested: [String: UInt16]) async throws -> [Route] {
+      // An endpoint may have been removed since it was listed.
+      let endpoints =
+        [cluster.writer, cluster.reader] + cluster.customEndpoints.compactMap { try? cluster.endpoint($0.name) }
+      guard engine.network != nil else {
+        guard let ports = ports?.merging(requested, uniquingKeysWith: { $1 }) else { return [] }
+        return endpoints.map { route($0, host: engine.endpointHost, port: ports["\($0.endpoint)"] ?? 0) }
+      }
+      guard let network = try await onThread(throwing: { [directory] in try ManagedNetwork.load(from: directory) })
+      else {
+        throw ControlError("network.json is missing in \(directory); restart `borealis serve` to write it again")
+      }
+      return (endpoints + cluster.instances.map { cluster.instance($0) }).compactMap { endpoint in
+        network.host(of: "\(endpoint.endpoint)").map {
+          route(endpoint, host: "\(network.prefix).\($0)", port: network.port)
+        }
+      }
+    }
+    private func route(_ endpoint: ClusterEndpoint, host address: String, port: UInt16) -> Route {
+      var route = Route(endpoint, host: address, port: port)
+      route.refusal = engine.refusal(for: endpoint, host: host)
+      route.admission = engine.admission
+      return route
+    }
+    /// Opens as many of the routes as possible, and throws the first failure.
+    private func replaceRoutes(with wanted: [Route], advice: String) async throws(ControlError) {
+      for old in router.routes where !wanted.contains(where: { $0.isServed(by: old, isManaged: engine.network != nil) })
+      {
+        await router.close(old.name)
+        cluster.setAddress(nil, ofEndpoint: old.name)
+        ports?[old.name] = nil
+      }
+      var first: ControlError?
+      for new in wanted {
+        if router.routes.contains(where: { $0.name == new.name }) {
+          if case .custom = new.endpoint.endpoint { await router.change(new.endpoint) }
+          continue
+        }
+        do throws(RouterError) { try await open(new) } catch {
+          first = first ?? failure("endpoint '\(new.name)'", error, advice)
+        }
+      }
+      if let first { throw first }
+    }
+    private func open(_ new: Route) async throws(RouterError) {
+      let opened = try await router.open(new)
+      ports?[new.name] = opened.port
+      cluster.setAddress(
+        EngineAddress(host: engine.listenNames.first ?? opened.host, port: opened.port), ofEndpoint: new.name)
+      guard let loopback else { return }
+      do throws(RouterError) { try await router.open(route(new.endpoint, host: loopback, port: opened.port)) } catch {
+        LineWriter.errors.add(
+          "warning: \(error); clients on this machine must connect to \(opened.address) instead of its name")
+      }
+    }
+    private func failure(_ what: String, _ error: RouterError, _ advice: String, isDatagram: Bool = false)
+      -> ControlError
+    {
+      // The router's error has only the text of the system's error code.
+      let port = error.address.split(separator: ":").last.flatMap { UInt16($0) }
+      let code = port.flatMap { PortCheck.failure($0, isDatagram: isDatagram) } ?? EADDRINUSE
+      let other = engine.network == nil ? advice : "give the cluster another port"
+      return ControlError(
+        "\(what) cannot listen on \(error.address): \(error.detail). \(PortCheck.advice(code)), or \(other)")
+    }
+    private func counted(_ status: ClusterStatus) async -> ClusterStatus {
+      var status = status
+      for (route, accepted, open) in await router.connections() {
+        guard let i = status.endpoints.firstIndex(where: { $0.name == route.name }) else { continue }
+        let before = route.host == loopback ? status.endpoints[i] : nil
+        status.endpoints[i].accepted = accepted + (before?.accepted ?? 0)
+        status.endpoints[i].open = open.map { $0 + (before?.open ?? 0) }
+      }
+      return status
+    }
+  }
+
+  extension Route {
+    fileprivate var name: String { "\(endpoint.endpoint)" }
+    fileprivate func isServed(by open: Route, isManaged: Bool) -> Bool {
+      name == open.name && (!isManaged || address == open.address)
+    }
+  }
+#else
+  /// A placeholder for builds without the trait Router, whose clients connect to the instances.
+  actor EndpointListeners {
+    let ports: [String: UInt16]?
+    let nameServer: EngineAddress? = nil
+
+    init(_: Deployment, _ engine: ServerEngine, _ file: ClusterFile, in _: String, isRelayed: Bool?) async throws {
+      guard engine.network == nil, file.listen == nil else {
+        throw ControlError("this cluster needs endpoints; rebuild the program with the trait Router")
+      }
+      ports = file.ports
+    }
+    nonisolated func serve(with hooks: inout ManagementService.Hooks) {}
+    func move(to new: [String: UInt16]?) throws { throw ControlError("endpoints need the trait Router") }
+    func stop() {}
+  }
+#endif

@@ -1,0 +1,167 @@
+import Borealis
+import BorealisClusterDirectory
+import BorealisCrypto
+import BorealisDatabaseServer
+import BorealisMachines
+import BorealisSystem
+
+/// Checks, stores, applies and distributes every change of the settings of a running cluster.
+struct SettingsService: Sendable {
+  static let operationName = "set"
+  private static let accessSettings = ["allow", "iamCredentials", "proxy"]
+
+  let definition: DefinitionService
+  let security: SecurityService
+  let proxy: ProxyService
+  let listeners: EndpointListeners?
+
+  /// Adds the operation, and the older operations for single settings, which other releases still send.
+  func serve(with hooks: inout ManagementService.Hooks) {
+    hooks.operations[Self.operationName] = { values, _ in
+      try await change(values)
+      let pending = definition.engine?.engine.parameters.pendingRestart.values.joined().map { "parameters." + $0 }
+      return ["pending": (pending ?? []).joined(separator: ",")]
+    }
+    hooks.operations[ParameterReport.operationName] = { arguments, _ in
+      try definition.require(.parameters)
+      if !arguments.isEmpty { try await change(ParameterReport.changes(in: arguments)) }
+      return ["report": StoredJSON.encode(await definition.parameterReport())]
+    }
+    hooks.operations[SecurityOperation.accessName] = { arguments, _ in
+      try DefinitionService.check(arguments, has: ["allow"], mayHave: ["iamCredentials"])
+      var values = arguments.mapValues { $0.isEmpty ? "null" : StoredJSON.encode($0) }
+      values["allow"] = arguments["allow"].map { $0 == "all" ? "null" : StoredJSON.encode(listed($0)) }
+      try await change(values)
+      return [:]
+    }
+    hooks.operations[ProxyOperation.setName] = { arguments, _ in
+      try DefinitionService.check(arguments, has: ["checked"], mayHave: ["settings"])
+      // A service that manages the cluster takes the problems of its proxy from the status.
+      try await change(["proxy": arguments["settings"] ?? "null"], isChecked: arguments["checked"] == "true")
+      return [:]
+    }
+    hooks.operations[ManagedOperation.settingsName] = { [onChange = hooks.onChange] arguments, cluster in
+      try DefinitionService.check(arguments, has: ["backupDays", "storageTier"], mayHave: ["readerScaling"])
+      var values = ["readerScaling": "null"].merging(arguments.mapValues { StoredJSON.encode($0) }) { $1 }
+      values["backupDays"] = arguments["backupDays"]
+      try await store(values)
+      try await cluster.removeScaledReaders()
+      try await onChange()
+      return [:]
+    }
+    hooks.operations[BlueGreen.Listeners.operationName] = { arguments, cluster in
+      let new = try BlueGreen.Listeners(arguments)
+      // The ports are saved first, so that a restart cannot take those of the other cluster.
+      try await definition.keeper.change { $0.ports = new?.ports }
+      if new == nil { try await cluster.holdingClients { try await store(["proxy": "null"], isChecked: false) } }
+      try await listeners?.move(to: new?.ports)
+      if let proxy = new?.proxy { try await store(["proxy": StoredJSON.encode(proxy)], isChecked: false) }
+      return [:]
+    }
+    serveConfirmations(with: &hooks)
+  }
+
+  /// Changes settings, given as JSON by their names in `ClusterFile.values`, and sends them to the other hosts.
+  private func change(_ values: [String: String], isChecked: Bool = true) async throws {
+    try await store(values, isChecked: isChecked)
+    if values["iamCredentials"] != nil { await security.reviewWriter() }
+    await definition.distribute()
+    if isChecked, values.keys.contains(where: Self.accessSettings.contains) { try await confirm(onOtherHosts: true) }
+  }
+  /// Makes the change in this directory; nothing is stored until all checks and trials have succeeded.
+  private func store(_ values: [String: String], isChecked: Bool = true) async throws {
+    try await definition.inTurn {
+      let old = await definition.snapshot().accepted
+      do {
+        let new = try await onThread(throwing: {
+          var new = old
+          for (name, json) in values.sorted(by: <) { try new.assign(name, json: json) }
+          try new.checkChange(from: old, in: definition.store.directory)
+          return new
+        })
+        try await tryOut(new, replacing: old, naming: values.keys.sorted(), isChecked: isChecked)
+        try await onThread(throwing: { try save(new, replacing: old, naming: values.keys.sorted()) })
+      } catch {
+        let isOnlyParameters = values.keys.allSatisfy { $0.hasPrefix("parameters.") }
+        throw ManagementError(.refused, "\(error). \(isOnlyParameters ? "No parameter" : "Nothing") was changed")
+      }
+      await definition.apply()
+    }
+  }
+  private func tryOut(_ new: ClusterFile, replacing old: ClusterFile, naming names: [String], isChecked: Bool)
+    async throws
+  {
+    for setting in try new.changedNames(from: old).map(ClusterSetting.named) where setting.json(new) != nil {
+      try await definition.require(formatLevel: setting.formatLevel, for: "the setting \"\(setting.name)\"")
+    }
+    let parameters = changes(to: new, naming: names).filter { new.parameter(of: $0.key) != nil }
+    if !parameters.isEmpty, let engine = definition.engine { try await definition.check(parameters, engine) }
+    guard names.contains("proxy") else { return }
+    guard !isChecked || new.proxy?.requiresIAM != true || new.iamCredentials != nil else {
+      throw ControlError("IAM authentication is not enabled; start the cluster with --iam-credentials")
+    }
+    // If a later step fails, `ProxyService` returns to the stored settings within a second.
+    try await proxy.apply(new.proxy, isRequired: isChecked)
+  }
+  /// Stores the change after the running servers have accepted its access rules; blocks.
+  private func save(_ new: ClusterFile, replacing old: ClusterFile, naming names: [String]) throws {
+    try definition.applying.withLock { _ in
+      if names.contains(where: Self.accessSettings.contains) { try security.tryAccess(new, replacing: old) }
+      let local = try names.filter { try ClusterSetting.named($0).scope == .file }
+      try definition.store.change(changes(to: new, naming: names.filter { !local.contains($0) }), definition.keeper)
+      guard !local.isEmpty else { return }
+      try definition.keeper.edit { $0 = new.applyingChanges(since: old, to: $0) }
+    }
+  }
+  /// Returns the entries of the cluster definition for some settings; an unchanged one ends a conflict between hosts.
+  private func changes(to new: ClusterFile, naming names: [String]) -> [String: String?] {
+    Dictionary(names.map(new.key(of:)).map { ($0, new.settings[$0]) }) { $1 }
+  }
+
+  // MARK: A change of the access rules or of the proxy fails unless it is in effect on every host
+
+  private func serveConfirmations(with hooks: inout ManagementService.Hooks) {
+    hooks.operations[SecurityOperation.confirmAccessName] = { arguments, _ in
+      try DefinitionService.check(arguments, has: ["digest"])
+      guard await digest() == arguments["digest"] else {
+        throw ManagementError(.failed, "it has not received the change, or has a later one")
+      }
+      try await confirmHere()
+      return [:]
+    }
+    let authorityName = SecretOperation.rotate(authority: "").name
+    hooks.operations[authorityName] = { [rotate = hooks.operations[authorityName]] arguments, cluster in
+      let results = try await rotate?(arguments, cluster) ?? [:]
+      // The results name the other hosts that are behind.
+      try await confirm(onOtherHosts: false)
+      return results
+    }
+  }
+  /// Identifies the settings that all hosts must have.
+  private func digest() async -> String {
+    let file = await definition.snapshot().accepted
+    let values = Self.accessSettings.map { file.settings[file.key(of: $0)] }
+    return Crypto.sha256(Array(StoredJSON.encode(values).utf8)).hexDigits
+  }
+  private func confirmHere() async throws(ManagementError) {
+    if let problem = await onThread({ security.updateAccess() }) { throw ManagementError(.failed, problem) }
+    try await proxy.reload()
+  }
+  private func confirm(onOtherHosts: Bool) async throws(ManagementError) {
+    var problems: [String] = []
+    do { try await confirmHere() } catch { problems.append("\(error)") }
+    if onOtherHosts, let host = definition.deployment.host {
+      let question = ManagementOperation(SecurityOperation.confirmAccessName, arguments: ["digest": await digest()])
+      for (name, result) in await host.performOnOtherHosts(within: 20_000, { _ in question }) {
+        // A host of an earlier release cannot confirm it, and applies it within a second.
+        guard case .failure(let error) = result, error.reason != .unsupportedOperation else { continue }
+        problems.append("host \(name) has not confirmed it: \(error)")
+      }
+    }
+    guard !problems.isEmpty else { return }
+    throw ManagementError(
+      .failed,
+      "the change is stored, but is not in effect everywhere yet: \(problems.joined(separator: "; ")). The cluster "
+        + "keeps trying to apply it, and `borealis check` shows what is left")
+  }
+}

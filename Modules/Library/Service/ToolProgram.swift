@@ -1,0 +1,15 @@
+import BorealisSystem
+
+/// The `borealis` program, which runs temporary clones and the actions of the console.
+package enum ToolProgram {
+  /// Whether this process is that program, or a user's build of it.
+  package static let isThisProcess = Guarded(false)
+
+  /// This program, or for another Swift program the `borealis` beside it or in the search path.
+  package static var path: String {
+    guard !isThisProcess.withLock({ $0 }) else { return SystemInfo.executable }
+    let folders = getenv("PATH").map { String(cString: $0) }?.split(separator: ":").filter { $0.hasPrefix("/") } ?? []
+    let candidates = [SystemInfo.sibling(named: "borealis")] + folders.map { $0 + "/borealis" }
+    return candidates.first(where: Files.isExecutable) ?? "/usr/bin/borealis"
+  }
+}

@@ -1,0 +1,3 @@
+import BorealisCommandLine
+
+await BorealisCommand.main()
