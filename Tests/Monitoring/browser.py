@@ -119,6 +119,12 @@ class Browser:
         self.evaluate(f"(e => {{ e.focus(); e.select(); }})(document.querySelector({json.dumps(selector)}))")
         self.send("Input.insertText", text=text)
 
+    def choose(self, selector: str, value: str) -> None:
+        """Selects an option of a menu."""
+        self.center(selector)
+        change = f"e.value = {json.dumps(value)}; e.dispatchEvent(new Event('change', {{ bubbles: true }}));"
+        self.evaluate(f"(e => {{ {change} }})(document.querySelector({json.dumps(selector)}))")
+
     def press(self, key: str, modifiers: int = 0) -> None:
         event = {"key": key, "code": key, "windowsVirtualKeyCode": KEYS[key], "modifiers": modifiers}
         self.send("Input.dispatchKeyEvent", type="keyDown", text="\r" if key == "Enter" else "", **event)

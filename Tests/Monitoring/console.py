@@ -12,7 +12,7 @@ from browser import Browser, console
 from running import TIMEOUT, Cluster, Service, background, equal, expect, fetch, run_scenarios, wait_until
 
 MARKUP = "<img src=x onerror=alert(1)><b id=injected>"
-PAGES = ("Overview", "Load", "Metrics", "Backups", "Query", "Events", "Logs", "Regions", "Cost")
+PAGES = ("Overview", "Load", "Metrics", "Backups", "Query", "Events", "Logs", "Regions", "Cost", "Settings")
 ENDLESS = "WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c)"
 
 
@@ -92,6 +92,18 @@ def topology(binary: str) -> None:
         wait_until("there is a reader", lambda: cluster.status()["instances"][1]["state"] == "available")
         confirm(browser, "Fail over", f"borealis failover {cluster.directory} shop-1")
         browser.sees("shop-1", ".instance.writer")
+        wait_until("there is a reader", lambda: cluster.status()["instances"][1]["state"] == "available")
+        confirm(browser, "Reboot", f"borealis reboot {cluster.directory} shop-2")
+        browser.visit("Settings")
+        browser.sees("balancing")
+        browser.click("Change", "#setting-balancing button")
+        browser.choose("dialog select", "zone-aware")
+        browser.sees(f"borealis set {cluster.directory} balancing=zone-aware", "dialog code")
+        browser.click("Change setting")
+        browser.sees("balancing waits for a restart", "dialog")
+        browser.press("Escape")
+        cluster.run("set", "balancing=default")
+        browser.visit("Overview")
         confirm(browser, "Lose zone c", "zone-down c", "shop")
         browser.sees("4 of 6 copies")
         browser.sees("Degraded")

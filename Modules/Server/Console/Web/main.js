@@ -8,6 +8,7 @@ import { loadPage, metricsPage } from "./performance.js";
 import { queryPage } from "./query.js";
 import { costPage, eventsPage, logsPage, regionsPage } from "./reports.js";
 import { isLoggedIn, logIn, logOut, read } from "./server.js";
+import { settingsPage } from "./settings.js";
 
 const pages = new Map([
   ["overview", ["Overview", overviewPage]],
@@ -19,6 +20,7 @@ const pages = new Map([
   ["logs", ["Logs", logsPage]],
   ["regions", ["Regions", regionsPage]],
   ["cost", ["Cost", costPage]],
+  ["settings", ["Settings", settingsPage]],
 ]);
 /** How late an update may be before the page counts as stale, in milliseconds. */
 const tolerance = 5000;

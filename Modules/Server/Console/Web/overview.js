@@ -22,6 +22,7 @@ const effects = {
     "A reader becomes the writer. Open transactions get a moment to finish, and then the writer's connections close.",
   addReader: "The reader shares the cluster's storage, so no data is copied.",
   removeInstance: "The connections to the instance close. If it is the writer, the cluster fails over first.",
+  reboot: "The instance restarts in its current role, and its connections close.",
   killWriter: "The writer is killed as by kill -9. The cluster fails over, and no acknowledged commit is lost.",
   loseZone:
     "The storage nodes and instances of the zone stop until you restore it. Writes stop if too few copies remain.",
@@ -210,6 +211,7 @@ export function overviewPage(app) {
       action("Add reader", "addReader", {}, "", [{ name: "name", label: "Name", value: free }]),
       status.instances.length > 1 &&
         action("Remove instance", "removeInstance", {}, "", choose("Instance", status.instances.toReversed())),
+      action("Reboot", "reboot", {}, "", choose("Instance", status.instances.toReversed())),
       action("Kill writer", "killWriter"),
       action("Stop", "stop"),
       deletion,
