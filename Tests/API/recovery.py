@@ -357,5 +357,31 @@ def lost_with_s3(service: Service) -> None:
         service.delete("shop")
 
 
+def in_ceph(service: Service) -> None:
+    """The volumes are in the pool of Tests/Ceph/cluster.sh, so a lost directory loses no commit."""
+
+    def volumes() -> set[str]:
+        listed = subprocess.run(["rados", "-p", "borealis", "--all", "ls"], capture_output=True, text=True, check=True)
+        return {line.split()[0] for line in listed.stdout.splitlines()}
+
+    refuses_to_serve(service, service.work / "other", ("--storage", "rados:no-such-pool"), "no-such-pool")
+    service.options += ("--storage", "rados:borealis")
+    service.restart()
+    shop = service.create("shop")
+    fill(shop)
+    (directory,) = service.cluster_directories()
+    equal((list(directory.glob("zone-*")), len(volumes())), ([], 1))
+    take_snapshot(service, "shop", "one-row")
+    insert(shop)
+    lose(service, directory)
+    start_again(service)
+    shop.sees(ROWS, "2")
+    equal((restore_snapshot(service, "one-row", "restored").sql(ROWS), len(volumes())), ("1", 2))
+    for name in ("restored", "shop"):
+        service.delete(name)
+    equal(volumes(), set())
+
+
 if __name__ == "__main__":
-    run_chosen(times, headless, lost_disk, lost_files, lost_regions, lost_mysql, lost_with_s3, setup=backed_up)
+    scenarios = (times, headless, lost_disk, lost_files, lost_regions, lost_mysql, lost_with_s3, in_ceph)
+    run_chosen(*scenarios, setup=backed_up)

@@ -25,6 +25,10 @@ public final class LifecycleService: Sendable {
     public var addresses: String?
     /// The replication policy of new clusters.
     public var replication = "full-and-tail"
+    /// The Ceph pool for the volumes of new clusters, as `rados:POOL`, or nil for local files.
+    ///
+    /// Ceph replicates the data, so set `replication` to `single`.
+    public var storage: String?
     /// The keys that can encrypt clusters, such as `file:/etc/borealis.key`, by the names that requests use.
     ///
     /// The entry `defaultKey` is required if there is any, and also encrypts the catalog. If the key of a name changes,

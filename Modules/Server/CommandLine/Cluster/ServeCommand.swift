@@ -61,8 +61,12 @@ struct ServeCommand: AsyncParsableCommand {
       DIRECTORY/backups.
       """, valueName: "destination"))
   var backupTo: String?
-  @Option(help: ArgumentHelp("The replication policy of new clusters. Default: full-and-tail.", valueName: "policy"))
+  @Option(
+    help: ArgumentHelp(
+      "The replication policy of new clusters. Default: full-and-tail, or single with --storage.", valueName: "policy"))
   var replication: String?
+  @Option(help: ArgumentHelp("Store the volumes of new clusters in Ceph, at rados:POOL.", valueName: "pool"))
+  var storage: String?
   @Option(
     help: ArgumentHelp(
       """
@@ -123,7 +127,8 @@ struct ServeCommand: AsyncParsableCommand {
         }
       }
       options.otherKeys = try otherKey.map(KeyName.normalized)
-      if let replication { options.replication = replication }
+      options.storage = storage
+      options.replication = replication ?? (storage == nil ? options.replication : "single")
       if let memory {
         guard let bytes = SizeParser.bytes(memory), bytes > 0 else {
           throw ValidationError("--memory must be a size with a unit, such as 8GiB")

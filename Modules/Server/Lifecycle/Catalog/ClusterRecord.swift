@@ -59,6 +59,8 @@ public struct ClusterRecord: Codable, Equatable, Sendable {
   public internal(set) var port: UInt16
   /// The location of the cluster's own backup.
   let backupLocation: String
+  /// The location of the volume in Ceph, or nil if it is in the cluster's directory.
+  var storage: String?
   /// The name of the master user.
   public internal(set) var masterUsername: String
   /// The name of the database that is created with the cluster.

@@ -86,6 +86,7 @@ struct ClusterTarget: Equatable, Sendable {
     (file.superuser, file.database) =
       record.engine == "postgresql" ? ("rdsadmin", nil) : (record.masterUsername, record.databaseName)
     file.initialVersion = record.majorVersion
+    file.storage = record.storage
     return applied(to: file)
   }
   /// Returns the `cluster.json` for the next start.

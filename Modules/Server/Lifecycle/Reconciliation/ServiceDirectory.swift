@@ -49,9 +49,11 @@ final class ServiceDirectory: Sendable {
     guard !Files.exists(ClusterFile.path(in: path)) else {
       throw ControlError("\(path) is the directory of a single cluster; specify another directory for the service")
     }
-    guard BuiltInPolicies.named(options.replication) != nil else {
-      let known = BuiltInPolicies.all.map(\.name).joined(separator: ", ")
-      throw ControlError("unknown replication policy '\(options.replication)'; valid values are \(known)")
+    let policy = try PluginRegistry.policy(options.replication)
+    if let pool = options.storage {
+      guard !pool.contains("/") else { throw ControlError("specify only a pool as the storage, as in rados:POOL") }
+      let address = try StorageAddress(pool + "/service")
+      do throws(StorageBackendError) { try address.connect().check(policy) } catch { throw ControlError(error) }
     }
     guard options.backupDestination != ClusterFile.noBackup else {
       throw ControlError("the clusters of a service need a backup for snapshots and restores; specify a destination")
@@ -139,9 +141,9 @@ final class ServiceDirectory: Sendable {
     return !Files.exists(ClusterFile.path(in: directory(of: cluster.id)))
       || cluster.phase == .created && !hasVolume(cluster)
   }
-  /// Returns whether the directory of a cluster has storage nodes.
+  /// Returns whether the directory of a cluster has storage nodes, or the record of its volume in Ceph.
   func hasVolume(_ cluster: ClusterRecord) -> Bool {
-    Files.names(in: directory(of: cluster.id)).contains { $0.hasPrefix("zone-") }
+    Files.names(in: directory(of: cluster.id)).contains { $0.hasPrefix("zone-") || $0 == "stored.json" }
   }
   /// Returns the directories of the clusters that a catalog does not have.
   func unlistedClusters(_ catalog: Catalog) -> [String] {

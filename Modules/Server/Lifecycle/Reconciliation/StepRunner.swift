@@ -92,7 +92,7 @@ struct StepRunner {
   // MARK: The directory and the process
 
   private func prepare() throws {
-    if try ClusterFile.load(from: directory) == nil {
+    if try ClusterFile.load(from: directory) == nil, try !adoptSharedVolume() {
       let file = target.newFile(replication: supervisor.options.replication)
       if let origin = record.startingPoint {
         let (source, point) = try resolve(origin)
@@ -165,10 +165,12 @@ struct StepRunner {
   }
 
   func removeDirectory() throws {
-    guard Files.exists(directory) else { return }
-    // Without this file, a process that is just starting fails.
-    try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
-    try process.remove(directory)
+    if Files.exists(directory) {
+      // Without this file, a process that is just starting fails.
+      try process.whileAbsent { Files.removeAll(ClusterFile.path(in: directory)) }
+      try process.remove(directory)
+    }
+    try removeSharedVolume()
   }
   private func destroy() throws {
     try removeDirectory()

@@ -7,6 +7,12 @@ import BorealisSystem
 extension StepRunner {
   func recover() throws {
     let isUnfinished = (try? RestoreTarget.checkNoneIsUnfinished(in: directory)) == nil
+    if record.storage != nil {
+      try process.endOrphan()
+      if try adoptSharedVolume() {
+        return post("The cluster's directory was lost, and is recreated from Ceph", "recovery")
+      }
+    }
     // The storage nodes may have commits that the backup lacks.
     guard isUnfinished || !supervisor.layout.hasVolume(record) else {
       throw ControlError(
@@ -32,6 +38,27 @@ extension StepRunner {
           + "available again")
     }
     try update { ($0.phase, $0.isRecovering) = (.new, nil) }
+  }
+
+  /// Recreates the directory from the copy beside its volume in Ceph, and returns false if there is no such volume.
+  func adoptSharedVolume() throws -> Bool {
+    guard let address = try record.storage.map({ try StorageAddress($0) }) else { return false }
+    let storage = try address.connect()
+    guard try storage.metadata() != nil else { return false }
+    guard try storage.readNotes() != nil else {
+      // Only an interrupted restore leaves a volume without that copy, and no server has run on it.
+      try removeSharedVolume()
+      return false
+    }
+    try ClusterDirectory.prepare(directory)
+    try SharedDirectory.take(directory, given: address)?.storage.release()
+    return true
+  }
+  func removeSharedVolume() throws {
+    guard let storage = try record.storage.map({ try StorageAddress($0).connect() }) else { return }
+    try storage.hold()
+    defer { storage.release() }
+    try storage.remove()
   }
 
   /// Leaves the choice to the user if a secondary has survived, because that usually has more commits than the backup.

@@ -170,7 +170,8 @@ extension LifecycleService {
     return ClusterRecord(
       id: id, region: region, identifier: identifier, created: Catalog.requestTime, engine: engine,
       engineVersion: version, network: try allocateNetwork(port: port, in: catalog), port: port,
-      backupLocation: backupLocation(ofCluster: id), masterUsername: "")
+      backupLocation: backupLocation(ofCluster: id), storage: options.storage.map { "\($0)/\(id)" },
+      masterUsername: "")
   }
 }
 
