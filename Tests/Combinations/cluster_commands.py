@@ -229,6 +229,21 @@ def set_parameter(d: CommandLine, number: int) -> None:
         d.parameters[name] = value
 
 
+@operation("settings", when=lambda d: is_whole(d) and not d.standby)
+def set_settings(d: CommandLine, number: int) -> None:
+    place, days, is_optimized = d.any_place(number), 2 + number % 30, number % 2 == 1
+    d.ask(place, "set", f"backupDays={days}", "storageTier=" + ("io-optimized" if is_optimized else "standard"))
+    for one in d.sharing(place):
+        d.choose(one, window=days * 86400, tier="ioOptimized" if is_optimized else "standard")
+
+
+@operation("instances", when=lambda d: is_whole(d) and not d.should_be_paused)
+def reboot(d: CommandLine, number: int) -> None:
+    place = d.any_place(number)
+    d.ask(place, "reboot", pick(sorted(d.chosen[pick(d.sharing(place), number // 3)]["instances"]), number // 9))
+    wait_for_instances(d)
+
+
 @operation("settings", may_refuse=lambda _: True)
 def invalid_request(d: CommandLine, number: int) -> None:
     requests = [
@@ -240,6 +255,7 @@ def invalid_request(d: CommandLine, number: int) -> None:
         ("allow", "198.51.100.0/24", "198.51.100.0/33"),
         ("key rotate", "--to", f"file:{d.work}/no-such.key"),
         ("upgrade apply", "--engine-version", "99"),
+        ("set", "backupDays=1", "healthChecks.failuresMax=0"),
     ]
     request = pick(requests, number)
     said = d.ask(d.any_place(number // 8), *request)

@@ -74,7 +74,8 @@ class CommandLine(Deployment):
 
     def options(self, key: str | None) -> list[str]:
         """The options of every new directory. Access rules are not among them, because they must be inherited."""
-        options = ["--backup-window", "3d", "--tier", "io-optimized"] + (["--key", key] if key else [])
+        options = ["--backup-window", "3d", "--tier", "io-optimized", "--set", "balancing=least-connections"]
+        options += ["--key", key] if key else []
         options += ["--max-reader-lag", "20s"] * self.has_features
         options += ["--backup-spool"] if self.has_features and self.layout == "regions" else []
         if self.has_features and self.engine in ("sqlite", "postgresql"):

@@ -244,6 +244,11 @@ PARTS = [
     Part("definition", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" single regions'),
     Part("definition-hosts", CI, 50, 900, 'Tests/Machines/definition.py "$BOREALIS" hosts', alone=True,
          needs=("etcd",)),
+    Part("settings", CI, 50, 900, 'Tests/Machines/settings.py "$BOREALIS" listen plugins', needs=("pgbouncer",),
+         needs_root=True),
+    Part("settings-long", LONG, 90, 1200, 'Tests/Machines/settings.py "$BOREALIS" listen_mariadb hosts', alone=True,
+         needs=("etcd", "mariadb", "mysql-clients"), needs_root=True,
+         sources=("Modules/Library/ClusterDirectory/", "Tests/Machines/settings.py")),
     Part("maintenance", LONG, 60, 900, 'Tests/Upgrade/commands.py "$BOREALIS"', alone=True, needs=("etcd",),
          sources=("Modules/Library/Service/Maintenance/", "Modules/Server/CommandLine/Machines/", "Tests/Upgrade/")),
     Part("ceph-proofs", LONG, 200, 1800,
@@ -254,8 +259,8 @@ PARTS = [
          '"$BOREALIS" bench $kind --trial; done',
          alone=True, needs=("etcd",), sources=("Modules/Testing/Laboratory/",)),
     Part("examples", CI, 130, 900,
-         'for one in $(dirname Examples/*/*.swift | uniq | grep -v SemanticSearch); do echo "== $one"; '
-         '"$BUILD/$(basename "$one")"; done',
+         'for one in $(dirname Examples/*/*.swift | uniq | grep -vE "SemanticSearch|CustomCommand"); '
+         'do echo "== $one"; "$BUILD/$(basename "$one")"; done',
          needs=("pgbouncer",)),
 
     # Random sequences of all operations.
@@ -274,6 +279,8 @@ PARTS = [
     Part("aws-recovery", CI, 110, 1800, aws("recovery.py", "times headless lost_disk lost_files"), needs=("aws",)),
     Part("aws-recovery-long", LONG, 100, 1800, aws("recovery.py", "lost_regions lost_mysql lost_with_s3"),
          needs=(*AWS_MYSQL, "minio"), sources=SERVICE),
+    Part("aws-ceph", LONG, 120, 1800, f"{WITH_CEPH} {aws('recovery.py', 'in_ceph')}", needs=("aws", "ceph"),
+         sources=CEPH),
     Part("aws-crashes", CI, 110, 1800, aws("crashes.py"), needs=("aws",)),
     Part("aws-data", CI, 70, 1500, aws("data_api.py"), needs=AWS_MYSQL),
     Part("aws-metrics", LONG, 90, 1500, aws("metrics.py"), needs=AWS_MYSQL,
